@@ -132,9 +132,9 @@ func TestEmulateOnlyOnProof(t *testing.T) {
 	controller := kversion.V2_6_0()
 	controller.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
 	controller.SetMaxKeyVersion(int16(kmsg.Produce), -1)
-	k = startKafka(t, kfake.MaxVersions(controller))
+	other := startKafka(t, kfake.MaxVersions(controller))
 	d = NewDialer(cfg)
-	if _, err := dial(t, d, k.ListenAddrs()[0]); err == nil || !strings.Contains(err.Error(), "controller") || d.Emulates() {
+	if _, err := dial(t, d, other.ListenAddrs()[0]); err == nil || !strings.Contains(err.Error(), "controller") || d.Emulates() {
 		t.Errorf("a controller: %v, %v", err, d.Emulates())
 	}
 }
