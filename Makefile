@@ -28,7 +28,7 @@ docs-test: tools ## the documentation: runs its commands and examples, and check
 	$(GO) test ./test/docs -count=1 -v
 
 # Tests that take long, and find what others rarely miss.
-LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKeysOutliveKills|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
+LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
@@ -82,7 +82,7 @@ security: ## each way to authenticate, on either side, with right, wrong, expire
 	$(GO) test ./test/security -count=1 -v -timeout 30m -full -results $(CURDIR)/docs/results/security.md
 
 stamp: ## producers without a producer id, of six client libraries, on real Kafka: equal messages, lost answers and kills
-	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqualMessages|TestKilledClients' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
+	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqualMessages|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
 
 keys: ## programs that crash 50 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestKeysOutliveKills -crashes 10

@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/test/bench/null"
@@ -30,8 +33,11 @@ func TestAllocatesNothing(t *testing.T) {
 		duplicates bool
 		plain      bool // without a producer id
 		observe    bool // another topic has a rule for its keys
+		journal    bool
 	}{
 		{name: "stamped", partitions: 1, plain: true},
+		{name: "stamped, with a journal", partitions: 1, plain: true, journal: true},
+		{name: "stamped, with a journal, large", partitions: 1, size: 100 << 10, plain: true, journal: true},
 		{name: "new", partitions: 1},
 		{name: "new, keys of another topic", partitions: 1, observe: true},
 		{name: "new, large", partitions: 1, size: 100 << 10},
@@ -50,6 +56,14 @@ func TestAllocatesNothing(t *testing.T) {
 				if cfg.MemoryBudget = 64 << 20; c.observe {
 					byContent(cfg)
 					cfg.Keys.Rules[0].Observe = true
+				}
+				if c.journal {
+					j, err := journal.Open(journal.Config{Dir: t.TempDir(), Size: cfg.MemoryBudget, Log: zap.NewNop()})
+					if err != nil {
+						t.Fatal(err)
+					}
+					t.Cleanup(func() { j.Close() })
+					cfg.Journal = j
 				}
 			})
 			client := r.dial(t)

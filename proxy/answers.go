@@ -332,7 +332,7 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 	if !old.LogAppendTime() && old.BaseTimestamp != part.Batch.BaseTimestamp {
 		return 0, false
 	}
-	return offset, s.proxy.receipts.sameRecords(found, s.asked.Records(p.request[frame.LengthPrefix:], i))
+	return offset, s.proxy.receipts.SameRecords(found, s.asked.Records(p.request[frame.LengthPrefix:], i))
 }
 
 // topicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been
@@ -354,7 +354,7 @@ func (s *session) lose(p *pending) {
 		case fateStamped:
 			st := &p.stamps[i]
 			st.spoil()
-			s.proxy.receipts.answered(st, stamp.Unknown, unknownOffset)
+			s.proxy.receipts.Answered(&st.Batch, stamp.Unknown, unknownOffset)
 		case fateKeyed:
 			p.stamps[i].spoil()
 		default:

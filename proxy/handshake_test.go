@@ -153,7 +153,7 @@ func TestClientCertificates(t *testing.T) {
 	expect(t, "with a certificate", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
 	r.mu.Lock()
 	for s := range r.sessions {
-		expect(t, "whose the records are", s.who.Load().place, "CN=app\x00test\x00loopback")
+		expect(t, "whose the records are", s.who.Load().place, placeOf("CN=app", "test", loopback))
 	}
 	r.mu.Unlock()
 	plaintext := r.dial(t)

@@ -96,12 +96,12 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 	luck := newDice(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)
 	start := func(dir string) *journaled {
-		j, entries, err := journal.Open(journal.Config{Dir: dir, TTL: time.Minute, Log: zap.NewNop()})
+		j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { j.Close() })
-		r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.Journal, c.Recovered = impatience, j, entries })
+		r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.Journal = impatience, j })
 		r.addr = r.Addr().String()
 		return &journaled{r, dir}
 	}

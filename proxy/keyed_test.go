@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // newKeyedRig returns a rig where the content of a message is its key. So each letter in a test
@@ -294,6 +295,6 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 	})
 	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 19)
 	expect(t, "again", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 7)
-	r.claimOf(t).Searches = mostSearches - 1
+	r.claimOf(t).Searches = outcome.MostSearches - 1
 	expect(t, "the last try", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
 }

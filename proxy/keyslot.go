@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // reserveSlot finds a new slot for batch i. The slot is used once keys are claimed for it.
@@ -20,7 +21,8 @@ func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot
 	part := &s.produce.Partitions[i]
 	for again := true; again; again = s.handlesAt != s.topics.version() {
 		s.handlesAt = s.topics.version()
-		*st = stamped{Batch: stamp.Batch{Place: stamp.Place{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index}}}
+		*st = stamped{}
+		st.Place = stamp.Place{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index}
 	}
 	at := laneKey{st.Place.Topic, part.Index}
 	from, known := s.proxy.keys.end(at)
@@ -107,7 +109,7 @@ func (s *requests) fillSlot(ctx context.Context, kb *keyed) (code int16, err err
 		return codeNone, nil
 	}
 	if err == nil && !found {
-		err = errNotCommitted
+		err = outcome.ErrNotCommitted
 	}
 	return codeNone, err
 }
@@ -134,7 +136,7 @@ func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64) (found b
 }
 
 // isTaken reports whether a broker's error means that a slot may hold another batch.
-func isTaken(code int16) bool { return aboutSequences(code) || code == codeDuplicateSequence }
+func isTaken(code int16) bool { return outcome.AboutSequences(code) || code == codeDuplicateSequence }
 
 // settleKeyed records the broker's answer for a batch whose records have keys. If nobody
 // knows whether the batch is stored, its keys stay pending, and the client's retry goes into the

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // KeyConfig says for which topics records are stored once by their key.
@@ -164,7 +165,7 @@ func (k *keyStore) searchedInVain(c *keys.Claim) bool {
 		k.vain[c.Slot]++
 		c.Searches = k.vain[c.Slot]
 	}
-	return c.Searches >= mostSearches
+	return c.Searches >= outcome.MostSearches
 }
 
 func (k *keyStore) submit(kb *keyed) keys.Verdict {

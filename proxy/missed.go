@@ -1,19 +1,17 @@
 package proxy
 
 import (
-	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // unread is a copy whose records still have to be read from its batch.
 type unread struct {
-	copy  *stamp.Copy
+	outcome.Unread
 	batch []byte
 	chunk *frame.Chunk // the memory in which batch lies; nil for none
 }
@@ -29,12 +27,8 @@ func (s *session) miss(p *pending) (all []unread) {
 
 // missOne is miss for one batch.
 func (s *session) missOne(p *pending, i int) []unread {
-	st := &p.stamps[i]
-	c := s.proxy.receipts.missed(st)
-	if st.intent != nil { // the journal has it now, and may forget it before the batch is written
-		s.intents = slices.DeleteFunc(s.intents, func(in *journal.Intent) bool { return in == st.intent })
-	}
-	if c == nil {
+	u, opened := s.proxy.receipts.Missed(&p.stamps[i].Batch)
+	if !opened {
 		return nil
 	}
 	if len(p.records) == 0 {
@@ -49,12 +43,12 @@ func (s *session) missOne(p *pending, i int) []unread {
 	if p.chunk != nil {
 		p.chunk.Retain()
 	}
-	return []unread{{c, p.records[i], p.chunk}}
+	return []unread{{u, p.records[i], p.chunk}}
 }
 
 func (s *session) readMissed(all []unread) {
 	for _, u := range all {
-		s.proxy.receipts.read(u.copy, u.batch)
+		s.proxy.receipts.Read(u.Unread, u.batch)
 		if u.chunk != nil {
 			u.chunk.Release()
 		}
@@ -84,12 +78,10 @@ func (s *session) clientEnds(arrived int64) {
 		return
 	}
 	client := s.who.Load().place
-	s.proxy.receipts.begins(client)
-	defer s.proxy.receipts.ended(client)
+	s.proxy.receipts.Ending(client)
+	defer s.proxy.receipts.Ended(client)
 	s.out.mu.Lock()
-	s.noting.Lock() // until the intents that were taken from s.intents are written
 	s.mu.Lock()
-	s.noting.Unlock()
 	if s.out.ended.Swap(true) {
 		s.mu.Unlock()
 		s.out.mu.Unlock()
@@ -120,7 +112,7 @@ func (s *session) clientEnds(arrived int64) {
 // returnClaims gives back the claims of a batch that isn't in the queue yet; mu is held.
 func (s *session) returnClaims(st *stamped) {
 	if st.Claims != nil {
-		s.proxy.receipts.undo(st.Claims, nil)
+		s.proxy.receipts.Undo(st.Claims, nil)
 		st.Claims = nil
 	}
 }

@@ -151,16 +151,14 @@ func (s *session) noteTold() {
 	if s.proxy.cfg.Journal == nil || s.out.size == 0 {
 		return
 	}
-	var n notes
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for i := s.out.told.size - 1; i >= 0 && s.out.told.at(i).upTo > s.out.written.Load(); i-- {
 		p := s.out.told.at(i)
 		for j := range p.stamps {
-			s.proxy.receipts.telling(&p.stamps[j], &n)
+			s.proxy.receipts.Telling(&p.stamps[j].Batch)
 		}
 	}
-	s.mu.Unlock()
-	s.proxy.receipts.note(&n)
 }
 
 // forgetArrived lets go of the requests whose answers have arrived.
@@ -184,7 +182,7 @@ func (s *session) letGoTold(upTo int64) {
 	s.mu.Unlock()
 	for p := list; p != nil; p = p.spent {
 		for i := range p.stamps {
-			s.proxy.receipts.told(&p.stamps[i])
+			s.proxy.receipts.Told(&p.stamps[i].Batch)
 		}
 	}
 	s.letGoAll(list)

@@ -303,6 +303,7 @@ func TestLongUser(t *testing.T) {
 	r, _ := passingRig(t)
 	c := r.dial(t)
 	c.ask(handshake(1, "PLAIN"))
+	nobody := placeOf("", "test", loopback)
 	release := make(chan struct{})
 	r.broker.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.SleepControl(func() { <-release })
@@ -312,7 +313,12 @@ func TestLongUser(t *testing.T) {
 	c.send(kmsg.NewPtrApiVersionsRequest())
 	kept := 0
 	eventually(t, "the user is known", func() bool {
-		kept = r.sum(func(s *session) int { return len(s.who.Load().place) })
+		kept = r.sum(func(s *session) int {
+			if s.who.Load().place == nobody {
+				return 0
+			}
+			return len(s.reader.user)
+		})
 		return kept > 100
 	})
 	if close(release); kept > 1000 {

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // stampable reports whether batch i has no producer id and can get one. It can't if it is
@@ -129,7 +129,7 @@ func (s *requests) withoutStamps(p *pending, err error) error {
 // unstamp undoes what was decided on a batch that is not sent after all; mu is held.
 func (s *requests) unstamp(st *stamped) {
 	if st.Claims != nil || st.Copy != nil {
-		s.proxy.receipts.undo(st.Claims, st.Copy)
+		s.proxy.receipts.Undo(st.Claims, st.Copy)
 	}
 	st.leave()
 }
@@ -185,7 +185,6 @@ func (s *requests) stamp(p *pending, i int) error {
 	st.seal(b, part.Batch.RecordCount)
 	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First
 	st.Sent, p.batches[i].fate = true, fateStamped
-	s.intend(part, st, b)
 	return nil
 }
 
@@ -220,20 +219,30 @@ func (s *requests) takeLane(st *stamped, keyed bool) error {
 	}
 }
 
-// intend creates the journal's entry for a stamped batch, if there is a journal.
-func (s *requests) intend(part *wire.ProducePartition, st *stamped, b []byte) {
+// noteSent notes in the journal which stamped batches of p are about to go upstream; mu is held.
+func (s *requests) noteSent(p *pending) {
 	j := s.proxy.cfg.Journal
-	if j == nil {
+	if j == nil || len(p.stamps) == 0 {
 		return
 	}
-	if st.records == nil {
-		// If the batch can't be decoded, the broker will refuse it.
-		st.records, _ = s.proxy.receipts.digest(b)
+	// The next requests are read right into the journal, unless one of them may hold a password.
+	ownLogin := s.saslSeen.Load()
+	if s.in.Memory == nil && !ownLogin {
+		s.in.Memory = j.Chunk
 	}
-	st.intent = &journal.Intent{
-		ID: j.NewID(), At: time.Now().UnixMilli(), Client: st.Place.Client,
-		Topic: s.topics.name(part.Topic, part.TopicID), TopicID: s.topics.id(part.Topic, part.TopicID), Partition: part.Index,
-		ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, Records: st.records,
+	// A client on another machine may come back through another Oncegate, and write newer values.
+	again := s.host == loopback && !ownLogin
+	now := time.Now().UnixMilli()
+	topic, of := outcome.Topic{}, -1
+	for i := range p.stamps {
+		st, part := &p.stamps[i], &s.produce.Partitions[i]
+		if p.batches[i].fate != fateStamped || st.Refilled() { // the older batch in that slot has its note
+			continue
+		}
+		if part.TopicIndex != of {
+			topic, of = s.topics.describe(part.Topic, part.TopicID), part.TopicIndex
+		}
+		s.proxy.receipts.Sending(&st.Batch, topic, now, again, s.produce.Records(p.request[frame.LengthPrefix:], i), p.chunk)
 	}
 }
 

@@ -286,12 +286,8 @@ func (s *requests) enqueueParts(p *pending) error {
 			return errOvertaken
 		}
 	}
+	s.noteSent(p)
 	missed := s.push(p)
-	for i := range p.stamps {
-		if in := p.stamps[i].intent; in != nil && p.stamps[i].Copy == nil {
-			s.intents = append(s.intents, in)
-		}
-	}
 	s.watch.queued(p)
 	s.follow(p)
 	s.unsent = frame.Append(s.unsent, p.sent)

@@ -5,7 +5,7 @@
 // (produce.go; plain.go for batches without a producer id). What is new goes to the broker
 // (uplink.go). If that connection breaks, it is repaired where this is safe. Answers come back
 // in the order of the requests (answers.go), and go to the client (outbox.go). windows.go and
-// receipts.go connect the pure cores in dedup and dedup/stamp with the rest: they hold the
+// package outcome connect the pure cores in dedup and dedup/stamp with the rest: they hold the
 // locks and wake those that wait.
 package proxy
 
@@ -29,6 +29,7 @@ import (
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -63,14 +64,11 @@ type Config struct {
 	CacheBytes int64 // memory for idle producers
 	// Stamp gives batches without a producer id one of Oncegate's own.
 	Stamp      bool
-	InDoubtTTL time.Duration // how long a batch is remembered in case its client sends it again
-	// Journal records stamped batches; nil to keep them in memory only. Recovered is what it
-	// held when it was opened.
-	Journal   *journal.Journal
-	Recovered []journal.Entry
-	Keys      KeyConfig     // topics whose records are stored once by their key
-	Idle      time.Duration // windows that are unused for so long go to the cold tier
-	RaiseAcks bool          // send batches upstream with acks −1 instead of 1 if they may be sent twice
+	InDoubtTTL time.Duration    // how long a batch is remembered in case its client sends it again
+	Journal    *journal.Journal // keeps stamped batches in case the process is killed; nil for none
+	Keys       KeyConfig        // topics whose records are stored once by their key
+	Idle       time.Duration    // windows that are unused for so long go to the cold tier
+	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
 
 	// ClientIDs is the number of client ids for which retries and errors are counted
 	// separately. Others are counted as OtherClients.
@@ -108,7 +106,7 @@ type Proxy struct {
 	needlessLogged  atomic.Bool // see routeSASL
 	producers       producers
 	writers         writers
-	receipts        *receipts
+	receipts        *outcome.Receipts
 	keys            *keyStore // nil if no topic has keys
 	ends            *peer.Watch
 	contact         atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
@@ -153,7 +151,7 @@ func Start(cfg Config) (*Proxy, error) {
 		unread:   newBudget(cfg.MemoryBudget / unreadShare),
 		shares:   shares{byHost: make(map[string]*share)},
 		windows:  newWindows(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}),
-		receipts: newReceipts(&cfg),
+		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Log: cfg.Log}),
 		sessions: make(map[*session]struct{}),
 		writers:  writers{all: make(map[string]*writer)},
 		departed: departed{lines: make(lines), owners: make(map[int64]owner)},
@@ -166,7 +164,7 @@ func Start(cfg Config) (*Proxy, error) {
 	}
 	topics := newTopics()
 	p.topics.Store(topics)
-	p.receipts.recover(cfg.Recovered, topics)
+	left := p.receipts.Recover(topics.restore)
 	if p.ends, err = peer.NewWatch(); err != nil {
 		p.keys.close()
 		cancel()
@@ -189,6 +187,7 @@ func Start(cfg Config) (*Proxy, error) {
 	cfg.Dialer.Avoid(p.listeners.own)
 	p.ticking.Go(p.tick)
 	p.ticking.Go(p.rebuildKeys)
+	p.ticking.Go(func() { p.receipts.SendAgain(ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
 	go p.listeners.accept(p.listeners.bootstrap, newEndpoint(p, -1, ""))
 	return p, nil
 }
@@ -216,6 +215,9 @@ func (p *Proxy) seconds() uint32 { return p.coarse.Load() }
 // windowBytes is the memory that a producer's window takes, with its share of the map.
 const windowBytes = 175
 
+// trimEvery is how often the journal gives back the memory that it did not use, in seconds.
+const trimEvery = 10
+
 // tick runs once a second. It updates the coarse clock, gives idle windows away, looks after
 // the sessions, and ends old receipts.
 func (p *Proxy) tick() {
@@ -231,8 +233,11 @@ func (p *Proxy) tick() {
 		p.coarse.Store(now)
 		p.sweepWindows(now)
 		p.lookAfterSessions()
-		p.receipts.sweep(time.Now())
+		p.receipts.Sweep(time.Now())
 		p.keys.sweep(now, uint32(p.cfg.Idle/time.Second))
+		if p.cfg.Journal != nil && now%trimEvery == 0 {
+			p.cfg.Journal.Trim()
+		}
 	}
 }
 
@@ -360,11 +365,11 @@ func (p *Proxy) noteEnd(s *session) {
 	stamps := len(s.reader.producers) > 0
 	s.mu.Unlock()
 	if stamps {
-		p.receipts.begins(client)
+		p.receipts.Ending(client)
 	}
 	p.endings.Go(func() {
 		if stamps {
-			defer p.receipts.ended(client)
+			defer p.receipts.Ended(client)
 		}
 		s.clientEnds(s.arrived())
 	})

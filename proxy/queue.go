@@ -2,10 +2,9 @@ package proxy
 
 import (
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // reply is what to do with the answer to a request.
@@ -111,13 +110,11 @@ const (
 
 // stamped is what is known of a batch that has a producer id of Oncegate's own.
 type stamped struct {
-	stamp.Batch
+	outcome.Batch
 	producer *producer
 	lane     *lane
-	behind   int32           // the sequence that follows its last record
-	records  []stamp.Record  // the records that were sent; nil if nobody needed them
-	intent   *journal.Intent // its entry in the journal; nil without one
-	keyed    *keyed          // fateKeyed; receipts then know nothing of the batch
+	behind   int32  // the sequence that follows its last record
+	keyed    *keyed // fateKeyed; receipts then know nothing of the batch
 }
 
 // queue is a first-in first-out queue of pending requests. It reuses its memory.

@@ -3,20 +3,15 @@ package proxy
 import (
 	"encoding/binary"
 	"net"
-	"runtime"
 	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
-	"weak"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
-	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -123,23 +118,6 @@ func TestHandleChangesUnderARetry(t *testing.T) {
 	}
 }
 
-// A copy that was only open between two sweeps is freed.
-func TestEndedCopyGivesMemoryBack(t *testing.T) {
-	r := newReceipts(&Config{MemoryBudget: 1 << 20, Log: zap.NewNop()})
-	var ended weak.Pointer[stamp.Copy]
-	r.change(func(t *stamp.Table) {
-		c := t.Open(stamp.Place{}, stamp.Slot{}, stamp.Unknown, unknownOffset, 0)
-		t.Close(c)
-		ended = weak.Make(c)
-	})
-	r.sweep(time.Now())
-	runtime.GC()
-	if ended.Value() != nil {
-		t.Error("the copy is still in memory")
-	}
-	runtime.KeepAlive(r)
-}
-
 // The brokers have no topic ids, and a partition gets 70 MB a minute. A retry is still
 // recognised.
 func TestRetryOnABusyPartition(t *testing.T) {
@@ -164,38 +142,4 @@ func TestRetryOnABusyPartition(t *testing.T) {
 	eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	expect(t, "retry", r.dial(t).produce(req), []answerOf{{0, 0, others}})
 	expect(t, "log end", direct.end(0), others+1)
-}
-
-// Two clients each send one record of the same batch again, and both get their success at
-// once. After that, nothing of the batch is left in the journal, whichever entry is written
-// first. So after a restart, the next equal message is stored.
-func TestClaimsAreNotedInTheirOrder(t *testing.T) {
-	config := journal.Config{Dir: t.TempDir(), TTL: time.Minute, Log: zap.NewNop()}
-	j, _, err := journal.Open(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newReceipts(&Config{MemoryBudget: 1 << 20, Journal: j, Log: zap.NewNop()})
-	both := []stamp.Record{{Sum: 1}, {Sum: 2}}
-	r.missed(&stamped{
-		Batch:   stamp.Batch{Sent: true, State: stamp.Stored},
-		records: both, intent: &journal.Intent{ID: j.NewID(), At: time.Now().UnixMilli(), Records: both},
-	})
-	var told [2]notes
-	for i := range both {
-		v, _ := r.submit(stamp.Question{Records: both[i : i+1], Sure: true})
-		expect(t, "verdict", v.Kind, stamp.LeaveOut)
-		r.telling(&stamped{Batch: stamp.Batch{Claims: v.Claims}}, &told[i])
-	}
-	r.note(&told[1])
-	r.note(&told[0])
-	if err := j.Close(); err != nil {
-		t.Fatal(err)
-	}
-	j, left, err := journal.Open(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Close()
-	expect(t, "batches that may pay after a restart", len(left), 0)
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -279,8 +280,13 @@ func (s *requests) leave() {
 }
 
 func (s *requests) nameClient(id string) {
-	place := s.user + "\x00" + id + "\x00" + s.host
-	s.who.Store(&who{name: id, place: place, log: s.proxy.log.WithLazy(zap.String("client_id", id), zap.Stringer("client", s.client.RemoteAddr()), zap.Stringer("broker", s.endpoint))})
+	s.who.Store(&who{name: id, place: placeOf(s.user, id, s.host), log: s.proxy.log.WithLazy(zap.String("client_id", id), zap.Stringer("client", s.client.RemoteAddr()), zap.Stringer("broker", s.endpoint))})
+}
+
+// placeOf returns a digest that names a client. So the journal holds no names of users.
+func placeOf(user, id, host string) string {
+	sum := sha256.Sum256([]byte(user + "\x00" + id + "\x00" + host))
+	return string(sum[:16])
 }
 
 // replyFor returns what to do with the answer to a request other than Produce.

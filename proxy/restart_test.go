@@ -1,10 +1,10 @@
 package proxy
 
 import (
+	"net"
 	"os"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,12 +21,12 @@ type journaled struct {
 
 func newJournaled(t *testing.T, broker *kfake.Cluster, dir string, change ...func(*Config)) *journaled {
 	t.Helper()
-	j, entries, err := journal.Open(journal.Config{Dir: dir, TTL: time.Minute, Log: zap.NewNop()})
+	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { j.Close() })
-	return &journaled{newRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *Config) { c.Journal, c.Recovered = j, entries })...), dir}
+	return &journaled{newRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *Config) { c.Journal = j })...), dir}
 }
 
 // kill starts another proxy with a copy of the journal, as if the process had been killed now.
@@ -43,15 +43,14 @@ func (r *journaled) kill(t *testing.T) *journaled {
 // again, in some form. They are stored once.
 func TestKilledWithABatchInFlight(t *testing.T) {
 	for name, c := range map[string]struct {
-		retry   testBatch
-		offset  int64
-		end     int64
-		without int64 // the log end if the batch had not arrived
+		retry  testBatch
+		offset int64
+		end    int64
 	}{
-		"same bytes":           {plain(0, "ab", 7), 0, 2, 2},
-		"other timestamps":     {plain(0, "ab", 9), 0, 2, 2},
-		"joined with new ones": {plain(0, "abc", 7), 0, 3, 3},
-		"a part":               {plain(0, "a", 7), 0, 2, 1},
+		"same bytes":           {plain(0, "ab", 7), 0, 2},
+		"other timestamps":     {plain(0, "ab", 9), 0, 2},
+		"joined with new ones": {plain(0, "abc", 7), 0, 3},
+		"a part":               {plain(0, "a", 7), 0, 2},
 	} {
 		for _, stored := range []bool{true, false} {
 			t.Run(name+map[bool]string{true: ", stored", false: ", lost"}[stored], func(t *testing.T) {
@@ -78,15 +77,73 @@ func TestKilledWithABatchInFlight(t *testing.T) {
 				client.receive(produceRequest(9, 1), id)
 				client = second.dial(t)
 				expect(t, "retry", client.produce(produceRequest(9, 1, c.retry)), []answerOf{{0, 0, c.offset}})
-				want := c.end
-				if !stored {
-					want = c.without
-				}
-				expect(t, "log end", client.end(0), want)
-				expect(t, "others go on", client.produce(produceRequest(9, 1, plain(0, "x", 20)))[0].offset, want)
+				expect(t, "log end", client.end(0), c.end)
+				expect(t, "others go on", client.produce(produceRequest(9, 1, plain(0, "x", 20)))[0].offset, c.end)
 			})
 		}
 	}
+}
+
+// Oncegate is killed while batches are in flight, and their clients never come back. The next
+// process stores them by itself, in their order, before anything newer of the same client. That also
+// works if it is killed before it has done so.
+func TestBatchesOfClientsThatAreGone(t *testing.T) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+		for {
+			request, err := readFrame(client)
+			if err != nil {
+				return
+			}
+			if request[1] == byte(kmsg.Produce) {
+				continue // it is lost
+			}
+			if !writeFrame(server, request) {
+				return
+			}
+			answer, err := readFrame(server)
+			if err != nil || !writeFrame(client, answer) {
+				return
+			}
+		}
+	})
+	config := journal.Config{Dir: t.TempDir(), Size: 1 << 20, Log: zap.NewNop()}
+	j, err := journal.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { j.Close() })
+	first := &journaled{newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Journal = j }), config.Dir}
+	first.addr = first.Addr().String()
+	c := first.dial(t)
+	for _, records := range []string{"a", "bc", "d"} {
+		c.send(produceRequest(9, 1, plain(0, records, 7)))
+	}
+	eventually(t, "all are on their way", func() bool { return j.Pending() == 3 })
+	var refused atomic.Int32
+	var ready atomic.Bool
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		if ready.Load() {
+			return nil, nil, false
+		}
+		refused.Add(1)
+		return refusal(req, codeNotEnoughReplicas), nil, true
+	})
+	second := first.kill(t)
+	eventually(t, "the next process sends them again", func() bool { return refused.Load() > 0 })
+	third := second.kill(t)
+	ready.Store(true)
+	expect(t, "a newer message", third.dial(t).produce(produceRequest(9, 1, plain(0, "x", 20))), []answerOf{{0, 0, 4}})
+	var stored []string
+	for _, r := range third.readLog(t, 5) {
+		stored = append(stored, string(r.Value))
+	}
+	expect(t, "log", stored, []string{"a", "b", "c", "d", "x"})
 }
 
 // The retry was written into the slot of a batch that an earlier process had left. A second

@@ -1,12 +1,11 @@
 package proxy
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
-	"go.uber.org/zap"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
@@ -22,7 +21,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	if sure {
 		st.Place.Topic = s.topics.handle(part.Topic, part.TopicID)
 	}
-	if !receipts.knows(st.Place) {
+	if !receipts.Knows(st.Place) {
 		return nil, nil
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
@@ -33,7 +32,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	if wire.SumBatch(b) != part.Batch.CRC {
 		return nil, nil // it was damaged on its way: the broker will refuse it
 	}
-	digests, err := receipts.digest(b)
+	digests, err := receipts.Digest(b)
 	if err != nil {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // it is too large to look into
@@ -44,10 +43,10 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	// recognised by its name. The log tells whether it holds the copies.
 	var found []*stamp.Copy
 	for {
-		v, changed := receipts.submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.out.gone.Load(), Sure: sure})
+		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.out.gone.Load(), Sure: sure})
 		switch v.Kind {
 		case stamp.New:
-			st.records = digests
+			st.Records = digests
 			return nil, nil
 		case stamp.Drop:
 			p.batches[i].answerLocally(failure(codeRequestTimedOut))
@@ -75,7 +74,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 				all := slices.DeleteFunc(copiesOf(v.Claims), func(c *stamp.Copy) bool { return slices.Contains(found, c) })
 				if len(all) > 0 {
 					s.sureOf = -1
-					receipts.undo(v.Claims, nil)
+					receipts.Undo(v.Claims, nil)
 					for _, c := range all {
 						if err := s.search(i, c); err != nil {
 							return nil, err
@@ -97,7 +96,8 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 				return nil, nil
 			}
 			s.sureOf = -1 // this takes a while
-			if code, err := s.fill(i, b, v); err != nil || code != codeNone {
+			write := func(some []byte) (*kmsg.ProduceResponseTopicPartition, error) { return s.ask(i, some) }
+			if code, err := receipts.Fill(v, b, write); err != nil || code != codeNone {
 				p.batches[i].answerLocally(failure(code))
 				return nil, err
 			}
@@ -117,29 +117,29 @@ func (s *requests) replaceValues(request []byte, i int) {
 	if s.writer.plain.Load() { // it may have closed such a connection just now
 		s.proxy.ends.Look()
 	}
-	if receipts.busy.Load() == 0 || part.Problem != wire.BatchOK {
+	if receipts.Empty() || part.Problem != wire.BatchOK {
 		return
 	}
 	at := stamp.Place{Client: s.who.Load().place, Topic: s.topics.known(part.Topic, part.TopicID), Partition: part.Index}
-	if at.Topic == 0 || !receipts.knows(at) {
+	if at.Topic == 0 || !receipts.Knows(at) {
 		return
 	}
-	digests, _ := receipts.digest(s.produce.Records(request[frame.LengthPrefix:], i)) // nil if it can't be read
+	digests, _ := receipts.Digest(s.produce.Records(request[frame.LengthPrefix:], i)) // nil if it can't be read
 	s.replaceOlder(at, digests)
 }
 
-// replaceOlder ends the receipts for older values of the records' keys. While the end of another
-// connection is being recorded, nobody knows which copies it leaves open, so it waits.
+// replaceOlder ends the receipts for older values of the records' keys. It waits until it is known
+// what an ended connection, or an earlier process, has left open.
 func (s *requests) replaceOlder(at stamp.Place, digests []stamp.Record) {
 	timer := time.NewTimer(s.proxy.cfg.GiveUp)
 	defer timer.Stop()
 	for !s.out.gone.Load() {
-		changed := s.proxy.receipts.recorded(at.Client)
+		changed := s.proxy.receipts.Unsettled(at)
 		if changed == nil || s.await(changed, timer.C) != nil {
 			break
 		}
 	}
-	s.proxy.receipts.change(func(t *stamp.Table) { t.Replace(at, digests) })
+	s.proxy.receipts.Replace(at, digests)
 }
 
 // confirmTopic asks the brokers whether the topic of batch i is still the one that its open
@@ -195,11 +195,11 @@ func (s *requests) answerClaims(p *pending, i int, claims []stamp.Claim, digests
 	s.proxy.stats.RecordsLeftOut.Add(uint64(len(claims) - len(left)))
 	if len(left) == 0 { // count does the rest
 		a := failure(codeNone)
-		a.BaseOffset = s.proxy.receipts.offset(claims, unknownOffset)
+		a.BaseOffset = s.proxy.receipts.Offset(claims, unknownOffset)
 		p.batches[i].answerLocally(a)
 		return nil, nil
 	}
-	st.records = left
+	st.Records = left
 	s.proxy.stats.PartlyLeftOut.Add(1)
 	s.proxy.stats.Clients.retried(s.name())
 	part := &s.produce.Partitions[i]
@@ -211,72 +211,13 @@ func (s *requests) answerClaims(p *pending, i int, claims []stamp.Claim, digests
 	return decoded.Subset(func(at int) bool { return claims[at].Copy == nil })
 }
 
-// fill writes the claimed records of batch i into the slot of an older batch, and reports the
-// broker's answer to the core. If it returns an error code, the client gets that.
-func (s *requests) fill(i int, b []byte, v stamp.Verdict) (code int16, err error) {
-	receipts := s.proxy.receipts
-	learn := func(state stamp.State, offset int64) {
-		receipts.change(func(t *stamp.Table) { t.Filled(v, state, offset) })
-	}
-	decoded, err := records.Decode(b)
-	if err != nil {
-		return codeNone, err
-	}
-	some, err := decoded.Subset(func(at int) bool { return v.Claims[at].Copy != nil })
-	if err != nil {
-		return codeNone, err
-	}
-	wire.StampBatch(some, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
-	answer, err := s.ask(i, some)
-	switch {
-	case err != nil:
-		learn(stamp.Unknown, unknownOffset)
-		return codeNone, err
-	case answer.ErrorCode == codeNone && answer.BaseOffset >= 0 && answer.BaseOffset < answer.LogStartOffset: // deleted since
-		receipts.change(func(t *stamp.Table) { t.Close(v.Copy) })
-		return codeNone, nil
-	case answer.ErrorCode == codeNone || answer.ErrorCode == codeDuplicateSequence:
-		learn(stamp.Stored, answer.BaseOffset)
-		return codeNone, nil
-	case aboutSequences(answer.ErrorCode):
-		learn(stamp.Taken, unknownOffset)
-		return codeNone, nil
-	}
-	learn(stamp.Unknown, unknownOffset)
-	return answer.ErrorCode, nil
-}
-
-// search looks in the log for what fills the slot of an older batch. If no broker answers, it
-// returns an error, and the client has to send the batch again. If Oncegate can't read the log
-// at all, the records count as new.
+// search looks in the log for what fills the slot of an older batch, in the topic of batch i.
 func (s *requests) search(i int, c *stamp.Copy) error {
 	part := &s.produce.Partitions[i]
-	receipts, topic := s.proxy.receipts, s.topics.name(part.Topic, part.TopicID)
 	s.flush()
-	state, from := receipts.heard(c)
 	find := s.proxy.cfg.Cluster.FindBatch
 	if s.saslSeen.Load() { // only the client may read the log
 		find = s.findBatch
 	}
-	offset, batch, err := find(s.ctx, topic, part.Index, c.Slot.ProducerID, c.Slot.Epoch, c.Slot.First, from, time.UnixMilli(c.Oldest()).Add(-s.proxy.cfg.GiveUp))
-	if err != nil {
-		if s.ctx.Err() != nil || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !receipts.searchedInVain(c) {
-			return err
-		}
-		s.log().Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
-			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
-	}
-	if err == nil && batch == nil && state == stamp.Taken && !receipts.searchedInVain(c) {
-		return errNotCommitted
-	}
-	var held []stamp.Record
-	if batch != nil {
-		held, _ = receipts.digest(batch) // nil if the log is compacted and some records are gone: newer values of their keys are stored
-	}
-	receipts.change(func(t *stamp.Table) { t.Find(c, held, offset) })
-	return nil
+	return s.proxy.receipts.Search(s.ctx, c, s.topics.name(part.Topic, part.TopicID), find, s.log())
 }
-
-// errNotCommitted means that the leader has a batch which can't be read yet, because too few
-// replicas have it.
-var errNotCommitted = errors.New("the leader has the batch, but not all in-sync replicas have it yet")

@@ -12,7 +12,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -23,7 +22,7 @@ import (
 // answers reads the broker's answers, learns from them, and writes to the client. The queue of
 // pending requests connects them.
 //
-// Lock order: up.mu, out.mu, noting, mu, then a window shard's or the receipts'.
+// Lock order: up.mu, out.mu, mu, then a window shard's or the receipts'.
 type session struct {
 	proxy    *Proxy
 	endpoint *endpoint
@@ -44,14 +43,11 @@ type session struct {
 	out    outbox
 	watch  stopwatch
 
-	noting sync.Mutex // held while intents are written to the journal
-
 	mu        sync.Mutex // guards what follows
 	pending   queue
-	deciding  *pending          // a request that has claimed copies and is not in the queue yet
-	unsent    [][]byte          // requests that are gathered but not written upstream yet
-	intents   []*journal.Intent // of unsent; the journal gets them before the broker gets the batches
-	unheard   bool              // the last forwarded request gets no answer (acks=0)
+	deciding  *pending // a request that has claimed copies and is not in the queue yet
+	unsent    [][]byte // requests that are gathered but not written upstream yet
+	unheard   bool     // the last forwarded request gets no answer (acks=0)
 	free      []*pending
 	inputDone bool  // no more requests will come
 	heard     int64 // number of answers from the broker

@@ -7,6 +7,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 const (
@@ -33,14 +34,14 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		defer s.mu.Unlock()
 		b.fate = fateSettled
 		st.free(true)
-		receipts.answered(st, stamp.Stored, offset)
+		receipts.Answered(&st.Batch, stamp.Stored, offset)
 		if s.lanesWanted.CompareAndSwap(true, false) {
 			s.wakeUp()
 		}
 		if told.ErrorCode != codeNone || st.isPartial() {
 			b.reword(codeNone)
 			if b.answer.BaseOffset = offset; st.isPartial() && offset >= 0 {
-				b.answer.BaseOffset = receipts.offset(st.Claims, offset)
+				b.answer.BaseOffset = receipts.Offset(st.Claims, offset)
 			}
 		}
 		return
@@ -50,23 +51,23 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 	switch {
 	case deleted:
 		st.spoil()
-		receipts.change(func(t *stamp.Table) { t.Close(st.Copy) })
-	case aboutSequences(code) && (p.resent || st.Refilled()):
+		receipts.Deleted(st.Copy)
+	case outcome.AboutSequences(code) && (p.resent || st.Refilled()):
 		st.spoil()
-		receipts.answered(st, stamp.Taken, unknownOffset)
-	case aboutSequences(code):
+		receipts.Answered(&st.Batch, stamp.Taken, unknownOffset)
+	case outcome.AboutSequences(code):
 		s.log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", code), zap.Int64("producer_id", st.Slot.ProducerID))
 		st.spoil()
-		receipts.refused(st)
+		receipts.Refused(&st.Batch)
 	case p.resent || !wire.NeverStored(code):
 		st.spoil()
-		receipts.answered(st, stamp.Unknown, unknownOffset)
+		receipts.Answered(&st.Batch, stamp.Unknown, unknownOffset)
 	default:
 		if st.Copy != nil { // a retry may have gone into the slot
 			st.spoil()
 		}
 		st.free(false)
-		receipts.refused(st)
+		receipts.Refused(&st.Batch)
 	}
 	if s.lanesWanted.CompareAndSwap(true, false) {
 		s.wakeUp()
@@ -81,7 +82,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		s.stopStamping("they refuse batches with a producer id from the client's user")
 		b.reword(codeNotEnoughReplicas)
 	}
-	if aboutSequences(code) || deleted {
+	if outcome.AboutSequences(code) || deleted {
 		b.reword(codeNotEnoughReplicas)
 	}
 }
@@ -93,28 +94,18 @@ func (st *stamped) isPartial() bool { return st.Claims != nil && !st.Refilled() 
 // to get a success for the new ones. Usually nothing is open, and this costs nothing.
 func (s *answers) acknowledge(p *pending, i int, offset int64) {
 	st := &p.stamps[i]
-	if offset < 0 || s.out.gone.Load() || !s.proxy.receipts.knows(st.Place) {
+	if offset < 0 || s.out.gone.Load() || !s.proxy.receipts.Knows(st.Place) {
 		return
 	}
-	sent := st.records
+	sent := st.Records
 	if sent == nil {
 		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
 			return
 		}
 		var err error
-		if sent, err = s.proxy.receipts.digest(s.asked.Records(p.request[frame.LengthPrefix:], i)); err != nil {
+		if sent, err = s.proxy.receipts.Digest(s.asked.Records(p.request[frame.LengthPrefix:], i)); err != nil {
 			return
 		}
 	}
-	s.proxy.receipts.change(func(t *stamp.Table) { t.Acknowledge(st.Place, sent, offset) })
-}
-
-// aboutSequences reports whether an error is about producer ids or sequences. It means nothing
-// to a client that has none.
-func aboutSequences(code int16) bool {
-	switch code {
-	case dedup.CodeOutOfOrderSequence, dedup.CodeInvalidProducerEpoch, dedup.CodeUnknownProducerID:
-		return true
-	}
-	return false
+	s.proxy.receipts.Acknowledge(st.Place, sent, offset)
 }

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -62,7 +61,7 @@ func TestLateRefusalWhileAPartIsWritten(t *testing.T) {
 // client sends the message again. It must be stored once.
 func TestKilledAfterALateRefusal(t *testing.T) {
 	dir := t.TempDir()
-	j, _, err := journal.Open(journal.Config{Dir: dir, TTL: time.Minute, Log: zap.NewNop()})
+	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

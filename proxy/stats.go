@@ -73,7 +73,7 @@ func (p *Proxy) WindowStats() dedup.Stats { return p.windows.stats() }
 
 // OpenCopies returns how many stamped batches are open: their clients surely have no success
 // for them, and may send them again.
-func (p *Proxy) OpenCopies() int { return p.receipts.open() }
+func (p *Proxy) OpenCopies() int { return p.receipts.Open() }
 
 // InFlight returns how many Produce requests wait for the broker's answer.
 func (p *Proxy) InFlight() (n int) {

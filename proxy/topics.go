@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // topics gives every incarnation of a topic a handle. Produce requests name a topic by name up
@@ -208,6 +209,25 @@ func (t *topics) id(name []byte, id [16]byte) [16]byte {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byName[string(name)].id
+}
+
+// describe returns the name and the id of a topic, as far as they are known.
+func (t *topics) describe(name []byte, id [16]byte) outcome.Topic {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if len(name) == 0 {
+		return outcome.Topic{Name: t.byID[id].name, ID: id}
+	}
+	if known, ok := t.byName[string(name)]; ok {
+		return outcome.Topic{Name: t.live[known.handle], ID: known.id}
+	}
+	return outcome.Topic{Name: string(name)}
+}
+
+// restore returns the handle of a topic that an earlier process has described.
+func (t *topics) restore(topic outcome.Topic) uint32 {
+	t.learn(topic.Name, topic.ID)
+	return t.handle([]byte(topic.Name), topic.ID)
 }
 
 // newHandle makes room for a topic whose name has so many bytes; mu is held.

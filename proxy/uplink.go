@@ -43,7 +43,6 @@ func (s *session) flushUpstream() {
 	s.unsent, s.up.writing = s.up.writing[:0], segments
 	s.renewal.unwritten = 0
 	s.mu.Unlock()
-	s.noteIntents()
 	if _, err := frame.Write(s.up.conn, segments, &s.up.buffers); err != nil {
 		s.up.conn.Close()
 	}
@@ -85,21 +84,6 @@ func (s *session) connectOnce() error {
 	}
 	s.kill()
 	return err
-}
-
-// noteIntents writes to the journal which stamped batches are about to go upstream. It must
-// run before they are sent. Their outcome is noted later.
-func (s *session) noteIntents() {
-	if s.proxy.cfg.Journal == nil {
-		return
-	}
-	s.noting.Lock()
-	defer s.noting.Unlock()
-	s.mu.Lock()
-	intents := s.intents
-	s.intents = nil
-	s.mu.Unlock()
-	s.proxy.receipts.note(&notes{intents: intents})
 }
 
 // connect opens the session's first upstream connection; up.mu is held.
@@ -294,7 +278,6 @@ func (s *session) sendAgain(up net.Conn, ends time.Time) error {
 	s.watch.forward(s.proxy)
 	s.adopt(up, ends)
 	s.mu.Unlock()
-	s.noteIntents()
 	s.proxy.stats.Resent.Add(uint64(len(segments)))
 	_, err := frame.Write(up, segments, &s.up.buffers)
 	return err

@@ -46,11 +46,11 @@ func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
 	c, direct := r.dial(t), r.direct(t)
 	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{}})
 	client := r.theSession(t).who.Load().place
-	r.receipts.begins(client)
+	r.receipts.Ending(client)
 	c.send(produceValue(0, "2", -1, 0))
 	time.Sleep(100 * time.Millisecond)
 	expect(t, "log end", direct.end(0), 1)
-	r.receipts.ended(client)
+	r.receipts.Ended(client)
 	eventually(t, "k=2 is stored", func() bool { return direct.end(0) == 2 })
 }
 

@@ -41,6 +41,25 @@ func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch [
 	return 0, 0, fmt.Errorf("can't write to %s/%d: broker %v did not answer for this partition", topic, index, log.conn.RemoteAddr())
 }
 
+// HasTopic reports whether a topic is the one with this id. It asks the leader of a partition: another
+// broker may not know yet that the topic was deleted and created again.
+func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [16]byte) (bool, error) {
+	log, err := c.readLog(ctx, topic, index)
+	if err != nil {
+		return false, err
+	}
+	defer log.close()
+	answer, err := log.ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
+	if err != nil {
+		return false, err
+	}
+	t := &answer.(*kmsg.MetadataResponse).Topics[0]
+	if t.ErrorCode != 0 {
+		return false, sarama.KError(t.ErrorCode)
+	}
+	return t.TopicID == id, nil
+}
+
 // End returns the offset of a partition's next record. What is written from now on has this
 // offset or a later one.
 func (c *Cluster) End(topic string, index int32) (int64, error) {

@@ -28,7 +28,7 @@ container:
     seccompProfile:
       type: RuntimeDefault
   state:
-    sizeLimit: 256Mi
+    sizeLimit: 400Mi
 
 sidecar:
   listenPort: 9092

@@ -52,7 +52,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
-	noted, entries, err := openJournal(cfg, log)
+	noted, err := openJournal(cfg, log)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err := shareKeys(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
-	settings.Journal, settings.Recovered = noted, entries
+	settings.Journal = noted
 	if settings.Network, err = clientNetwork(cfg, log); err != nil {
 		return err
 	}
@@ -166,15 +166,16 @@ func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.
 }
 
 // openJournal opens the journal. It returns nil if the settings ask for none.
-func openJournal(cfg *config.Config, log *zap.Logger) (*journal.Journal, []journal.Entry, error) {
+func openJournal(cfg *config.Config, log *zap.Logger) (*journal.Journal, error) {
 	if !bool(cfg.Stamp) || cfg.StateDir == "" {
-		return nil, nil, nil
+		return nil, nil
 	}
-	j, entries, err := journal.Open(journal.Config{Dir: cfg.StateDir, Fsync: bool(cfg.StateFsync), TTL: cfg.InDoubtTTL, Log: log})
+	// Requests stay in memory until their answers have arrived. That takes up to an eighth more.
+	j, err := journal.Open(journal.Config{Dir: cfg.StateDir, Size: int64(cfg.MemoryBudgetBytes + cfg.MemoryBudgetBytes/8), Log: log})
 	if err != nil {
-		return nil, nil, fmt.Errorf("STATE_DIR=%s can't be used: %w", cfg.StateDir, err)
+		return nil, fmt.Errorf("STATE_DIR=%s can't be used: %w", cfg.StateDir, err)
 	}
-	return j, entries, nil
+	return j, nil
 }
 
 func newLogger(cfg *config.Config, w io.Writer) *zap.Logger {

@@ -102,6 +102,7 @@ func (t *Table) Return(claims []Claim) {
 	for _, one := range claims {
 		if one.Copy != nil && one.Copy.spent[one.At] == spent {
 			one.Copy.spent[one.At] = open
+			t.touch(one.Copy)
 		}
 	}
 }
@@ -114,7 +115,7 @@ func (t *Table) End(claims []Claim) {
 		}
 		if state := &one.Copy.spent[one.At]; *state != over {
 			*state = over
-			t.noteEnd(one.Copy)
+			t.touch(one.Copy)
 			if one.Copy.left--; one.Copy.left == 0 {
 				t.Close(one.Copy)
 			}

@@ -109,17 +109,8 @@ func (c *Copy) Oldest() int64 {
 	return oldest
 }
 
-// Left returns the copy's records, with a zero Record for each that is not open any more. any
-// reports whether at least one is open.
-func (c *Copy) Left() (records []Record, any bool) {
-	records = make([]Record, len(c.Records))
-	for i, r := range c.Records {
-		if !c.gone && c.spent[i] == open {
-			records[i], any = r, true
-		}
-	}
-	return records, any
-}
+// Since returns when the copy was opened.
+func (c *Copy) Since() int64 { return c.since }
 
 // spending is the state of the receipt for one record.
 type spending uint8
@@ -146,3 +137,9 @@ func (c Claim) Offset() int64 {
 	}
 	return c.Copy.Offset + int64(c.At)
 }
+
+// IsOpen reports whether the record may pay for a success.
+func (c Claim) IsOpen() bool { return c.Copy.spent[c.At] == open }
+
+// IsSpent reports whether the record pays for a success that its client may still miss.
+func (c Claim) IsSpent() bool { return c.Copy.spent[c.At] == spent }

@@ -77,11 +77,11 @@ func (t *Table) Submit(q Question) Verdict {
 	case copy.State == OnTheWay:
 		// The copy's broker may hang. Either another broker leads by now, or this one drops
 		// the batch that comes second.
-		return fill(copy, claims)
+		return t.fill(copy, claims)
 	case copy.State == Taken:
 		return Verdict{Kind: Search, Copy: copy}
 	case copy.State == Unknown:
-		return fill(copy, claims)
+		return t.fill(copy, claims)
 	}
 	t.supersede(p, written, claims)
 	spend(claims)
@@ -142,7 +142,7 @@ func (p *place) whole(batch []Record) (best *Copy) {
 // youngest, and the first of those that are equally old.
 func (p *place) find(r Record, taken map[Claim]struct{}, from map[uint64]int) (best Claim, ok bool) {
 	all := p.byRecord[r.Sum]
-	usedUp := func(c Claim) bool { _, is := taken[c]; return is || !c.isOpen() }
+	usedUp := func(c Claim) bool { _, is := taken[c]; return is || !c.IsOpen() }
 	begin := from[r.Sum]
 	for begin < len(all) && usedUp(all[begin]) {
 		begin++
@@ -179,7 +179,6 @@ func (w write) before(c Claim) bool {
 }
 
 func (c Claim) record() *Record { return &c.Copy.Records[c.At] }
-func (c Claim) isOpen() bool    { return c.Copy.spent[c.At] == open }
 
 // Acknowledge records that a client is about to get a success for a batch that was stored at
 // this offset. It is for batches that were not submitted, because nothing was open when they
@@ -247,7 +246,7 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 
 // fill decides which of a copy's claimed records are written into its slot again: those that
 // come in their old order.
-func fill(c *Copy, claims []Claim) Verdict {
+func (t *Table) fill(c *Copy, claims []Claim) Verdict {
 	var again []int
 	picked := make([]Claim, len(claims))
 	for i, one := range claims {
@@ -260,6 +259,7 @@ func fill(c *Copy, claims []Claim) Verdict {
 	switch {
 	case len(again) < len(c.Records):
 		c.again, c.unsure, c.partly = again, c.partly, true
+		t.touch(c)
 	case len(again) == len(claims):
 		spend(picked)
 		v.Whole, c.refilled = true, true

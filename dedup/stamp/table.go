@@ -4,11 +4,11 @@ import "slices"
 
 // Table holds the open copies of all clients.
 type Table struct {
-	places map[Place]*place
-	oldest []*Copy // all copies in the order in which they were opened; some have left the table
-	copies int     // open copies
-	size   int     // number of records held, plus the number of copies
-	ended  []*Copy // copies that lost a receipt since the last call of Ended
+	places  map[Place]*place
+	oldest  []*Copy // all copies in the order in which they were opened; some have left the table
+	copies  int     // open copies
+	size    int     // number of records held, plus the number of copies
+	changed []*Copy // since the last call of Changed
 }
 
 // place holds the open copies of one client on one partition.
@@ -25,19 +25,22 @@ func NewTable() *Table { return &Table{places: make(map[Place]*place)} }
 // Len returns how many copies are open.
 func (t *Table) Len() int { return t.copies }
 
-// Ended returns the copies that lost a receipt since the last call, so that the caller can
-// bring its journal up to date.
-func (t *Table) Ended() []*Copy {
-	ended := t.ended
-	t.ended = nil
-	return ended
+// Changed returns the copies that have changed since the last call, so that the caller can bring
+// its journal up to date.
+func (t *Table) Changed() []*Copy {
+	changed := t.changed
+	t.changed = nil
+	return changed
 }
 
-func (t *Table) noteEnd(c *Copy) {
-	if n := len(t.ended); n == 0 || t.ended[n-1] != c {
-		t.ended = append(t.ended, c)
+func (t *Table) touch(c *Copy) {
+	if n := len(t.changed); n == 0 || t.changed[n-1] != c {
+		t.changed = append(t.changed, c)
 	}
 }
+
+// Unread reports whether a place has copies whose records aren't known yet.
+func (t *Table) Unread(at Place) bool { return t.Knows(at) && t.places[at].unread > 0 }
 
 // Open adds a copy. The caller must then pass its records to Read. Until then, batches that
 // its client sends to the place have to wait. now is the time on the clock that Sweep uses.
@@ -56,7 +59,7 @@ func (t *Table) Open(at Place, slot Slot, state State, offset, now int64) *Copy 
 	return c
 }
 
-// Read sets the records of a copy. A zero Record stands for one whose receipt is over.
+// Read sets the records of a copy.
 func (t *Table) Read(c *Copy, records []Record) {
 	if c.gone {
 		return
@@ -66,15 +69,11 @@ func (t *Table) Read(c *Copy, records []Record) {
 		return
 	}
 	p := t.places[c.Place]
+	t.touch(c)
 	p.unread--
 	t.size += len(records)
 	c.Records, c.spent, c.left = records, make([]spending, len(records)), len(records)
 	for i, r := range records {
-		if r == (Record{}) {
-			c.spent[i] = over
-			c.left--
-			continue
-		}
 		p.byRecord[r.Sum] = append(p.byRecord[r.Sum], Claim{c, i})
 		if r.Key != 0 {
 			p.byKey[r.Key] = append(p.byKey[r.Key], Claim{c, i})
@@ -90,6 +89,7 @@ func (t *Table) Learn(c *Copy, state State, offset int64) {
 	if c.gone || c.State == Stored { // a late answer to another attempt changes nothing
 		return
 	}
+	t.touch(c)
 	written := c.again
 	if state == Stored && written != nil && c.unsure {
 		state = Taken
@@ -128,6 +128,7 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 		t.Close(c)
 		return
 	}
+	t.touch(c)
 	c.State, c.Offset = Stored, offset
 	where := make(map[uint64][]int32) // by Record.Sum: the positions in the slot
 	for at, r := range held {
@@ -169,7 +170,7 @@ func (t *Table) Close(c *Copy) {
 		return
 	}
 	c.gone = true
-	t.noteEnd(c)
+	t.touch(c)
 	t.size -= 1 + len(c.Records)
 	p := t.places[c.Place]
 	if c.Records == nil {

@@ -83,8 +83,8 @@ type Config struct {
 	IdempotencyStoreTLSServerName string   `env:"IDEMPOTENCY_STORE_TLS_SERVER_NAME" is:"host" unset:"the server's host" doc:"the name that must be in the server's certificate"`
 
 	MetricsClientIDs int    `env:"METRICS_CLIENT_IDS" envDefault:"100" min:"0" max:"10000" doc:"how many client ids have their own metrics of retries and errors; the rest are counted as other"`
-	StateDir         string `env:"STATE_DIR" is:"directory" unset:"memory only" doc:"a directory for the journal; with it, Oncegate still recognises retries without a producer id after a restart; each Oncegate needs its own"`
-	StateFsync       Switch `env:"STATE_FSYNC" envDefault:"off" doc:"the journal also survives a crash of the machine; each request then waits for the disk"`
+	StateDir         string `env:"STATE_DIR" is:"directory" unset:"memory only" doc:"a directory for what is in flight; with it, Oncegate sends unanswered batches without a producer id again after it was killed, and still recognises their retries; each Oncegate needs its own"`
+	StateFsync       Switch `env:"STATE_FSYNC" envDefault:"off" doc:"the keys of records in STATE_DIR also survive a crash of the machine; each request with keys then waits for the disk"`
 
 	DrainTimeout time.Duration `env:"DRAIN_TIMEOUT" envDefault:"20s" doc:"how long a shutdown waits for unanswered requests"`
 	LogLevel     Choice        `env:"LOG_LEVEL" envDefault:"info" accept:"debug,info,warn,error" doc:"log messages of this level and above"`

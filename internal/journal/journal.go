@@ -1,285 +1,134 @@
+// Package journal keeps on disk what has to outlive the process: batches whose clients may have no
+// success yet, and the keys of records (see Keys).
+//
+// Batches without a producer id are read into a file that is mapped into memory. So they
+// outlive the process without a write. A note beside each says whose it is, and which producer id
+// and sequence it has. The next process uses the same file. The kernel writes the file to the disk
+// when it likes, so it is of use only until the machine stops.
 package journal
 
 import (
 	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
+	"unsafe"
 
-	"github.com/syndtr/goleveldb/leveldb/journal"
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/proxy/frame"
 )
 
 // Config holds the settings of a journal.
 type Config struct {
 	Dir string // created if it does not exist
-	// Fsync makes written entries survive a crash of the machine, not only of the
-	// process.
+	// Size is how many bytes of batches the file can hold.
+	Size int64
+	// Fsync makes Keys survive a crash of the machine, not only of the process.
 	Fsync bool
-	// TTL is how long an intent is needed. Open drops older ones.
-	TTL time.Duration
-	Log *zap.Logger
+	Log   *zap.Logger
 }
 
-// Journal is safe for concurrent use.
+// Journal is a file for what this process has in flight. It is safe for concurrent use.
 type Journal struct {
-	cfg  Config
-	lock *os.File
-	seed uint64
-	boot string // for the header
-	id   atomic.Uint64
+	cfg    Config
+	lock   *os.File
+	memory memory
+	head   *header
+	// Left are the batches that an earlier process has left, in the order in which they were noted.
+	Left []*Note
 
-	mu      sync.Mutex
-	live    map[uint64]*Entry
-	number  int      // of the file that is written
-	file    *os.File // nil after a failure, until a new one is begun
-	writer  *journal.Writer
-	written int64 // bytes in file
-	begun   int64 // bytes that it began with: the entries that were live then
-	scratch []byte
-	failing bool
+	mu    sync.Mutex
+	notes []*Note // unused ones
+	order uint64  // of the last note
 
-	size    atomic.Int64
-	pending atomic.Int64
 	errors  atomic.Uint64
+	failing atomic.Bool
 }
 
-// fileBytes is the size at which a new file replaces the current one. The new file
-// begins with the entries that are still live. If these are many, the file may grow to
-// twice the size that it began with.
-const fileBytes = 4 << 20
-
-// Open reads the journal in a directory, and begins a new file there. It returns the
-// entries that were not forgotten, in the order of their IDs. It fails if another
-// process has the journal open.
-func Open(cfg Config) (*Journal, []Entry, error) {
+// Open opens the file in a directory, or makes it. It fails if another process uses the directory.
+func Open(cfg Config) (*Journal, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	lock, err := lockDir(cfg.Dir)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	j := &Journal{cfg: cfg, lock: lock}
-	entries, err := j.open()
-	if err != nil {
-		lock.Close()
-		return nil, nil, err
+	if err := j.open(); err != nil {
+		j.memory.file.Close()
+		return nil, errors.Join(err, lock.Close())
 	}
-	return j, entries, nil
+	return j, nil
 }
 
-func (j *Journal) open() ([]Entry, error) {
-	k, err := readDir(j.cfg.Dir, j.cfg.Log)
-	if err != nil {
-		return nil, err
-	}
-	j.boot = bootID()
-	if j.cfg.Fsync {
-		j.boot = ""
-	}
-	if len(k.live) > 0 && k.boot != "" && k.boot != bootID() {
-		// The last entries may be missing. Perhaps one of them said that a client got a
-		// success; then its next equal message would be taken for a retry.
-		j.cfg.Log.Info("the journal is not used, since the machine was restarted after it was written; with STATE_FSYNC=on it survives a restart", zap.Int("batches", len(k.live)))
-		clear(k.live)
-	}
-	oldest := time.Now().Add(-j.cfg.TTL).UnixMilli()
-	maps.DeleteFunc(k.live, func(_ uint64, e *Entry) bool { return e.Intent.At < oldest })
-	j.live, j.number, j.seed = k.live, k.number, k.seed
-	if j.seed == 0 {
-		j.seed = rand.Uint64() | 1
-	}
-	j.id.Store(k.last)
-	if err := j.begin(); err != nil {
-		return nil, err
-	}
-	entries := make([]Entry, 0, len(j.live))
-	for _, id := range slices.Sorted(maps.Keys(j.live)) {
-		entries = append(entries, *j.live[id])
-	}
-	return entries, nil
+// Pending returns the number of batches that are noted.
+func (j *Journal) Pending() int64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return int64(j.head.used) - int64(len(j.notes))
 }
 
-// bootID returns an id that changes with every start of the machine, or "" if the
-// system has none.
-func bootID() string {
-	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(b))
-}
-
-// Seed returns the seed for the digests in intents.
-func (j *Journal) Seed() uint64 { return j.seed }
-
-// NewID returns an id for an intent.
-func (j *Journal) NewID() uint64 { return j.id.Add(1) }
-
-// Pending returns the number of intents that are not forgotten.
-func (j *Journal) Pending() int64 { return j.pending.Load() }
+// Seed returns the secret for the digests of records.
+func (j *Journal) Seed() uint64 { return j.head.seed }
 
 // Size returns the journal's size on disk, in bytes.
-func (j *Journal) Size() int64 { return j.size.Load() }
+func (j *Journal) Size() int64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.memory.mu.Lock()
+	defer j.memory.mu.Unlock()
+	return int64(noteAt(j.head.used) + j.memory.room - noteAt(j.head.most))
+}
 
-// Errors returns how often writing has failed.
+// Errors returns how many batches could not be noted.
 func (j *Journal) Errors() uint64 { return j.errors.Load() }
 
-// Write adds entries to the journal. If it returns nil, they survive the end of this
-// process. After an error they are only in memory, until a later Write succeeds: it
-// writes everything that is live.
-func (j *Journal) Write(intents []*Intent, outcomes []Outcome, forgotten []Forgotten) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, i := range intents {
-		j.live[i.ID] = &Entry{Intent: i}
-	}
-	for _, o := range outcomes {
-		if e := j.live[o.ID]; e != nil {
-			e.Outcome = &o
-		}
-	}
-	for _, f := range forgotten {
-		delete(j.live, f.ID)
-	}
-	j.pending.Store(int64(len(j.live)))
-	err := j.write(intents, outcomes, forgotten)
+// report logs when the journal begins to fail, and when it works again.
+func (j *Journal) report(err error) {
 	if err != nil {
 		j.errors.Add(1)
-		j.giveUp()
-		if !j.failing {
-			j.cfg.Log.Error("the journal can't be written: if Oncegate restarts now, it may store retries again", zap.String("STATE_DIR", j.cfg.Dir), zap.Error(err))
-		}
-	} else if j.failing {
+	}
+	if j.failing.Load() == (err != nil) || j.failing.Swap(err != nil) == (err != nil) {
+		return
+	}
+	if err != nil {
+		j.cfg.Log.Error("the journal can't be written: if Oncegate restarts now, it may store retries again", zap.String("STATE_DIR", j.cfg.Dir), zap.Error(err))
+	} else {
 		j.cfg.Log.Info("the journal can be written again", zap.String("STATE_DIR", j.cfg.Dir))
 	}
-	j.failing = err != nil
-	return err
 }
 
-// write does the writing for Write. The caller holds mu.
-func (j *Journal) write(intents []*Intent, outcomes []Outcome, forgotten []Forgotten) error {
-	if j.file == nil || j.written > max(fileBytes, 2*j.begun) {
-		return j.begin()
-	}
-	b := j.scratch
-	for _, i := range intents {
-		if err := j.put(appendIntent(b[:0], i)); err != nil {
-			return err
-		}
-	}
-	for _, o := range outcomes {
-		if err := j.put(appendOutcome(b[:0], o)); err != nil {
-			return err
-		}
-	}
-	for _, f := range forgotten {
-		if err := j.put(appendForgotten(b[:0], f)); err != nil {
-			return err
-		}
-	}
-	return j.flush()
+// Chunk returns a chunk of the file to read requests into, with one reference. It returns nil if
+// there is no room.
+func (j *Journal) Chunk(size int) *frame.Chunk {
+	c, _ := j.memory.chunk(roundUp(size, frame.MinChunk)) // Sent reports it if a batch finds no room
+	return c
 }
 
-// put adds one item.
-func (j *Journal) put(item []byte) error {
-	j.scratch = item
-	w, err := j.writer.Next()
-	if err == nil {
-		_, err = w.Write(item)
+// position returns where part begins in all, −1 if it is somewhere else.
+func position(all, part []byte) int {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(part))) - uintptr(unsafe.Pointer(unsafe.SliceData(all)))
+	if at >= uintptr(len(all)) {
+		return -1
 	}
-	return err
+	return int(at)
 }
 
-func (j *Journal) flush() error {
-	if err := j.writer.Flush(); err != nil {
-		return err
-	}
-	j.size.Store(j.written)
-	if j.cfg.Fsync {
-		return j.file.Sync()
-	}
-	return nil
-}
-
-// begin begins a new file with everything that is live, and removes the older
-// ones.
-func (j *Journal) begin() error {
-	j.number++
-	file, err := os.OpenFile(fileName(j.cfg.Dir, j.number), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer discard(j.file)
-	j.file, j.writer, j.written = file, journal.NewWriter(counter{file, &j.written}), 0
-	if err := j.put(appendHeader(j.scratch[:0], j.seed, j.boot)); err != nil {
-		return err
-	}
-	for _, id := range slices.Sorted(maps.Keys(j.live)) {
-		e := j.live[id]
-		if err := j.put(appendIntent(j.scratch[:0], e.Intent)); err != nil {
-			return err
-		}
-		if e.Outcome != nil {
-			if err := j.put(appendOutcome(j.scratch[:0], *e.Outcome)); err != nil {
-				return err
-			}
-		}
-	}
-	if err := j.flush(); err != nil {
-		return err
-	}
-	j.begun = j.written
-	j.pending.Store(int64(len(j.live)))
-	return removeBefore(j.cfg.Dir, j.number)
-}
-
-// counter counts what is written.
-type counter struct {
-	w io.Writer
-	n *int64
-}
-
-func (c counter) Write(b []byte) (int, error) {
-	n, err := c.w.Write(b)
-	*c.n += int64(n)
-	return n, err
-}
-
-// giveUp empties and removes all files after a write has failed. They are out of date: after a
-// restart, settled batches would look unsettled, and new messages could be taken for
-// their retries. The next write begins a new file with everything that is live.
-func (j *Journal) giveUp() {
-	discard(j.file)
-	j.file, j.writer = nil, nil
-	_ = removeBefore(j.cfg.Dir, j.number+1)
-}
-
-// discard empties a file and closes it. Removing it may fail, for example if the process has no
-// free file descriptors.
-func discard(f *os.File) {
-	if f != nil {
-		_ = f.Truncate(0)
-		f.Close()
+// Trim gives the memory back that was not used since the last call.
+func (j *Journal) Trim() {
+	if err := j.memory.trim(); err != nil {
+		j.report(err)
 	}
 }
 
-// Close closes the journal. It can be opened again.
+// Close lets another process use the directory. It erases what that process doesn't need. Notes and
+// chunks must not be used afterwards.
 func (j *Journal) Close() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	var err error
-	if j.file != nil {
-		err = errors.Join(j.file.Sync(), j.file.Close())
-		j.file, j.writer = nil, nil
-	}
-	if err = errors.Join(err, j.lock.Close()); err != nil {
+	if err := errors.Join(j.memory.close(), j.lock.Close()); err != nil {
 		return fmt.Errorf("closing the journal in %s: %w", filepath.Clean(j.cfg.Dir), err)
 	}
 	return nil

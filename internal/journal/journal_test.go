@@ -1,106 +1,164 @@
 package journal
 
 import (
+	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
-	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 	"pgregory.net/rapid"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/frame"
 )
 
-func open(t testing.TB, dir string) (*Journal, []Entry, *observer.ObservedLogs) {
+func configOf(dir string, log *zap.Logger) Config {
+	return Config{Dir: dir, Size: 4 << 20, Log: log}
+}
+
+func open(t testing.TB, dir string) (*Journal, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.InfoLevel)
-	j, entries, err := Open(Config{Dir: dir, TTL: time.Hour, Log: zap.New(core)})
+	j, err := Open(configOf(dir, zap.New(core)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return j, entries, logs
+	return j, logs
 }
 
-// crash ends a journal as a kill does: nothing is flushed, the lock is free.
-func crash(j *Journal) {
-	j.lock.Close()
-	j.file.Close()
-}
-
-func intent(id uint64, digests int) *Intent {
-	i := &Intent{
-		ID: id, At: time.Now().UnixMilli(), Client: "app", Topic: "payments", TopicID: [16]byte{1, 2},
-		Partition: 3, ProducerID: 4000, Epoch: 5, First: int32(id), Records: []stamp.Record{},
+// killed returns a new journal that finds what the old one has left. The memory of a killed
+// process stays in the file, and so does that of a closed journal.
+func killed(t testing.TB, j *Journal) (*Journal, *observer.ObservedLogs) {
+	t.Helper()
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
 	}
-	for n := range digests {
-		i.Records = append(i.Records, stamp.Record{Sum: id<<32 + uint64(n), Key: uint64(n % 3), Time: int64(n)})
-	}
-	return i
+	return open(t, j.cfg.Dir)
 }
 
-// After any history of writes and crashes, the journal returns exactly the entries that
-// were written and not forgotten. The number of files makes no difference.
-func TestCrashLosesNothing(t *testing.T) {
+func batchOf(id int) Batch {
+	return Batch{
+		At: time.Now().UnixMilli(), Client: [16]byte{7}, Topic: [252]byte{'t'}, TopicID: [16]byte{1, 2}, Partition: 3,
+		Slot: stamp.Slot{ProducerID: 4000, Epoch: 5, First: int32(id)},
+	}
+}
+
+// model is a note, and what the next process must find.
+type model struct {
+	note  *Note
+	want  Batch
+	bytes []byte
+	send  bool
+	// Once it is missed:
+	records []stamp.Record
+	open    []bool
+	offset  int64 // 0 if it is not stored
+}
+
+// differs reports whether the note says something else.
+func (m *model) differs() bool {
+	n := m.note
+	if offset, stored := n.Stored(); n.Batch != m.want || n.Sends() != m.send || stored != (m.offset != 0) || offset != m.offset {
+		return true
+	}
+	if m.records == nil {
+		return !n.InFlight() || !bytes.Equal(n.Bytes(), m.bytes)
+	}
+	for i, open := range m.open {
+		if n.IsOpen(i) != open {
+			return true
+		}
+	}
+	return n.InFlight() || !slices.Equal(n.Records(), m.records)
+}
+
+// sealed returns a batch with the right checksum, which is filled with so many bytes.
+func sealed(fill byte, size int) []byte {
+	b := (&kmsg.RecordBatch{Length: int32(49 + size), Magic: 2, NumRecords: 1, Records: bytes.Repeat([]byte{fill}, size)}).AppendTo(nil)
+	wire.SealBatch(b)
+	return b
+}
+
+// readInto returns a chunk that holds a batch between other bytes.
+func readInto(j *Journal, batch []byte) (*frame.Chunk, []byte) {
+	c := j.Chunk(len(batch) + 10)
+	if c == nil {
+		return nil, nil
+	}
+	n := copy(c.Bytes()[5:], batch)
+	return c, c.Bytes()[5:][:n]
+}
+
+// After any history, the next process finds exactly the notes that were not removed, in their
+// order and with their last state. Nobody else has written to their memory.
+func TestKillLosesNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
 		if err != nil {
 			rt.Fatal(err)
 		}
-		j, _, _ := open(t, dir)
-		want := map[uint64]Entry{}
-		for range rapid.IntRange(1, 40).Draw(rt, "writes") {
-			switch rapid.IntRange(0, 4).Draw(rt, "what") {
-			case 0: // a crash, and a new start
-				seed := j.Seed()
-				crash(j)
-				var entries []Entry
-				var logs *observer.ObservedLogs
-				j, entries, logs = open(t, dir)
-				check(rt, entries, want)
-				if logs.Len() > 0 {
-					rt.Fatalf("logged %v", logs.All())
+		j, _ := open(t, dir)
+		var all []*model
+		for id := range rapid.IntRange(1, 60).Draw(rt, "steps") {
+			var m *model
+			if len(all) > 0 {
+				m = all[rapid.IntRange(0, len(all)-1).Draw(rt, "which")]
+			}
+			switch what := rapid.IntRange(0, 8).Draw(rt, "what"); {
+			case m == nil || what <= 2 && len(all) < 12: // a request with two batches
+				one := sealed(byte(id), rapid.SampledFrom([]int{10, 3000, 100_000}).Draw(rt, "size"))
+				chunk, b := readInto(j, bytes.Repeat(one, 2))
+				if chunk == nil {
+					rt.Fatal("no room")
 				}
-				if j.Seed() != seed {
-					rt.Fatal("another seed")
+				for _, part := range [][]byte{b[:len(one)], b[len(one):], one} { // the last one is not in the file
+					of := batchOf(id)
+					all = append(all, &model{note: j.Sent(&of, id%2 == 0, part, chunk), want: of, bytes: one, send: id%2 == 0})
 				}
-			case 1: // a new file is begun
-				j.written = fileBytes + j.begun*2 + 1
-			default:
-				var intents []*Intent
-				var outcomes []Outcome
-				var forgotten []Forgotten
-				for range rapid.IntRange(0, 3).Draw(rt, "intents") {
-					i := intent(j.NewID(), rapid.SampledFrom([]int{0, 1, 100, 5000}).Draw(rt, "records"))
-					intents = append(intents, i)
-					want[i.ID] = Entry{Intent: i}
+				chunk.Release()
+			case what <= 3:
+				m.note.Remove()
+				all = slices.DeleteFunc(all, func(one *model) bool { return one == m })
+			case what == 4 && m.records == nil:
+				m.records, m.open = []stamp.Record{{Sum: uint64(id), Key: 2, Time: -1}, {Sum: 9}}, []bool{true, true}
+				m.note, m.send, m.offset = j.Missed(&m.want, m.records, m.note), false, 0
+			case what == 4:
+				m.open[id%2] = !m.open[id%2]
+				m.note.SetOpen(id%2, m.open[id%2])
+			case what == 8:
+				m.offset = int64(id)
+				m.note.SetStored(m.offset)
+			case what == 5:
+				m.send = false
+				m.note.Wait()
+			case what == 6:
+				j.Trim()
+			case what == 7:
+				next, logs := killed(t, j)
+				if logs.Len() > 0 || len(next.Left) != len(all) {
+					rt.Fatalf("%d notes are left, want %d; logged %v", len(next.Left), len(all), logs.All())
 				}
-				for id, e := range want {
-					switch rapid.IntRange(0, 5).Draw(rt, "fate") {
-					case 0:
-						o := Outcome{ID: id, Offset: rapid.Int64Min(-1).Draw(rt, "offset")}
-						outcomes = append(outcomes, o)
-						e.Outcome = &o
-						want[id] = e
-					case 1:
-						forgotten = append(forgotten, Forgotten{id})
-						delete(want, id)
-					}
+				for i, n := range next.Left {
+					all[i].note = n
 				}
-				if err := j.Write(intents, outcomes, forgotten); err != nil {
-					rt.Fatal(err)
+				j = next
+			}
+			for _, m := range all {
+				if m.differs() {
+					rt.Fatalf("%+v\nwant\n%+v", m.note.note, m)
 				}
 			}
-		}
-		crash(j)
-		j, entries, _ := open(t, dir)
-		check(rt, entries, want)
-		if id := j.NewID(); want[id].Intent != nil {
-			rt.Fatalf("id %d is given out twice", id)
+			if n := j.Pending(); n != int64(len(all)) {
+				rt.Fatalf("%d are pending, want %d", n, len(all))
+			}
 		}
 		if err := j.Close(); err != nil {
 			rt.Fatal(err)
@@ -108,256 +166,209 @@ func TestCrashLosesNothing(t *testing.T) {
 	})
 }
 
-func check(t *rapid.T, entries []Entry, want map[uint64]Entry) {
-	t.Helper()
-	if len(entries) != len(want) {
-		t.Fatalf("%d entries, want %d", len(entries), len(want))
-	}
-	for _, e := range entries {
-		if !reflect.DeepEqual(e, want[e.Intent.ID]) {
-			t.Fatalf("%+v\nwant\n%+v", e, want[e.Intent.ID])
-		}
-	}
-}
-
-// written makes a journal with n intents and returns its only file.
-func written(t *testing.T, n int) (dir, file string) {
+// written makes a journal with n batches, and returns its file.
+func written(t testing.TB, n int) (dir, file string) {
 	dir = t.TempDir()
-	j, _, _ := open(t, dir)
-	for range n {
-		if err := j.Write([]*Intent{intent(j.NewID(), 2)}, nil, nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	crash(j)
-	return dir, fileName(dir, 1)
-}
-
-// A loss of power can cut off a file at any byte. The whole entries before that are
-// read, and no damage is reported.
-func TestTruncatedTail(t *testing.T) {
-	dir, file := written(t, 5)
-	whole, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	last := 0
-	for size := range len(whole) + 1 {
-		if err := os.WriteFile(file, whole[:size], 0o600); err != nil {
-			t.Fatal(err)
-		}
-		j, entries, logs := open(t, dir)
-		if len(entries) < last || len(entries) > 5 {
-			t.Fatalf("%d of %d bytes: %d entries", size, len(whole), len(entries))
-		}
-		last = len(entries)
-		for _, l := range logs.All() {
-			if l.Level > zap.InfoLevel {
-				t.Fatalf("%d of %d bytes: %v", size, len(whole), l)
-			}
-		}
-		crash(j)
-		if err := os.Remove(fileName(dir, 2)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if last != 5 {
-		t.Errorf("the whole file has %d entries", last)
-	}
-}
-
-// An item that has changed on disk is found and reported. It may have said that a client has its
-// success, so no other entry is used, either.
-func TestCorruptRecord(t *testing.T) {
-	dir, file := written(t, 1000)
-	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b[500] ^= 1
-	if err := os.WriteFile(file, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	_, entries, logs := open(t, dir)
-	if n := len(entries); n > 0 {
-		t.Errorf("%d of 1000 entries are left", n)
-	}
-	if logs.FilterMessageSnippet("damaged").FilterLevelExact(zap.ErrorLevel).Len() == 0 {
-		t.Errorf("not reported: %v", logs.All())
-	}
-}
-
-// The files hold the live entries, not the whole history.
-func TestSizeIsBounded(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	defer j.Close()
-	largest := int64(0)
-	for range 2000 {
-		var intents []*Intent
-		var outcomes []Outcome
-		var forgotten []Forgotten
-		for range 10 {
-			i := intent(j.NewID(), 100)
-			intents = append(intents, i)
-			outcomes = append(outcomes, Outcome{ID: i.ID, Offset: 1})
-			if i.ID > 50 {
-				forgotten = append(forgotten, Forgotten{i.ID - 50})
-			}
-		}
-		if err := j.Write(intents, outcomes, forgotten); err != nil {
-			t.Fatal(err)
-		}
-		onDisk := int64(0)
-		files, _ := filepath.Glob(filepath.Join(dir, "*"+suffix))
-		for _, f := range files {
-			info, err := os.Stat(f)
-			if err != nil {
-				t.Fatal(err)
-			}
-			onDisk += info.Size()
-		}
-		if onDisk != j.Size() {
-			t.Fatalf("Size is %d, %d bytes are on disk", j.Size(), onDisk)
-		}
-		largest = max(largest, onDisk)
-	}
-	if largest < fileBytes || largest > fileBytes+100_000 {
-		t.Errorf("the journal took %d bytes", largest)
-	}
-	if j.Pending() != 50 {
-		t.Errorf("%d are pending", j.Pending())
-	}
-}
-
-func TestTooOldIsForgotten(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	old := intent(j.NewID(), 1)
-	old.At -= 2 * time.Hour.Milliseconds()
-	if err := j.Write([]*Intent{old, intent(j.NewID(), 1)}, nil, nil); err != nil {
-		t.Fatal(err)
-	}
-	crash(j)
-	if _, entries, _ := open(t, dir); len(entries) != 1 || entries[0].Intent.ID != 2 {
-		t.Errorf("%v", entries)
-	}
-}
-
-func TestOtherVersionIsRefused(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	j.put([]byte{kindHeader, version + 1})
-	j.flush()
-	crash(j)
-	_, _, err := Open(Config{Dir: dir, TTL: time.Hour, Log: zap.NewNop()})
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("version %d", version+1)) {
-		t.Errorf("error %v", err)
-	}
-	if _, err := os.Stat(fileName(dir, 1)); err != nil {
-		t.Errorf("the other version's file: %v", err)
-	}
-}
-
-func TestOneProcessAtATime(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	if _, _, err := Open(Config{Dir: dir, TTL: time.Hour, Log: zap.NewNop()}); err == nil || !strings.Contains(err.Error(), "another Oncegate uses") {
-		t.Errorf("error %v", err)
+	j, _ := open(t, dir)
+	for id := range n {
+		chunk, b := readInto(j, sealed(1, 10))
+		of := batchOf(id)
+		j.Sent(&of, true, b, chunk)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	j, _, _ = open(t, dir)
-	j.Close()
+	return dir, j.memory.file.Name()
 }
 
-// If the disk fails and works again later, no live entry is lost.
-func TestFailureIsMended(t *testing.T) {
-	dir := t.TempDir()
-	j, _, logs := open(t, dir)
-	j.file.Close()
-	for range 3 {
-		if err := j.Write([]*Intent{intent(j.NewID(), 1)}, nil, nil); err == nil {
-			t.Fatal("no error")
-		}
-		j.cfg.Dir = filepath.Join(dir, "absent")
-	}
-	if logs.Len() != 1 || j.Errors() != 3 {
-		t.Errorf("%d errors, logged %v", j.Errors(), logs.All())
-	}
-	j.cfg.Dir = dir
-	if err := j.Write([]*Intent{intent(j.NewID(), 1)}, nil, nil); err != nil {
+// overwrite changes some bytes of a file.
+func overwrite(t testing.TB, file string, at int64, b []byte) {
+	t.Helper()
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err != nil {
 		t.Fatal(err)
 	}
-	crash(j)
-	if _, entries, _ := open(t, dir); len(entries) != 4 {
-		t.Errorf("%d entries", len(entries))
-	}
-}
-
-// A batch is settled while the disk is full, and then the process ends. Its intent must
-// not be on disk any more: otherwise a new message could be taken for a retry of it.
-func TestFailureForgetsWhatIsOutOfDate(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	i := intent(j.NewID(), 1)
-	if err := j.Write([]*Intent{i}, nil, nil); err != nil {
+	defer f.Close()
+	if _, err := f.WriteAt(b, at); err != nil {
 		t.Fatal(err)
 	}
-	j.file.Close()
-	if err := j.Write(nil, nil, []Forgotten{{i.ID}}); err == nil {
-		t.Fatal("no error")
-	}
-	crash(j)
-	if _, entries, _ := open(t, dir); len(entries) != 0 {
-		t.Errorf("%d entries", len(entries))
-	}
 }
 
-// The next file can't be created, and the old one can't be removed. That happens if the process has
-// no free file descriptors. The old file must not be used after a restart.
-func TestFileThatCanNotBeRemoved(t *testing.T) {
-	dir := t.TempDir()
-	j, _, _ := open(t, dir)
-	i := intent(j.NewID(), 1)
-	if err := j.Write([]*Intent{i}, nil, nil); err != nil {
-		t.Fatal(err)
-	}
-	j.written = 10 * fileBytes
-	j.cfg.Dir = filepath.Join(dir, "absent")
-	if err := j.Write(nil, nil, []Forgotten{{i.ID}}); err == nil {
-		t.Fatal("no error")
-	}
-	crash(j)
-	if _, entries, _ := open(t, dir); len(entries) != 0 {
-		t.Errorf("%d entries", len(entries))
-	}
-}
-
-func BenchmarkWrite(b *testing.B) {
-	for _, digests := range []int{1, 100} {
-		b.Run(fmt.Sprint(digests), func(b *testing.B) {
-			j, _, _ := open(b, b.TempDir())
+// A note that has changed on the disk is found and reported. It may have said that a client has its
+// success, so no other one is used, either.
+func TestDamage(t *testing.T) {
+	for name, at := range map[string]int{"a note": noteAt(3) + 60, "its state": noteAt(3), "the header": 0, "the number of notes": 24} {
+		t.Run(name, func(t *testing.T) {
+			dir, file := written(t, 300)
+			overwrite(t, file, int64(at), []byte{0xff, 0xff})
+			j, logs := open(t, dir)
 			defer j.Close()
-			b.ReportAllocs()
-			for b.Loop() {
-				i := intent(j.NewID(), digests)
-				if err := j.Write([]*Intent{i}, []Outcome{{ID: i.ID}}, []Forgotten{{i.ID}}); err != nil {
-					b.Fatal(err)
-				}
+			if len(j.Left) != 0 || logs.FilterMessageSnippet("damaged").FilterLevelExact(zap.ErrorLevel).Len() != 1 {
+				t.Errorf("%d notes are left; logged %v", len(j.Left), logs.All())
 			}
 		})
 	}
 }
 
+// Damaged data is found, too. A client may send a damaged batch, so that costs only its own note.
+func TestDamagedData(t *testing.T) {
+	j, _ := open(t, t.TempDir())
+	j.Missed(&Batch{}, []stamp.Record{{Sum: 1}}, nil)
+	j.Sent(&Batch{}, true, sealed(1, 10), nil).Bytes()[65]++
+	j, logs := killed(t, j)
+	if len(j.Left) != 1 || j.Left[0].InFlight() || logs.FilterMessageSnippet("wrong checksum").Len() != 1 {
+		t.Fatalf("a batch: %d notes are left; logged %v", len(j.Left), logs.All())
+	}
+	j.Left[0].Bytes()[0]++
+	j, logs = killed(t, j)
+	defer j.Close()
+	if len(j.Left) != 0 || logs.FilterMessageSnippet("damaged").Len() != 1 {
+		t.Errorf("a digest: %d notes are left; logged %v", len(j.Left), logs.All())
+	}
+}
+
+// The process is killed after it has made a batch's second note, and before it has removed the
+// first. If both were used, one copy would pay for two successes.
+func TestKilledWithTwoNotesOfABatch(t *testing.T) {
+	j, _ := open(t, t.TempDir())
+	sent := j.Sent(&Batch{}, false, sealed(1, 10), nil)
+	sent.chunk.Retain()
+	j.Missed(&Batch{}, []stamp.Record{{Sum: 1}}, sent)
+	sent.state.Store(stateWait)
+	j, logs := killed(t, j)
+	defer j.Close()
+	if len(j.Left) != 1 || j.Pending() != 1 || logs.Len() > 0 {
+		t.Errorf("%d notes are left, and %d pending; logged %v", len(j.Left), j.Pending(), logs.All())
+	}
+}
+
+// The process is killed while it gives room back, so the file is short. The next one has all the room.
+func TestKilledWhileGivingRoomBack(t *testing.T) {
+	dir, file := written(t, 1)
+	if err := os.Truncate(file, 1<<20); err != nil {
+		t.Fatal(err)
+	}
+	j, _ := open(t, dir)
+	defer j.Close()
+	if c := j.Chunk(3 << 20); len(j.Left) != 1 || c == nil {
+		t.Errorf("%d notes are left; there is room: %t", len(j.Left), c != nil)
+	}
+}
+
+// After Close, the file holds no message that was answered.
+func TestCloseErases(t *testing.T) {
+	j, _ := open(t, t.TempDir())
+	batch := sealed('x', 10)
+	j.Missed(&Batch{}, []stamp.Record{{Sum: 1}}, j.Sent(&Batch{}, true, batch, nil))
+	j.Close()
+	if all, err := os.ReadFile(j.memory.file.Name()); err != nil || bytes.Contains(all, batch) {
+		t.Errorf("the file still holds the batch (%v)", err)
+	}
+}
+
+// The structs lie in the file as the comment on version says.
+func TestLayout(t *testing.T) {
+	var n note
+	got := []uintptr{unsafe.Offsetof(n.order), unsafe.Offsetof(n.At), unsafe.Offsetof(n.Partition), unsafe.Offsetof(n.Topic), unsafe.Sizeof(n)}
+	if want := []uintptr{24, 56, 80, 116, 368}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+// Whatever is in the file, reading it ends, and does not panic.
 func FuzzDecode(f *testing.F) {
-	f.Add(appendHeader(nil, 7, "boot"))
-	f.Add(appendIntent(nil, intent(1, 3)))
-	f.Add(appendOutcome(nil, Outcome{ID: 1, Offset: -1}))
-	f.Add(appendForgotten(nil, Forgotten{1}))
-	f.Fuzz(func(t *testing.T, item []byte) {
-		k := &known{live: map[uint64]*Entry{1: {Intent: intent(1, 1)}}}
-		k.decode(item)
+	dir, file := written(f, 3)
+	whole, err := os.ReadFile(file)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(0, []byte{1})
+	f.Add(headerBytes+8, []byte{1, 2, 3})
+	f.Fuzz(func(t *testing.T, at int, b []byte) {
+		if at < 0 || at+len(b) > len(whole) {
+			return
+		}
+		if err := os.WriteFile(file, whole, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		overwrite(t, file, int64(at), b)
+		if j, err := Open(configOf(dir, zap.NewNop())); err == nil {
+			j.Close()
+		}
 	})
+}
+
+// After a restart of the machine, the disk may have an older state than the memory had.
+func TestRestartOfTheMachine(t *testing.T) {
+	dir, file := written(t, 3)
+	overwrite(t, file, int64(unsafe.Offsetof(header{}.boot)), []byte("another"))
+	j, logs := open(t, dir)
+	defer j.Close()
+	if len(j.Left) != 0 || logs.FilterMessageSnippet("the machine was restarted").Len() != 1 {
+		t.Errorf("%d notes are left; logged %v", len(j.Left), logs.All())
+	}
+}
+
+func TestOtherVersionIsRefused(t *testing.T) {
+	dir, file := written(t, 1)
+	overwrite(t, file, int64(unsafe.Offsetof(header{}.version)), []byte{version + 1})
+	older := t.TempDir()
+	if err := os.WriteFile(fileName(older, 1), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for dir, theirs := range map[string]int{dir: version + 1, older: version - 1} {
+		if _, err := Open(configOf(dir, zap.NewNop())); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("version %d", theirs)) {
+			t.Errorf("error %v", err)
+		}
+	}
+	if info, err := os.Stat(file); err != nil || info.Size() == 0 {
+		t.Errorf("the other version's file: %v, %v", info, err)
+	}
+}
+
+func TestOneProcessAtATime(t *testing.T) {
+	dir := t.TempDir()
+	j, _ := open(t, dir)
+	if _, err := Open(configOf(dir, zap.NewNop())); err == nil || !strings.Contains(err.Error(), "another Oncegate uses") {
+		t.Errorf("error %v", err)
+	}
+	next, _ := killed(t, j)
+	next.Close()
+}
+
+// If all room is used, there is no memory and an error is logged. Memory that was given back can be
+// used again, in pieces of any size.
+func TestFull(t *testing.T) {
+	j, logs := open(t, t.TempDir())
+	defer j.Close()
+	for _, size := range []int{4 << 10, 1 << 20, 100 << 10, 4 << 20} {
+		var all []*frame.Chunk
+		for c := j.Chunk(size); c != nil; c = j.Chunk(size) {
+			all = append(all, c)
+		}
+		if len(all) != 4<<20/size {
+			t.Errorf("%d chunks of %d bytes", len(all), size)
+		}
+		if j.Sent(&Batch{}, true, make([]byte, size), nil) != nil || logs.FilterMessageSnippet("can't be written").Len() == 0 {
+			t.Errorf("logged %v", logs.TakeAll())
+		}
+		for _, first := range []int{0, 1} {
+			for i := first; i < len(all); i += 2 {
+				all[i].Release()
+			}
+		}
+	}
+}
+
+func BenchmarkNote(b *testing.B) {
+	j, _ := open(b, b.TempDir())
+	defer j.Close()
+	of := batchOf(20)
+	b.ReportAllocs()
+	for b.Loop() {
+		chunk, bytes := readInto(j, []byte("batch"))
+		n := j.Sent(&of, true, bytes, chunk)
+		chunk.Release()
+		n.Remove()
+	}
 }

@@ -216,7 +216,9 @@ func (k *Keys) begin() error {
 // writeBeginning writes the header and all pending keys.
 func (k *Keys) writeBeginning() error {
 	if err := k.put(func(b []byte) []byte {
-		return appendString(binary.BigEndian.AppendUint64(append(b, kindHeader, keysVersion), uint64(k.stored.Whole())), bootID())
+		id := bootID()
+		b = binary.BigEndian.AppendUint64(append(b, kindHeader, keysVersion), uint64(k.stored.Whole()))
+		return append(append(b, byte(len(id))), id...)
 	}); err != nil {
 		return err
 	}
@@ -267,7 +269,7 @@ func (k *Keys) Close() error {
 
 // keysVersion is the version of the format. All integers are big-endian.
 //
-//	H  version byte, since when no key was forgotten early int64, bootID string
+//	H  version byte, since when no key was forgotten early int64, the length of the bootID byte, bootID
 //	C  slot, when it was claimed int64, and for each key: key 16 bytes, mark uint64
 //	S  slot, when it was settled int64, and for each stored key: key 16 bytes, offset int64
 //
@@ -351,29 +353,33 @@ func (d dropped) Drop(err error) {
 }
 
 func (r *keyReader) apply(item []byte) error {
-	d := decoder{b: item}
-	kind := d.byte()
+	const slotLen = 42
+	number := binary.BigEndian
+	if len(item) < 11 {
+		return errShort
+	}
+	kind, b := item[0], item[1:]
 	if kind == kindHeader {
-		if v := d.byte(); v != keysVersion {
-			return errVersion(v)
+		if b[0] != keysVersion {
+			return errVersion{uint64(b[0]), keysVersion}
 		}
-		r.whole, r.boot = int64(d.uint64()), d.string()
-		if d.short {
-			return errShort
-		}
+		r.whole, r.boot = int64(number.Uint64(b[1:])), string(b[10:])
 		return nil
 	}
-	slot := keys.Slot{Topic: d.topicID(), Partition: int32(d.uint32()), ProducerID: int64(d.uint64()), Epoch: int16(d.uint16()), First: int32(d.uint32()), From: int64(d.uint64())}
-	at := int64(d.uint64())
-	if d.short || len(d.b)%(keyLen+8) != 0 {
+	if len(b) < slotLen+8 || (len(b)-slotLen-8)%(keyLen+8) != 0 {
 		return errShort
+	}
+	slot := keys.Slot{
+		Topic: [16]byte(b), Partition: int32(number.Uint32(b[16:])), ProducerID: int64(number.Uint64(b[20:])),
+		Epoch: int16(number.Uint16(b[28:])), First: int32(number.Uint32(b[30:])), From: int64(number.Uint64(b[34:])),
+	}
+	at := int64(number.Uint64(b[slotLen:]))
+	var records []keys.Record
+	for b = b[slotLen+8:]; len(b) > 0; b = b[keyLen+8:] {
+		records = append(records, keys.Record{Key: keys.Key{number.Uint64(b), number.Uint64(b[8:])}, Mark: number.Uint64(b[keyLen:])})
 	}
 	switch kind {
 	case kindClaim:
-		var records []keys.Record
-		for len(d.b) > 0 {
-			records = append(records, keys.Record{Key: keys.Key{d.uint64(), d.uint64()}, Mark: d.uint64()})
-		}
 		if r.claims[slot] == nil { // a new file repeats what was pending
 			r.claims[slot] = r.table.Restore(slot, at, records)
 		}
@@ -382,9 +388,8 @@ func (r *keyReader) apply(item []byte) error {
 			r.table.Found(c, nil, -1)
 			delete(r.claims, slot)
 		}
-		for len(d.b) > 0 {
-			key, offset := keys.Key{d.uint64(), d.uint64()}, int64(d.uint64())
-			r.stored.Add(key, keys.Place{Partition: slot.Partition, Offset: offset})
+		for _, stored := range records {
+			r.stored.Add(stored.Key, keys.Place{Partition: slot.Partition, Offset: int64(stored.Mark)})
 		}
 		if at/1000 > r.at/1000 { // the window notes times; one for each second is enough
 			r.stored.Sweep(at, 0)

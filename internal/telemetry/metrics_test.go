@@ -62,7 +62,7 @@ func (r *rig) want(series string, least float64) {
 // withJournal gives the proxy a journal until the test ends.
 func withJournal(t *testing.T) func(*proxy.Config) {
 	t.Helper()
-	j, entries, err := journal.Open(journal.Config{Dir: t.TempDir(), TTL: time.Minute, Log: zap.NewNop()})
+	j, err := journal.Open(journal.Config{Dir: t.TempDir(), Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func withJournal(t *testing.T) func(*proxy.Config) {
 			t.Error(err)
 		}
 	})
-	return func(c *proxy.Config) { c.Journal, c.Recovered = j, entries }
+	return func(c *proxy.Config) { c.Journal = j }
 }
 
 // tracked moves the metrics of producers with a producer id.

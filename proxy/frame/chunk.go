@@ -8,12 +8,31 @@ import (
 )
 
 // Chunk is a piece of memory that frames are read into. It may hold several frames. It goes
-// back to its pool when its reader has released it, and so has the last request that might
-// have to be sent again.
+// back to where it came from when its reader has released it, and so has the last request that
+// might have to be sent again.
 type Chunk struct {
 	buf  []byte
 	refs atomic.Int32
+
+	back func([]byte) // takes lent memory back; nil for a chunk of this package's own
 }
+
+var lent sync.Pool
+
+// Lend returns a chunk with one reference for memory of somebody else. back takes the memory back
+// after the last Release.
+func Lend(buf []byte, back func([]byte)) *Chunk {
+	c, _ := lent.Get().(*Chunk)
+	if c == nil {
+		c = new(Chunk)
+	}
+	c.buf, c.back = buf, back
+	c.refs.Store(1)
+	return c
+}
+
+// Bytes returns the chunk's memory.
+func (c *Chunk) Bytes() []byte { return c.buf }
 
 // Chunk sizes are powers of two. For large frames there are three sizes in between, since many
 // may be in use at a time. The size of a reader's next chunk depends on how much its last read
@@ -57,6 +76,9 @@ func (c *Chunk) Retain() { c.refs.Add(1) }
 // Release gives up one reference. After the last one the memory is used again.
 func (c *Chunk) Release() {
 	switch n := c.refs.Add(-1); {
+	case n == 0 && c.back != nil:
+		c.back(c.buf)
+		lent.Put(c)
 	case n == 0:
 		class, _ := chunkClass(len(c.buf))
 		chunks[class].Put(c)

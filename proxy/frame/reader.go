@@ -41,6 +41,9 @@ type Reader struct {
 	// Short reports whether the next frame may be shorter than a Kafka header. nil means that
 	// it may not.
 	Short func() bool
+	// Memory returns a chunk of at least size bytes with one reference, or nil if it has none.
+	// Then, and if Memory itself is nil, frames are read into the heap.
+	Memory func(size int) *Chunk
 
 	readFD func(fd uintptr) bool
 	n      int
@@ -59,7 +62,7 @@ func New(conn net.Conn, most int, timeout time.Duration, before func()) *Reader 
 	// only its goroutine.
 	f.readFD = func(fd uintptr) bool {
 		if f.chunk == nil {
-			f.chunk = newChunk(max(f.size, f.last))
+			f.chunk = f.newChunk(max(f.size, f.last))
 		}
 		for {
 			f.n, f.err = syscall.Read(int(fd), f.chunk.buf[f.w:f.limit()])
@@ -237,17 +240,26 @@ func (f *Reader) makeRoom(n int) {
 	}
 	// A frame that is larger than the chunk gets a chunk of its own size. The rest of the
 	// frame is then read into it directly.
-	c := newChunk(max(n, f.size, f.last))
+	c := f.newChunk(max(n, f.size, f.last))
 	f.w = copy(c.buf, rest)
 	f.r = 0
 	f.chunk.Release()
 	f.chunk = c
 }
 
+func (f *Reader) newChunk(size int) *Chunk {
+	if f.Memory != nil {
+		if c := f.Memory(size); c != nil {
+			return c
+		}
+	}
+	return newChunk(size)
+}
+
 func (f *Reader) read() error {
 	if f.raw == nil {
 		if f.chunk == nil {
-			f.chunk = newChunk(max(f.size, f.last))
+			f.chunk = f.newChunk(max(f.size, f.last))
 		}
 		f.n, f.err = f.conn.Read(f.chunk.buf[f.w:f.limit()])
 	} else if err := f.raw.Read(f.readFD); err != nil {

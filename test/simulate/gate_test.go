@@ -80,7 +80,7 @@ func (w *world) openJournal(g *gate, cfg *proxy.Config, log *zap.Logger) {
 		}
 	}
 	var err error
-	if g.journal, cfg.Recovered, err = journal.Open(journal.Config{Dir: g.dir, TTL: cfg.InDoubtTTL, Log: log}); err != nil {
+	if g.journal, err = journal.Open(journal.Config{Dir: g.dir, Size: 1 << 20, Log: log}); err != nil {
 		w.violate("opening the journal: %v", err)
 	}
 	cfg.Journal = g.journal

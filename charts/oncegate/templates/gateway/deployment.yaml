@@ -138,6 +138,7 @@ spec:
       volumes:
         - name: state
           emptyDir:
+            medium: Memory
             sizeLimit: {{ .Values.container.state.sizeLimit }}
         {{- with $gateway.filesSecret }}
         - name: files

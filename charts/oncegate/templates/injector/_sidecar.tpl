@@ -54,6 +54,7 @@ container:
 volumes:
   - name: oncegate-state
     emptyDir:
+      medium: Memory
       sizeLimit: {{ .Values.container.state.sizeLimit }}
 settings:
   {{- toYaml $settings | nindent 2 }}

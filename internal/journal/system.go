@@ -1,5 +1,3 @@
-//go:build unix
-
 package journal
 
 import (
@@ -25,4 +23,10 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("locking %s: %w", f.Name(), err)
 	}
 	return f, nil
+}
+
+// mapFile returns a file as memory.
+func mapFile(f *os.File, size int) ([]byte, error) {
+	all, err := syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	return all, os.NewSyscallError("mmap", err)
 }

@@ -3,7 +3,6 @@ package proxy
 import (
 	"net"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +15,7 @@ import (
 // disconnects. Its retry is stored and answered. The first attempt was still to be sent, and
 // must not be written to the journal again. Otherwise, after a restart, the next equal message
 // would not be stored.
-func TestSpentIntentIsNotNotedAgain(t *testing.T) {
+func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +45,7 @@ func TestSpentIntentIsNotNotedAgain(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	j, _, err := journal.Open(journal.Config{Dir: dir, TTL: time.Minute, Log: zap.NewNop()})
+	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

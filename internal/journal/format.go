@@ -1,0 +1,107 @@
+package journal
+
+import (
+	"hash/crc32"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+)
+
+// version is the version of the file's format. All numbers have the byte order of the machine,
+// since the file is of use only until the machine stops. All checksums are CRC-32C.
+//
+// The file begins with a header of 4096 bytes:
+//
+//	 0  magic       uint64, "oncegate"; 0 while the file is being made
+//	 8  version     uint64
+//	16  most        uint64, how many notes the file can hold
+//	24  used        uint64, how many of them may be in use, from the first one on
+//	32  seed        uint64, the secret for digests
+//	40  boot        uint32, the checksum of the id of the machine's start (see bootID)
+//
+// Then come the notes, 368 bytes each:
+//
+//	  0  state       uint32, see below
+//	  4  sum         uint32, the checksum of the bytes from 24 on
+//	  8  offset      int64, where the batch is in the log; −1 if that is not known
+//	 16  stored      int64, offset XOR magic if the batch is stored; otherwise anything else
+//	 24  order       uint64; later notes have higher numbers
+//	 32  data        uint64, where in the file the note's data is
+//	 40  length      uint64, the bytes of its data
+//	 48  digestsSum  uint32, the checksum of the digests; 4 unused bytes follow
+//	 56  at          int64, when the batch came or was missed, in milliseconds since 1970
+//	 64  producerID  int64
+//	 72  epoch       int16; 2 unused bytes follow
+//	 76  first       int32, the sequence of the first record
+//	 80  partition   int32
+//	 84  client      16 bytes, a digest that names the client
+//	100  topicID     16 bytes, 0 if unknown
+//	116  topic       252 bytes, the name, filled up with zeros
+//
+// The rest of the file holds the data. For a batch in flight, that is the batch as it is sent to
+// the broker, with Kafka's own checksum. For a batch whose client has missed the success, it is 24
+// bytes for each record: the digest of its content, the digest of its key, and its timestamp. Then
+// follows a byte for each record, which is 'o' while the record may pay for a success.
+//
+// A process may be killed between any two writes. So the state is written last when a note is made,
+// and first when it is removed. A note that replaces another one gets the same order. If both are
+// found, they say the same, and only one is used.
+const version = 4
+
+// The states of a note. They differ in many bits, so that damage doesn't turn one into another.
+const (
+	stateFree   uint32 = 0
+	stateSend   uint32 = 0x646e6573 // in flight; the next process sends it again
+	stateWait   uint32 = 0x74696177 // in flight; only the client may send it again
+	stateMissed uint32 = 0x7373696d // the client has missed the success
+	statePartly uint32 = 0x74726170 // the same, and only some of the records may be in the slot
+)
+
+const (
+	magic       = 0x6574616765636e6f
+	headerBytes = 4096
+	noteBytes   = int(unsafe.Sizeof(note{}))
+	digestBytes = 24
+	recordOpen  = 'o'
+)
+
+type header struct {
+	magic                     atomic.Uint64
+	version, most, used, seed uint64
+	boot                      uint32
+}
+
+type note struct {
+	state          atomic.Uint32
+	sum            uint32
+	offset, stored atomic.Int64
+	fixed
+}
+
+// fixed is the part of a note that does not change.
+type fixed struct {
+	order, data, length uint64
+	digestsSum          uint32
+	Batch
+}
+
+// Batch says which stamped batch a note is about.
+type Batch struct {
+	At        int64
+	Slot      stamp.Slot
+	Partition int32
+	Client    [16]byte
+	TopicID   [16]byte
+	Topic     [252]byte
+}
+
+func noteAt(i uint64) int { return headerBytes + int(i)*noteBytes }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+func (f *fixed) checksum() uint32 {
+	return checksum(unsafe.Slice((*byte)(unsafe.Pointer(f)), unsafe.Sizeof(*f)))
+}

@@ -1,0 +1,148 @@
+package outcome
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Left holds the batches that were in flight when an earlier process was killed, in their order.
+type Left map[stamp.Place][]Unread
+
+// Recover opens a copy for each batch that an earlier process has left in the journal. It must run
+// before any client is served. handle returns the handle of a topic.
+//
+// The caller must pass the result to SendAgain. Until then, new batches of the same clients for the
+// same partitions wait: an old value must not land behind a newer one.
+func (r *Receipts) Recover(handle func(Topic) uint32) Left {
+	if r.cfg.Journal == nil || len(r.cfg.Journal.Left) == 0 {
+		return nil
+	}
+	left := make(Left)
+	for _, n := range r.cfg.Journal.Left {
+		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID}
+		at := stamp.Place{Client: string(n.Client[:]), Topic: handle(topic), Partition: n.Partition}
+		r.change(func(t *stamp.Table) {
+			c := t.Open(at, n.Slot, stamp.Unknown, unknownOffset, n.At)
+			if offset, ok := n.Stored(); ok {
+				t.Learn(c, stamp.Stored, offset)
+				n.Wait()
+			}
+			if n.InFlight() {
+				left[at] = append(left[at], Unread{copy: c, topic: topic, note: n})
+			} else {
+				r.restore(t, c, n)
+			}
+		})
+	}
+	r.Sweep(time.Now())
+	r.cfg.Log.Info("restored batches from STATE_DIR that clients may still send again", zap.Int("batches", len(r.cfg.Journal.Left)))
+	return left
+}
+
+// restore is the reverse of update; mu is held.
+func (r *Receipts) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
+	r.noted[c] = n
+	if n.Partly() {
+		t.Partly(c)
+	}
+	t.Read(c, n.Records())
+	for i := range c.Records {
+		if !n.IsOpen(i) {
+			t.End([]stamp.Claim{{Copy: c, At: i}})
+		}
+	}
+}
+
+// SendAgain sends what was in flight, under the same stamps. So the batches are stored even if
+// their clients never come back. It calls stored for each one that a broker acknowledges. If ctx
+// ends first, the rest is left to the next process.
+func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
+	s := sender{cluster: cluster, giveUp: r.cfg.GiveUp, turns: make(chan struct{}, mostSending)}
+	var places sync.WaitGroup
+	for at, all := range left {
+		places.Go(func() {
+			for _, u := range all {
+				if u.note.Sends() {
+					switch offset, err := s.send(ctx, u); {
+					case err == nil:
+						r.change(func(t *stamp.Table) { t.Learn(u.copy, stamp.Stored, offset) })
+						stored()
+					case ctx.Err() != nil:
+						return
+					default:
+						r.cfg.Log.Warn("could not send a batch again that was in flight when Oncegate was killed; it is stored if its client sends it again",
+							zap.String("topic", u.topic.Name), zap.Int32("partition", at.Partition), zap.Error(err))
+					}
+				}
+				u.note.Wait()
+				r.Read(u, u.note.Bytes())
+			}
+		})
+	}
+	places.Wait()
+}
+
+const (
+	mostSending    = 16              // batches at a time
+	attemptTimeout = 5 * time.Second // a broker may hang, while another one leads by now
+)
+
+var (
+	errTooOld     = errors.New("it is older than UPSTREAM_GIVE_UP")
+	errOtherTopic = errors.New("its topic was deleted and created again")
+)
+
+type sender struct {
+	cluster *upstream.Cluster
+	giveUp  time.Duration
+	turns   chan struct{}
+}
+
+// send sends a batch until a broker stores or refuses it. It gives up when the earlier process
+// would have done so.
+func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
+	ctx, cancel := context.WithDeadline(ctx, time.UnixMilli(u.note.At).Add(s.giveUp))
+	defer cancel()
+	err = errTooOld
+	for wait := 10 * time.Millisecond; ctx.Err() == nil; wait = min(2*wait, 500*time.Millisecond) {
+		offset, err = s.attempt(ctx, u)
+		var refusal *kerr.Error
+		if err == nil || err == errOtherTopic || errors.As(err, &refusal) && !refusal.Retriable {
+			break
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+	return offset, err
+}
+
+func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error) {
+	s.turns <- struct{}{}
+	defer func() { <-s.turns }()
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	same, err := s.cluster.HasTopic(ctx, u.topic.Name, u.note.Partition, u.topic.ID)
+	if err != nil {
+		return 0, err
+	}
+	if !same {
+		return 0, errOtherTopic
+	}
+	code, offset, err := s.cluster.Append(ctx, u.topic.Name, u.note.Partition, u.note.Bytes())
+	if err != nil {
+		return 0, err
+	}
+	return offset, kerr.ErrorForCode(code)
+}

@@ -1,0 +1,107 @@
+package outcome
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// AboutSequences reports whether an error is about producer ids or sequences. It means nothing
+// to a client that has none.
+func AboutSequences(code int16) bool {
+	switch code {
+	case kerr.OutOfOrderSequenceNumber.Code, kerr.InvalidProducerEpoch.Code, kerr.UnknownProducerID.Code:
+		return true
+	}
+	return false
+}
+
+// Writer writes a batch to a partition, and returns the broker's answer.
+type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
+
+// Fill writes the claimed records of a batch into the slot of an older one, and tells the core what
+// the broker says. If it returns an error code, the client gets that.
+func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (code int16, err error) {
+	answer, err := writeClaimed(v, batch, write)
+	r.change(func(t *stamp.Table) {
+		switch {
+		case err != nil:
+			t.Filled(v, stamp.Unknown, unknownOffset)
+		case answer.ErrorCode == 0 && answer.BaseOffset >= 0 && answer.BaseOffset < answer.LogStartOffset: // deleted since
+			t.Close(v.Copy)
+		case answer.ErrorCode == 0 || answer.ErrorCode == kerr.DuplicateSequenceNumber.Code:
+			t.Filled(v, stamp.Stored, answer.BaseOffset)
+		case AboutSequences(answer.ErrorCode):
+			t.Filled(v, stamp.Taken, unknownOffset)
+		default:
+			t.Filled(v, stamp.Unknown, unknownOffset)
+			code = answer.ErrorCode
+		}
+	})
+	return code, err
+}
+
+func writeClaimed(v stamp.Verdict, batch []byte, write Writer) (*kmsg.ProduceResponseTopicPartition, error) {
+	decoded, err := records.Decode(batch)
+	if err != nil {
+		return nil, err
+	}
+	some, err := decoded.Subset(func(at int) bool { return v.Claims[at].Copy != nil })
+	if err != nil {
+		return nil, err
+	}
+	wire.StampBatch(some, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
+	return write(some)
+}
+
+// Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
+type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
+
+// ErrNotCommitted means that a batch can't be read yet.
+var ErrNotCommitted = errors.New("the leader has the batch, but not all in-sync replicas have it yet")
+
+// Search looks in the log for what fills a copy's slot. If no broker answers, it returns an error,
+// and the client has to send its batch again. If the log can't be read at all, the records count as
+// new.
+func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
+	r.mu.Lock()
+	state, from := c.State, c.Offset
+	r.mu.Unlock()
+	offset, batch, err := find(ctx, topic, c.Place.Partition, c.Slot.ProducerID, c.Slot.Epoch, c.Slot.First, from, time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp))
+	if err != nil {
+		if ctx.Err() != nil || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !r.searchedInVain(c) {
+			return err
+		}
+		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
+			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(err))
+	}
+	if err == nil && batch == nil && state == stamp.Taken && !r.searchedInVain(c) {
+		return ErrNotCommitted
+	}
+	var held []stamp.Record
+	if batch != nil {
+		held, _ = r.Digest(batch) // nil if the log is compacted and some records are gone: newer values of their keys are stored
+	}
+	r.change(func(t *stamp.Table) { t.Find(c, held, offset) })
+	return nil
+}
+
+// MostSearches is how often the log is searched for a copy before Oncegate gives up.
+const MostSearches = 50
+
+// searchedInVain counts a failed search, and reports whether Oncegate should give up.
+func (r *Receipts) searchedInVain(c *stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.Searches++
+	return c.Searches >= MostSearches
+}
