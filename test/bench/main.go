@@ -6,6 +6,7 @@
 //	go run ./test/bench              throughput, latency, CPU by batch size
 //	go run ./test/bench connections  by connections, and memory of idle ones
 //	go run ./test/bench partitions   by partitions in a request
+//	go run ./test/bench edges        one client id on many connections, compression, low load
 //	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench producers    memory by producer-partitions
 //	go run ./test/bench real         clients against real Kafka
@@ -134,7 +135,7 @@ type bench struct {
 var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
-	"compare": (*bench).runCompare,
+	"edges": (*bench).runEdges, "compare": (*bench).runCompare,
 }
 
 func runBench(what string, args []string) (err error) {

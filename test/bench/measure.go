@@ -139,13 +139,10 @@ func (b *bench) runSizes() error {
 		if err := closed.print(b.out); err != nil {
 			return err
 		}
-		closed.goals(b.out)
-		if b.openShare == 0 {
-			continue
-		}
+		closed.goals(b.out, size)
 		l.Rate = b.openShare * closed.median(closed.index("frame"), (*measurement).requestsPerSecond)
-		if l.Rate == 0 {
-			return fmt.Errorf("the rate of the open loop depends on the frame proxy, which isn't measured: add frame to -subjects, or use -open 0")
+		if l.Rate == 0 { // there is no open loop without the frame proxy
+			continue
 		}
 		open, err := b.interleave("sizes", l)
 		if err != nil {

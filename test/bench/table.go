@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 )
 
@@ -86,34 +87,11 @@ func (t *table) print(out io.Writer) error {
 	return w.Flush()
 }
 
-// goals compares the measured ratios with the goals.
-func (t *table) goals(out io.Writer) {
-	frame := t.index("frame")
-	check := func(name, what string, of figure, limit float64, least bool) {
-		i := t.index(name)
-		if i < 0 || frame < 0 {
-			return
+// goals compares the ratios for batches of one size with the goals for the closed loop.
+func (t *table) goals(out io.Writer, size int) {
+	for _, g := range goals {
+		if !g.open && t.index(g.subject) >= 0 && t.index(g.base) >= 0 {
+			fmt.Fprintf(out, "%s: %s\n", strings.TrimSpace(g.what+" "+g.asked()), g.met(t, size))
 		}
-		got, sign := middle(t.ratios(i, frame, of)), "≤"
-		met := got <= limit
-		if least {
-			met, sign = got >= limit, "≥"
-		}
-		verdict := "met"
-		if !met {
-			verdict = "MISSED"
-		}
-		fmt.Fprintf(out, "goal: %s %s %s %.2f × the frame proxy's: %.3f, %s\n", name, what, sign, limit, got, verdict)
-	}
-	check("track", "throughput", (*measurement).bytesPerSecond, 0.98, true)
-	check("track", "CPU per GB", (*measurement).cpuPerGB, 1.05, false)
-	check("track", "p99", (*measurement).p99, 1.10, false)
-	check("stamp", "throughput", (*measurement).bytesPerSecond, 0.95, true)
-	if haproxy, track := t.index("haproxy"), t.index("track"); haproxy >= 0 && track >= 0 {
-		fmt.Fprintf(out, "track to haproxy: throughput %s, CPU per request %s\n",
-			t.ratio(track, haproxy, (*measurement).bytesPerSecond), t.ratio(track, haproxy, (*measurement).cpuPerRequest))
-	}
-	if kafkaProxy, track := t.index("kafka-proxy"), t.index("track"); kafkaProxy >= 0 && track >= 0 {
-		fmt.Fprintf(out, "track to kafka-proxy: throughput %s (goal ≥ 5)\n", t.ratio(track, kafkaProxy, (*measurement).bytesPerSecond))
 	}
 }

@@ -46,12 +46,12 @@ func TestGoals(t *testing.T) {
 		track [2]float64
 		want  string
 	}{
-		{[2]float64{99e6, 49.5e6}, "throughput ≥ 0.98 × the frame proxy's: 0.990, met"},
-		{[2]float64{97e6, 48.5e6}, "throughput ≥ 0.98 × the frame proxy's: 0.970, MISSED"},
+		{[2]float64{99e6, 49.5e6}, "throughput ≥ 0.98: 0.99 (0.99–0.99), met"},
+		{[2]float64{97e6, 48.5e6}, "throughput ≥ 0.98: 0.97 (0.97–0.97), **missed**"},
 	} {
 		var out strings.Builder
 		s := sample(c.track)
-		s.goals(&out)
+		s.goals(&out, 1024)
 		if !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s", &out)
 		}

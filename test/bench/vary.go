@@ -13,7 +13,7 @@ import (
 // runPartitions varies the number of partitions in a request. Each has 1 KiB.
 func (b *bench) runPartitions() error {
 	most := 64
-	if err := b.startAll("direct,frame,track,stamp", b.conns*most); err != nil {
+	if err := b.startAll("direct,frame,track,stamp,journal", b.conns*most); err != nil {
 		return err
 	}
 	for _, n := range []int{1, 4, 16, most} {
@@ -53,6 +53,9 @@ func (b *bench) runRetries() error {
 	return nil
 }
 
+// sharedPartitions is the number of partitions to which many connections write.
+const sharedPartitions = 100
+
 // runConnections varies the number of connections, each with one request in flight. It
 // also measures the cost of idle connections.
 func (b *bench) runConnections() error {
@@ -71,14 +74,14 @@ func (b *bench) runConnections() error {
 			fmt.Fprintf(b.out, "\n%d connections need more open files than allowed (ulimit -Hn): measuring %d instead\n", n, most)
 			n = most
 		}
-		if err := b.startAll("direct,frame,track", n); err != nil {
+		if err := b.startAll("direct,frame,track", sharedPartitions); err != nil {
 			return err
 		}
 		if err := b.idle(n); err != nil {
 			return err
 		}
 		l := b.base()
-		l.Connections, l.InFlight = n, 1
+		l.Connections, l.InFlight, l.Groups = n, 1, sharedPartitions
 		t, err := b.interleave("connections", l)
 		if err != nil {
 			return err
@@ -116,7 +119,7 @@ func (b *bench) idle(n int) error {
 			continue
 		}
 		before, _ := s.proc.resident()
-		hold, err := load.Hold(load.Load{Addr: s.addr, Advertised: s.rewrites, Topic: null.Topic, Connections: n, InFlight: 1, Partitions: 1, BatchBytes: 1024, Dedups: s.dedups})
+		hold, err := load.Hold(load.Load{Addr: s.addr, Advertised: s.rewrites, Topic: null.Topic, Connections: n, Groups: sharedPartitions, InFlight: 1, Partitions: 1, BatchBytes: 1024, Dedups: s.dedups})
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}

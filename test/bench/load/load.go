@@ -37,6 +37,8 @@ type Load struct {
 	First   int32   // sequence
 	Warmup  time.Duration
 	Measure time.Duration
+	// Groups, if it is set, divides the connections into so many groups that share their partitions.
+	Groups int
 	// Begin and End are called when measuring begins and ends.
 	Begin, End func()
 }

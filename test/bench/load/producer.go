@@ -49,6 +49,9 @@ func (l *Load) newProducer(addr string, n int) (*producer, error) {
 		return nil, err
 	}
 	p := &producer{load: l, conn: c.Conn, slots: make(chan struct{}, l.InFlight), flights: make(chan flight, l.InFlight)}
+	if l.Groups > 0 {
+		n %= l.Groups
+	}
 	pid := int64(-1)
 	if !l.Plain {
 		if pid, err = c.ProducerID(); err != nil {
@@ -154,8 +157,8 @@ func (p *producer) check(f flight, frame []byte) error {
 		if len(p.bases) == i {
 			p.bases = append(p.bases, a.BaseOffset)
 		}
-		// If retries are stored again, the offsets after them can't be predicted.
-		if p.load.Retries > 0 && !p.load.Dedups {
+		// Offsets can't be predicted if retries are stored again, or if others write in between.
+		if p.load.Retries > 0 && !p.load.Dedups || p.load.Groups > 0 {
 			continue
 		}
 		if want := p.bases[i] + f.batch*int64(p.template.records); a.BaseOffset != want {
