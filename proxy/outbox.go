@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"net"
 	"sync"
 	"sync/atomic"
 
@@ -15,7 +14,7 @@ type outbox struct {
 	mu      sync.Mutex // serialises writing to the client
 	parts   [][]byte   // answers that are gathered but not written yet
 	size    int64      // of parts
-	buffers net.Buffers
+	writer  frame.Writer
 	spent   *pending     // answered requests whose memory parts still refers to: the newest of a list
 	written atomic.Int64 // bytes that were given to the kernel, or are about to be
 	taken   atomic.Int64 // those of written that the kernel has taken; their memory is free
@@ -125,7 +124,7 @@ func (s *session) flushClient() {
 		s.noteTold()
 		s.out.written.Add(s.out.size) // before the client can have it
 		var taken int64
-		taken, err = frame.Write(s.client, s.out.parts, &s.out.buffers)
+		taken, err = s.out.writer.Write(s.client, s.out.parts)
 		s.out.taken.Store(s.out.written.Add(taken - s.out.size))
 	}
 	clear(s.out.parts)

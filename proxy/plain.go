@@ -192,10 +192,12 @@ func (s *requests) stamp(p *pending, i int) error {
 // in flight.
 func (s *requests) takeLane(st *stamped, keyed bool) error {
 	for {
-		for _, one := range s.producers {
-			if one.take(st, s.link, s.proxy.seconds(), keyed) {
+		for range s.producers {
+			s.inTurn %= len(s.producers)
+			if s.producers[s.inTurn].take(st, s.link, s.proxy.seconds(), keyed) {
 				return nil
 			}
+			s.inTurn++
 		}
 		if err := s.haveProducer(); err != nil {
 			return err

@@ -19,7 +19,7 @@ type uplink struct {
 	conn    net.Conn // nil before the first request; changed under mu and the session's mu
 	done    chan struct{}
 	writing [][]byte // segments that are being written; takes turns with the session's unsent
-	buffers net.Buffers
+	writer  frame.Writer
 }
 
 // flushUpstream writes the gathered requests. It does not report a failed write. The answer
@@ -43,7 +43,7 @@ func (s *session) flushUpstream() {
 	s.unsent, s.up.writing = s.up.writing[:0], segments
 	s.renewal.unwritten = 0
 	s.mu.Unlock()
-	if _, err := frame.Write(s.up.conn, segments, &s.up.buffers); err != nil {
+	if _, err := s.up.writer.Write(s.up.conn, segments); err != nil {
 		s.up.conn.Close()
 	}
 }
@@ -279,7 +279,7 @@ func (s *session) sendAgain(up net.Conn, ends time.Time) error {
 	s.adopt(up, ends)
 	s.mu.Unlock()
 	s.proxy.stats.Resent.Add(uint64(len(segments)))
-	_, err := frame.Write(up, segments, &s.up.buffers)
+	_, err := s.up.writer.Write(up, segments)
 	return err
 }
 

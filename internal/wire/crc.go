@@ -36,11 +36,20 @@ var byZeros = func() (table [8][16]uint32) {
 }()
 
 // multiply multiplies two polynomials modulo the CRC's polynomial.
-func multiply(a, b uint32) (product uint32) {
-	for range 32 {
-		product ^= b & -(a >> 31)
-		a <<= 1
-		b = b>>1 ^ crc32.Castagnoli&-(b&1)
+func multiply(a, b uint32) uint32 {
+	// Ordinary multiplication does it if only every fourth bit is set: then the carries stay in the
+	// gaps, and can be removed.
+	const m0, m1, m2, m3 = 0x1111111111111111, 0x2222222222222222, 0x4444444444444444, 0x8888888888888888
+	x, y := uint64(a), uint64(b)
+	x0, x1, x2, x3 := x&m0, x&m1, x&m2, x&m3
+	y0, y1, y2, y3 := y&m0, y&m1, y&m2, y&m3
+	product := (x0*y0^x1*y3^x2*y2^x3*y1)&m0 |
+		(x0*y1^x1*y0^x2*y3^x3*y2)&m1 |
+		(x0*y2^x1*y1^x2*y0^x3*y3)&m2 |
+		(x0*y3^x1*y2^x2*y1^x3*y0)&m3
+	product <<= 1
+	for range 4 { // the lower half has the powers from x^32 on
+		product = product>>8 ^ uint64(castagnoli[byte(product)])
 	}
-	return product
+	return uint32(product)
 }

@@ -65,7 +65,7 @@ func New(conn net.Conn, most int, timeout time.Duration, before func()) *Reader 
 			f.chunk = f.newChunk(max(f.size, f.last))
 		}
 		for {
-			f.n, f.err = syscall.Read(int(fd), f.chunk.buf[f.w:f.limit()])
+			f.n, f.err = read(int(fd), f.chunk.buf[f.w:f.limit()])
 			if f.err != syscall.EINTR {
 				break
 			}

@@ -3,6 +3,7 @@ package frame
 import (
 	"encoding/binary"
 	"net"
+	"syscall"
 	"unsafe"
 )
 
@@ -24,19 +25,63 @@ func Append(segments [][]byte, b []byte) [][]byte {
 	return append(segments, b)
 }
 
-// Write writes all segments, if possible with one system call, and clears them. buffers is
-// reused memory. Write returns how many bytes the kernel has taken.
-func Write(conn net.Conn, segments [][]byte, buffers *net.Buffers) (taken int64, err error) {
+// quickBytes is the size up to which a read or a write counts as short.
+const quickBytes = 32 << 10
+
+// Writer writes frames without allocating. The zero value is ready for use.
+type Writer struct {
+	buffers net.Buffers
+
+	tcp     *net.TCPConn // that raw belongs to
+	raw     syscall.RawConn
+	writeFD func(fd uintptr) bool // writes as much of rest as the kernel takes at once
+	rest    []byte
+}
+
+// Write writes all segments, if possible with one system call, and clears them. It returns how many
+// bytes the kernel has taken.
+func (w *Writer) Write(conn net.Conn, segments [][]byte) (taken int64, err error) {
 	defer clear(segments)
 	switch len(segments) {
 	case 0:
 		return 0, nil
 	case 1:
-		n, err := conn.Write(segments[0])
-		return int64(n), err
+		b := segments[0]
+		n := w.try(conn, b)
+		if n == len(b) {
+			return int64(n), nil
+		}
+		more, err := conn.Write(b[n:])
+		return int64(n + more), err
 	}
-	*buffers = segments
-	taken, err = buffers.WriteTo(conn)
-	*buffers = nil
+	w.buffers = segments
+	taken, err = w.buffers.WriteTo(conn)
+	w.buffers = nil
 	return taken, err
+}
+
+// try makes a short write without waiting, and returns how many bytes it wrote. Errors are left to
+// the write of the rest.
+func (w *Writer) try(conn net.Conn, b []byte) int {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok || len(b) > quickBytes {
+		return 0
+	}
+	if w.tcp != tcp {
+		raw, err := tcp.SyscallConn()
+		if err != nil {
+			return 0
+		}
+		w.tcp, w.raw = tcp, raw
+		w.writeFD = func(fd uintptr) bool {
+			n, _ := write(int(fd), w.rest)
+			w.rest = w.rest[max(n, 0):]
+			return true
+		}
+	}
+	w.rest = b
+	_ = w.raw.Write(w.writeFD)
+	n := len(b) - len(w.rest)
+	w.rest = nil
+	return n
 }
