@@ -143,3 +143,7 @@ func (c Claim) IsOpen() bool { return c.Copy.spent[c.At] == open }
 
 // IsSpent reports whether the record pays for a success that its client may still miss.
 func (c Claim) IsSpent() bool { return c.Copy.spent[c.At] == spent }
+
+// MustFollow reports whether the record pays only if it turns out to be stored behind another value
+// of its key.
+func (c Claim) MustFollow() bool { return c.Copy.follows != nil && c.Copy.follows[c.At] >= 0 }

@@ -236,6 +236,7 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 			}
 			if c.Copy.State == OnTheWay && w.at != behindAll {
 				c.Copy.mustFollow(c.At, w.at)
+				t.touch(c.Copy)
 			} else {
 				older = append(older, c)
 			}

@@ -69,7 +69,10 @@ func (r *Receipts) noteChanged() {
 func update(n *journal.Note, c *stamp.Copy) {
 	for i := range c.Records {
 		// A claimed record stays open in the journal until its success is about to be written.
-		if one := (stamp.Claim{Copy: c, At: i}); !one.IsSpent() {
+		// The next process would not know which value a record must follow.
+		if one := (stamp.Claim{Copy: c, At: i}); one.MustFollow() {
+			n.SetOpen(i, false)
+		} else if !one.IsSpent() {
 			n.SetOpen(i, one.IsOpen())
 		}
 	}

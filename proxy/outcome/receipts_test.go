@@ -121,3 +121,18 @@ func TestEqualRecordsKeepTheirOffsets(t *testing.T) {
 		t.Errorf("offset %d, want 11", second.Offset())
 	}
 }
+
+// k=1 is on its way when k=2 is acknowledged. After a kill, nobody checks which one is last in the
+// log. So k=1 must not pay for a success.
+func TestOvertakenValuePaysNothingAfterAKill(t *testing.T) {
+	p := start(t, t.TempDir())
+	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true}, Records: []stamp.Record{{Sum: 1, Key: 9}}})
+	p.Read(u, nil)
+	if p.next(t).retry(1).Claims == nil {
+		t.Error("k=1 does not pay, although there is no newer value")
+	}
+	p.Acknowledge(place, []stamp.Record{{Sum: 2, Key: 9}}, 5)
+	if p.next(t).retry(1).Claims != nil {
+		t.Error("k=1 pays, although it may lie before k=2")
+	}
+}
