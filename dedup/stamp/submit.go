@@ -234,7 +234,9 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 			if _, ok := mine[c]; ok || c.record().Sum == w.sum || c.Offset() >= w.at {
 				continue
 			}
-			if c.Copy.State == OnTheWay && w.at != behindAll {
+			// If the batch is a retry, the retry of a later value may come next.
+			undecided := c.Copy.State == OnTheWay || c.Copy.State == Unknown && claims != nil
+			if undecided && w.at != behindAll {
 				c.Copy.mustFollow(c.At, w.at)
 				t.touch(c.Copy)
 			} else {
@@ -261,12 +263,25 @@ func (t *Table) fill(c *Copy, claims []Claim) Verdict {
 	case len(again) < len(c.Records):
 		c.again, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
+	case c.State == Unknown && t.orderMatters(c): // its offset must be known before anything is answered
 	case len(again) == len(claims):
 		spend(picked)
 		v.Whole, c.refilled = true, true
 	}
 	c.State = OnTheWay
 	return v
+}
+
+// orderMatters reports whether other values of a copy's keys may lie before or behind it.
+func (t *Table) orderMatters(c *Copy) bool {
+	byKey := t.places[c.Place].byKey
+	for _, r := range c.Records {
+		// The claims on one copy follow each other.
+		if all := byKey[r.Key]; len(all) > 0 && (all[0].Copy != c || all[len(all)-1].Copy != c) {
+			return true
+		}
+	}
+	return c.follows != nil
 }
 
 func spend(claims []Claim) {
