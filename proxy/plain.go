@@ -157,8 +157,39 @@ func (s *requests) isNewest(p *pending) bool {
 	if !alone {
 		// The client may have closed another connection, and now send again what it sent there.
 		s.proxy.ends.Look()
+		s.overtake(p)
 	}
 	return newest || !s.out.gone.Load()
+}
+
+// overtake looks for the client's batches that still wait at earlier leaders of p's partitions.
+// After a kill, they must not be sent to the new leader: p may hold newer values.
+func (s *requests) overtake(p *pending) {
+	if s.proxy.cfg.Journal == nil {
+		return
+	}
+	for i := range p.stamps {
+		at := p.stamps[i].Place
+		for _, link := range s.writer.moves(laneKey{at.Topic, at.Partition}, s.endpoint) {
+			if other, ok := s.proxy.windows.links.Load(link); ok && other.(*session).endpoint != s.endpoint {
+				other.(*session).leaveToClient(at)
+			}
+		}
+	}
+}
+
+// leaveToClient notes that only the client may send its unanswered batches for a place again.
+func (s *session) leaveToClient(at stamp.Place) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.pending.size {
+		stamps := s.pending.at(i).stamps
+		for j := range stamps {
+			if stamps[j].Place == at {
+				stamps[j].LeaveToClient()
+			}
+		}
+	}
 }
 
 // begins records that the client writes to p's partitions over this connection. newest is

@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,7 +37,7 @@ func (r *journaled) kill(t *testing.T) *journaled {
 	if err := os.CopyFS(dir, os.DirFS(r.dir)); err != nil {
 		t.Fatal(err)
 	}
-	return newJournaled(t, r.broker, dir)
+	return newJournaled(t, r.broker, dir, func(c *Config) { c.GiveUp = time.Minute })
 }
 
 // Oncegate is killed before it knows whether a batch is stored. The client sends the records

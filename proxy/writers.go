@@ -23,6 +23,7 @@ type writer struct {
 type writing struct {
 	newest dedup.Link
 	others []dedup.Link // older ones; some may be closed
+	broker *endpoint    // that was written to last; known only while there are others
 }
 
 // writers holds the clients that have a connection, and those that may have one. A connection
@@ -119,7 +120,24 @@ func (w *writer) begins(link dedup.Link, to laneKey, open func(dedup.Link) bool)
 	case closed(at.others[0]):
 		at.others = slices.DeleteFunc(at.others, closed)
 	}
+	if len(at.others) == 0 {
+		at.broker = nil
+	}
 	at.newest = max(at.newest, link)
 	w.writes[to] = at
 	return at.newest == link, len(at.others) == 0
+}
+
+// moves records at which broker the client writes to a partition. If that may be another one than
+// before, it returns the partition's connections.
+func (w *writer) moves(to laneKey, broker *endpoint) []dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := w.writes[to]
+	if len(at.others) == 0 || at.broker == broker {
+		return nil
+	}
+	at.broker = broker
+	w.writes[to] = at
+	return append(slices.Clone(at.others), at.newest)
 }

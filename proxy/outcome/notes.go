@@ -46,6 +46,9 @@ func (r *Receipts) Telling(b *Batch) {
 	}
 }
 
+// LeaveToClient notes in the journal that the next process must not send the batch again.
+func (b *Batch) LeaveToClient() { b.note.Wait() }
+
 // forget removes the batch's note from the journal.
 func (b *Batch) forget() {
 	b.note.Remove()
