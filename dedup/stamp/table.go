@@ -219,6 +219,7 @@ func (t *Table) Sweep(before int64, most int) (early int) {
 	for _, c := range t.oldest {
 		switch {
 		case c.gone:
+		case c.Records == nil: // it may still be sent, so newer batches have to wait
 		case c.since < before:
 			t.Close(c)
 		case t.size > most:
