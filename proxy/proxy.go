@@ -151,7 +151,7 @@ func Start(cfg Config) (*Proxy, error) {
 		unread:   newBudget(cfg.MemoryBudget / unreadShare),
 		shares:   shares{byHost: make(map[string]*share)},
 		windows:  newWindows(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}),
-		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Log: cfg.Log}),
+		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
 		sessions: make(map[*session]struct{}),
 		writers:  writers{all: make(map[string]*writer)},
 		departed: departed{lines: make(lines), owners: make(map[int64]owner)},

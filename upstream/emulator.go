@@ -32,6 +32,7 @@ type emulator struct {
 
 	mu         sync.Mutex
 	partitions map[place]*partition
+	left       map[leftSlot]int64 // see Dialer.Left
 }
 
 // place names a partition.
@@ -50,7 +51,7 @@ type partition struct {
 }
 
 func newEmulator(cfg *Config) *emulator {
-	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition)}
+	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), left: make(map[leftSlot]int64)}
 	// Other processes give out ids for the same cluster. Numbers of 52 bits are exact in every
 	// language.
 	first := 1<<40 + rand.Int64N(1<<52-1<<41)
@@ -76,6 +77,32 @@ func (e *emulator) partition(at place) *partition {
 		e.partitions[at] = p
 	}
 	return p
+}
+
+type leftSlot struct {
+	producerID int64
+	at         place
+}
+
+// Left records that an earlier process may have stored a batch of this producer with this timestamp.
+// Its retry may have a later one, and a search from there on would miss the batch.
+func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int64) {
+	e, slot := d.emulator, leftSlot{producerID, place{topic, index}}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if old, ok := e.left[slot]; !ok || timestamp < old {
+		e.left[slot] = timestamp
+	}
+}
+
+// since returns the earliest timestamp that a stored copy of a batch may have.
+func (e *emulator) since(c *checked) time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if old, ok := e.left[leftSlot{c.batch.ProducerID, c.at}]; ok && old < c.header.BaseTimestamp {
+		return time.UnixMilli(old)
+	}
+	return time.UnixMilli(c.header.BaseTimestamp)
 }
 
 // Idle producers are forgotten. If one comes back, the log is searched once.

@@ -212,7 +212,7 @@ const clocksDiffer = 10 * time.Second
 func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err error) {
 	from, began := v.Offset, s.now()
 	if from < 0 {
-		from, err = log.offsetSince(context.Background(), time.UnixMilli(c.header.BaseTimestamp).Add(-clocksDiffer))
+		from, err = log.offsetSince(context.Background(), s.since(c).Add(-clocksDiffer))
 		if err != nil {
 			return err
 		}

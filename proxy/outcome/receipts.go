@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 const unknownOffset = -1
@@ -27,6 +28,7 @@ type Config struct {
 	Memory  int64            // bytes for open copies
 	GiveUp  time.Duration    // how long an unanswered batch is sent again
 	Journal *journal.Journal // nil for none
+	Dialer  *upstream.Dialer // is told what an earlier process has left; nil for none
 	Log     *zap.Logger
 }
 

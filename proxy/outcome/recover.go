@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -31,6 +32,9 @@ func (r *Receipts) Recover(handle func(Topic) uint32) Left {
 	for _, n := range r.cfg.Journal.Left {
 		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID}
 		at := stamp.Place{Client: string(n.Client[:]), Topic: handle(topic), Partition: n.Partition}
+		if r.cfg.Dialer != nil {
+			r.cfg.Dialer.Left(n.Slot.ProducerID, topic.Name, n.Partition, firstTimestamp(n))
+		}
 		r.change(func(t *stamp.Table) {
 			c := t.Open(at, n.Slot, stamp.Unknown, unknownOffset, n.At)
 			if offset, ok := n.Stored(); ok {
@@ -47,6 +51,15 @@ func (r *Receipts) Recover(handle func(Topic) uint32) Left {
 	r.Sweep(time.Now())
 	r.cfg.Log.Info("restored batches from STATE_DIR that clients may still send again", zap.Int("batches", len(r.cfg.Journal.Left)))
 	return left
+}
+
+// firstTimestamp returns the timestamp of the first record of a note's batch.
+func firstTimestamp(n *journal.Note) int64 {
+	if !n.InFlight() {
+		return n.Records()[0].Time
+	}
+	h, _ := wire.PeekBatch(n.Bytes())
+	return h.BaseTimestamp
 }
 
 // restore is the reverse of update; mu is held.
