@@ -144,6 +144,9 @@ func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
 func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error) {
 	s.turns <- struct{}{}
 	defer func() { <-s.turns }()
+	if ctx.Err() != nil { // asking for the leader would not end with ctx
+		return 0, ctx.Err()
+	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	same, err := s.cluster.HasTopic(ctx, u.topic.Name, u.note.Partition, u.topic.ID)

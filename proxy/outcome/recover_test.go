@@ -1,0 +1,17 @@
+package outcome
+
+import (
+	"context"
+	"testing"
+)
+
+// Many batches may wait for their turn when Oncegate stops. If each one still asked brokers that
+// hang, their timeouts would add up.
+func TestLateTurnAsksNoBroker(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s := sender{turns: make(chan struct{}, 1)} // it has no cluster to ask
+	if _, err := s.attempt(ctx, Unread{}); err != context.Canceled {
+		t.Errorf("got %v, want %v", err, context.Canceled)
+	}
+}
