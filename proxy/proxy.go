@@ -236,7 +236,7 @@ func (p *Proxy) tick() {
 		p.receipts.Sweep(time.Now())
 		p.keys.sweep(now, uint32(p.cfg.Idle/time.Second))
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
-			p.cfg.Journal.Trim()
+			p.receipts.Trim()
 		}
 	}
 }

@@ -140,6 +140,7 @@ func TestKillLosesNothing(t *testing.T) {
 				m.send = false
 				m.note.Wait()
 			case what == 6:
+				m.note = m.note.Move()
 				j.Trim()
 			case what == 7:
 				next, logs := killed(t, j)

@@ -67,6 +67,38 @@ func (j *Journal) Missed(b *Batch, records []stamp.Record, sent *Note) *Note {
 	return n
 }
 
+// frontShare is the part of the memory that has room for all digests.
+const frontShare = 32
+
+// Move moves the note's data towards the front of the file, if it is far from there. It returns the
+// note to use from now on. Trim gives back only the end of the file, so a note that stays for
+// minutes must not lie there.
+func (n *Note) Move() *Note {
+	if n == nil || int64(n.data) < int64(noteAt(n.of.head.most))+n.of.cfg.Size/frontShare {
+		return n
+	}
+	j := n.of
+	chunk, err := j.memory.chunk(int(n.length))
+	if err != nil {
+		return n
+	}
+	if position(j.memory.all, chunk.Bytes()) > int(n.data) {
+		chunk.Release()
+		return n
+	}
+	moved := j.prepare(&n.Batch, chunk.Bytes()[:copy(chunk.Bytes(), n.Bytes())], chunk)
+	if moved == nil {
+		return n
+	}
+	moved.order, moved.digestsSum = n.order, n.digestsSum
+	if offset, ok := n.Stored(); ok {
+		moved.SetStored(offset)
+	}
+	moved.publish(n.state.Load())
+	n.Remove()
+	return moved
+}
+
 // take returns memory for the data of a note, nil if there is no room.
 func (j *Journal) take(size int) *frame.Chunk {
 	chunk, err := j.memory.chunk(size)

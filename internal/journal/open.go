@@ -151,7 +151,7 @@ func (j *Journal) adopt(left []*Note) error {
 	slices.SortFunc(left, func(a, b *Note) int { return cmp.Compare(a.order, b.order) })
 	for _, n := range left {
 		switch {
-		case n.order == j.order: // the process was killed in Missed
+		case n.order == j.order: // the process was killed while it replaced a note
 			n.Remove()
 		case n.InFlight() && !isIntact(n.Bytes()):
 			j.cfg.Log.Warn("a batch in the journal has a wrong checksum, so it is not used", zap.String("file", m.file.Name()))

@@ -90,3 +90,13 @@ func update(n *journal.Note, c *stamp.Copy) {
 		n.SetStored(unknownOffset)
 	}
 }
+
+// Trim makes the journal give back the memory that was not used since the last call.
+func (r *Receipts) Trim() {
+	r.mu.Lock()
+	for c, n := range r.noted {
+		r.noted[c] = n.Move()
+	}
+	r.mu.Unlock()
+	r.cfg.Journal.Trim()
+}

@@ -136,3 +136,21 @@ func TestOvertakenValuePaysNothingAfterAKill(t *testing.T) {
 		t.Error("k=1 pays, although it may lie before k=2")
 	}
 }
+
+// A client gives up while the journal is nearly full. Its digests don't keep all that memory.
+func TestDigestsKeepLittleMemory(t *testing.T) {
+	p := start(t, t.TempDir())
+	requests := p.cfg.Journal.Chunk(900 << 10)
+	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true, State: stamp.Stored}, Records: []stamp.Record{{Sum: 1}, {Sum: 2}}})
+	p.Read(u, nil)
+	p.Telling(p.retry(1))
+	requests.Release()
+	p.Trim()
+	p.Trim()
+	if size := p.cfg.Journal.Size(); size > 100<<10 {
+		t.Errorf("the journal takes %d bytes", size)
+	}
+	if next := p.next(t); next.retry(1).Claims != nil || next.retry(2).Claims == nil {
+		t.Error("after a kill, only the second record must pay")
+	}
+}
