@@ -233,6 +233,7 @@ type testBatch struct {
 	count     int32
 	values    string // one record for each letter; replaces count
 	ids       string // words: one record for each, with this header "id", and an equal value if values is empty
+	keyed     bool   // every record has the key "k"
 	timestamp int64
 }
 
@@ -269,6 +270,9 @@ func (b testBatch) encode() []byte {
 		r := kmsg.Record{OffsetDelta: i, Value: []byte{byte(i)}}
 		if b.values != "" {
 			r.Value = []byte{b.values[i]}
+		}
+		if b.keyed {
+			r.Key = []byte("k")
 		}
 		if len(ids) > 0 {
 			r.Headers = []kmsg.Header{{Key: "id", Value: []byte(ids[i])}}

@@ -110,9 +110,13 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 			written[r.Key] = write{sum: r.Sum, at: behindAll}
 			continue
 		}
+		at := c.Offset()
+		if w, ok := written[r.Key]; ok {
+			at = max(at, w.at) // an equal value may lie behind it
+		}
 		taken[c] = struct{}{}
 		claims[i] = c
-		written[r.Key] = write{sum: r.Sum, at: c.Offset()}
+		written[r.Key] = write{sum: r.Sum, at: at}
 		if c := claims[i].Copy; first == nil || first.State == Stored && c.State != Stored {
 			first = c
 		}
@@ -175,7 +179,10 @@ const behindAll = 1<<63 - 1
 // key must be the last one in the log. Where the order doesn't matter, before returns true.
 func (w write) before(c Claim) bool {
 	r := c.record()
-	return r.Key == 0 || w.sum == 0 || w.sum == r.Sum || c.Copy.State != Stored || w.at < c.Offset()
+	if r.Key == 0 || w.sum == 0 || w.sum == r.Sum {
+		return true
+	}
+	return w.at != behindAll && (c.Copy.State != Stored || w.at < c.Offset())
 }
 
 func (c Claim) record() *Record { return &c.Copy.Records[c.At] }
