@@ -33,6 +33,12 @@ func TestValuesAreSentAgain(t *testing.T) {
 	for name, s := range map[string]story{
 		"none was stored, and they are joined": {rounds: []string{"a?", "b?", "ab"}, direct: "ab", through: "ab"},
 		"equal values behind a new one":        {rounds: []string{"aab!", "zaab"}, direct: "aabzaab", through: "aabzab"},
+		"all were stored":                      {rounds: []string{"a! b! c!", "a b c"}, direct: "abcabc", through: "abc"},
+		"all were stored, and one is split":    {rounds: []string{"a! bcd!", "a b cd"}, direct: "abcdabcd", through: "abcd"},
+		"only the first was stored":            {rounds: []string{"a! b?", "a b"}, direct: "aab", through: "ab"},
+		"only the last was stored":             {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab"},
+		"the old value comes last":             {rounds: []string{"a! b!", "b a"}, direct: "abba", through: "aba"},
+		"only the last was stored, old broker": {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab", old: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			expect(t, "without Oncegate", s.play(t, false), s.direct)

@@ -106,11 +106,14 @@ func (t *Table) Learn(c *Copy, state State, offset int64) {
 }
 
 // endOvertaken ends the receipts for the copy's records that had to be stored behind a newer
-// value, but weren't, as far as is known.
+// value, but weren't.
 func (t *Table) endOvertaken(c *Copy) {
+	if c.State != Stored {
+		return
+	}
 	var overtaken []Claim
 	for i, offset := range c.follows {
-		if one := (Claim{c, i}); offset >= 0 && (c.State != Stored || one.Offset() < offset) {
+		if one := (Claim{c, i}); offset >= 0 && one.Offset() < offset {
 			overtaken = append(overtaken, one)
 		}
 	}
