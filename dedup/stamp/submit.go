@@ -271,6 +271,8 @@ func (t *Table) fill(c *Copy, claims []Claim) Verdict {
 		c.again, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
 	case c.State == Unknown && t.orderMatters(c): // its offset must be known before anything is answered
+	case c.follows != nil: // the same, though another attempt is in flight
+		c.refilled = true
 	case len(again) == len(claims):
 		spend(picked)
 		v.Whole, c.refilled = true, true
