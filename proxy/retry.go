@@ -97,9 +97,13 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 			}
 			s.sureOf = -1 // this takes a while
 			write := func(some []byte) (*kmsg.ProduceResponseTopicPartition, error) { return s.ask(i, some) }
-			if code, err := receipts.Fill(v, b, write); err != nil || code != codeNone {
+			stored, code, err := receipts.Fill(v, b, write)
+			if err != nil || code != codeNone {
 				p.batches[i].answerLocally(failure(code))
 				return nil, err
+			}
+			if stored {
+				found = append(found, v.Copy)
 			}
 		case stamp.Search:
 			s.sureOf = -1

@@ -39,6 +39,7 @@ func TestValuesAreSentAgain(t *testing.T) {
 		"only the last was stored":             {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab"},
 		"the old value comes last":             {rounds: []string{"a! b!", "b a"}, direct: "abba", through: "aba"},
 		"only the last was stored, old broker": {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab", old: true},
+		"old broker that can't be read":        {rounds: []string{"a?", "ab"}, direct: "ab", through: "ab", old: true, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			expect(t, "without Oncegate", s.play(t, false), s.direct)

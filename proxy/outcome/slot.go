@@ -30,7 +30,7 @@ type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
 
 // Fill writes the claimed records of a batch into the slot of an older one, and tells the core what
 // the broker says. If it returns an error code, the client gets that.
-func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (code int16, err error) {
+func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
 	answer, err := writeClaimed(v, batch, write)
 	r.change(func(t *stamp.Table) {
 		switch {
@@ -40,6 +40,7 @@ func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (code int16
 			t.Close(v.Copy)
 		case answer.ErrorCode == 0 || answer.ErrorCode == kerr.DuplicateSequenceNumber.Code:
 			t.Filled(v, stamp.Stored, answer.BaseOffset)
+			stored = true
 		case AboutSequences(answer.ErrorCode):
 			t.Filled(v, stamp.Taken, unknownOffset)
 		default:
@@ -47,7 +48,7 @@ func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (code int16
 			code = answer.ErrorCode
 		}
 	})
-	return code, err
+	return stored, code, err
 }
 
 func writeClaimed(v stamp.Verdict, batch []byte, write Writer) (*kmsg.ProduceResponseTopicPartition, error) {
