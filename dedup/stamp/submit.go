@@ -56,8 +56,6 @@ func (t *Table) Submit(q Question) Verdict {
 	switch {
 	case p == nil:
 		return Verdict{Kind: New}
-	case p.unread > 0 && q.Gone:
-		return Verdict{Kind: Drop}
 	case p.unread > 0:
 		return Verdict{Kind: Wait}
 	}

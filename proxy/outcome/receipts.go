@@ -104,9 +104,6 @@ func (r *Receipts) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan str
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ending[q.Client] > 0 {
-		if q.Gone {
-			return stamp.Verdict{Kind: stamp.Drop}, r.changed
-		}
 		return stamp.Verdict{Kind: stamp.Wait}, r.changed
 	}
 	v = r.table.Submit(q)

@@ -1,0 +1,29 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+)
+
+// A program sends messages and closes its connection without waiting for the answers. Oncegate
+// decides on some of them while it records the end of that connection. All must be stored.
+func TestMessagesBeforeAnEndAreStored(t *testing.T) {
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	r := newRig(t)
+	c := r.dial(t)
+	release := make(chan struct{})
+	r.holdProduce(release)
+	c.sendTogether(strings.Split(letters, ""))
+	eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == mostStamped })
+	client := r.theSession(t).who.Load().place
+	r.receipts.Ending(client) // recording the end takes a while
+	c.conn.Close()
+	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == mostStamped })
+	close(release)
+	direct := r.direct(t)
+	eventually(t, "the first ones are stored", func() bool { return direct.end(0) >= mostStamped })
+	eventually(t, "all are answered", func() bool { return r.sum(func(s *session) int { return s.pending.size }) == 0 })
+	r.receipts.Ended(client)
+	eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+	expect(t, "log", direct.values(), letters)
+}
