@@ -185,6 +185,8 @@ func (s *answers) resume(up net.Conn, cause error) bool {
 			if err == errClientGone {
 				return false
 			}
+		case !s.hasBatches(): // only a question is open; the client finds the leader by itself
+			return false
 		case s.leaderMoved():
 			s.log().Info("another broker leads a partition now; the client is told so", zap.Error(err))
 			s.answerAll(codeNotLeader)
@@ -286,6 +288,18 @@ func (s *session) sendAgain(up net.Conn, ends time.Time) error {
 // sameCluster reports whether the upstream addresses still lead to the cluster that the
 // session's producer ids and topics belong to.
 func (s *session) sameCluster() bool { return s.topics == s.proxy.topics.Load() }
+
+// hasBatches reports whether a Produce request of the client waits for its answer.
+func (s *session) hasBatches() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.pending.size {
+		if s.pending.at(i).reply == replyProduce {
+			return true
+		}
+	}
+	return false
+}
 
 // leaderMoved reports whether another broker now leads a partition that this session waits
 // for. The client then has to go there. It gets NOT_LEADER_OR_FOLLOWER and sends its retry to

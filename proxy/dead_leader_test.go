@@ -1,0 +1,45 @@
+package proxy
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A leader dies while it has a client's batch, or the question that Oncegate asks before it.
+// The client has never asked for metadata. It must not have to wait until Oncegate gives up.
+func TestLeaderDies(t *testing.T) {
+	for _, at := range []kmsg.Key{kmsg.Produce, kmsg.Metadata} {
+		t.Run(at.Name(), func(t *testing.T) {
+			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(broker.Close)
+			expect(t, "broker 0 leads", broker.MoveTopicPartition(testTopic, 0, 0), nil)
+			r := newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, time.Minute })
+			held, dead := make(chan struct{}), make(chan struct{})
+			broker.ControlKey(int16(at), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				if m, ok := req.(*kmsg.MetadataRequest); ok && (len(m.Topics) == 0 || broker.CurrentNode() != 0) {
+					return nil, nil, false
+				}
+				broker.DropControl()
+				close(held)
+				broker.SleepControl(func() { <-dead })
+				return nil, errors.New("it is dead"), true
+			})
+			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
+			id := c.send(req)
+			<-held
+			expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
+			close(dead)
+			if at == kmsg.Produce {
+				expect(t, "answer", answersOf(c.receive(req, id))[0].code, codeNotLeader)
+			}
+			c.mustBeClosed()
+		})
+	}
+}
