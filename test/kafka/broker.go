@@ -33,13 +33,17 @@ func (b *Broker) Port(listener string) int { return b.ports[listener] }
 // Addr returns a listener's own address, without a fault proxy.
 func (b *Broker) Addr(listener string) string { return fmt.Sprintf("127.0.0.1:%d", b.ports[listener]) }
 
+// startLimit is how long a start may take. On a busy machine, a killed broker can need more than a
+// minute. A broker that ends is noticed at once.
+const startLimit = 5 * time.Minute
+
 // Start runs a broker that was stopped or killed, and returns once it serves
 // clients.
 func (b *Broker) Start() error {
 	if err := b.launch(); err != nil {
 		return err
 	}
-	return b.cluster.await(time.Minute, b)
+	return b.cluster.await(startLimit, b)
 }
 
 // Renew kills the only broker of a cluster, deletes its data and starts it again,

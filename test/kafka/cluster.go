@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,10 +62,7 @@ func Run(o Options) (*Cluster, error) {
 // starts nothing.
 func prepare(o Options, d distribution) (*Cluster, error) {
 	c := &Cluster{options: o}
-	listeners := []string{Direct, Faulty}
-	for name := range o.Listeners {
-		listeners = append(listeners, name)
-	}
+	listeners := slices.Sorted(maps.Keys(o.listeners()))
 	if o.Controllers == 0 {
 		listeners = append(listeners, Controller)
 	}
@@ -108,7 +106,7 @@ func (c *Cluster) run() error {
 	if err := each(c.nodes(), (*Broker).launch); err != nil {
 		return err
 	}
-	return c.AwaitAll(2 * time.Minute)
+	return c.AwaitAll(startLimit)
 }
 
 // Close kills all processes and removes their data.
@@ -140,7 +138,7 @@ func (c *Cluster) Bootstrap() []string { return c.Addrs(Direct) }
 // fault proxies there. The metadata that clients get there names only these addresses.
 func (c *Cluster) FaultyBootstrap() (addrs []string) {
 	for _, b := range c.brokers {
-		addrs = append(addrs, fmt.Sprintf("%s:%d", FaultyHost, b.Port(Faulty)))
+		addrs = append(addrs, b.advertised())
 	}
 	return addrs
 }

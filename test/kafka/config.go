@@ -18,6 +18,8 @@ type Options struct {
 	// Listeners are further listeners next to DIRECT and FAULTY: name and security
 	// protocol, for example SECURE and SASL_SSL. Their other settings belong in Config.
 	Listeners map[string]string
+	// Advertised has an address for the FAULTY listener of each broker; nil for ports of FaultyHost.
+	Advertised []string
 	// Config has further settings for every process's server.properties. They replace
 	// the defaults.
 	Config map[string]string
@@ -63,7 +65,7 @@ func (c *Cluster) properties(b *Broker) string {
 		case Controller:
 			roles = append(roles, "controller")
 		case Faulty:
-			advertised = append(advertised, fmt.Sprintf("%s://%s:%d", name, FaultyHost, port))
+			advertised = append(advertised, name+"://"+b.advertised())
 		default:
 			advertised = append(advertised, fmt.Sprintf("%s://127.0.0.1:%d", name, port))
 		}
@@ -89,6 +91,14 @@ func (c *Cluster) properties(b *Broker) string {
 		fmt.Fprintf(&text, "%s=%s\n", k, lines[k])
 	}
 	return text.String()
+}
+
+// advertised returns the address that a broker advertises for its FAULTY listener.
+func (b *Broker) advertised() string {
+	if all := b.cluster.options.Advertised; all != nil {
+		return all[b.ID-1]
+	}
+	return fmt.Sprintf("%s:%d", FaultyHost, b.Port(Faulty))
 }
 
 func (c *Cluster) voters() string {

@@ -3,7 +3,6 @@ package kafka
 import (
 	"sync"
 	"testing"
-	"time"
 )
 
 // SharedCluster is a cluster for all tests of a package. The first test that needs it
@@ -64,7 +63,7 @@ func (c *Cluster) Heal() error {
 	if err != nil {
 		return err
 	}
-	return c.AwaitAll(time.Minute)
+	return c.AwaitAll(startLimit)
 }
 
 func closeShared() {

@@ -36,6 +36,8 @@ type Options struct {
 
 const modules = "org.apache.kafka.common.security."
 
+var plainUsers = fmt.Sprintf("%splain.PlainLoginModule required user_%s=%q;", modules, User, Secret)
+
 // Start runs a cluster until the test ends. The brokers' certificates are from ca. With a KDC
 // the test must not be parallel.
 func Start(t *testing.T, ca *Authority, o Options) *kafka.Cluster {
@@ -49,7 +51,7 @@ func Start(t *testing.T, ca *Authority, o Options) *kafka.Cluster {
 		prefix := "listener.name." + l + "."
 		maps.Copy(config, map[string]string{
 			prefix + "sasl.enabled.mechanisms":        "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
-			prefix + "plain.sasl.jaas.config":         fmt.Sprintf("%splain.PlainLoginModule required user_%s=%q;", modules, User, Secret),
+			prefix + "plain.sasl.jaas.config":         plainUsers,
 			prefix + "scram-sha-256.sasl.jaas.config": modules + "scram.ScramLoginModule required;",
 			prefix + "scram-sha-512.sasl.jaas.config": modules + "scram.ScramLoginModule required;",
 			prefix + "oauthbearer.sasl.jaas.config":   modules + `oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";`,
@@ -73,6 +75,14 @@ func Start(t *testing.T, ca *Authority, o Options) *kafka.Cluster {
 		SetScram(t, k, m, User, Secret)
 	}
 	return k
+}
+
+// Faulty returns the options of a cluster whose FAULTY listeners ask for User's password, by PLAIN.
+func Faulty(version string, brokers int) kafka.Options {
+	return kafka.Options{Version: version, Brokers: brokers, Listeners: map[string]string{kafka.Faulty: "SASL_PLAINTEXT"}, Config: map[string]string{
+		"listener.name.faulty.sasl.enabled.mechanisms": "PLAIN",
+		"listener.name.faulty.plain.sasl.jaas.config":  plainUsers,
+	}}
 }
 
 // SetScram sets a user's SCRAM password.
