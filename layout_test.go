@@ -25,6 +25,7 @@ var allowed = map[string][]string{
 	"dedup/emulate":        {},
 	"proxy/frame":          {},
 	"internal/peer":        {},
+	"internal/redirect":    {},
 	"internal/wire":        {},
 	"internal/config":      {"internal/wire"},
 	"internal/audit":       {"internal/wire"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,9 @@ type endpoint struct {
 	proxy *Proxy
 	node  int32 // −1 for the bootstrap addresses
 	addr  atomic.Pointer[string]
+	// pinned is set if addr is a bootstrap address, of which a redirected client has chosen this IP
+	// address.
+	pinned netip.AddrPort
 	// leader is a number for what the broker's log is known to hold. It changes when a
 	// connection to the broker breaks, since the broker may come back with another log.
 	leader   atomic.Uint32
@@ -70,9 +74,12 @@ func (e *endpoint) String() string {
 // dial connects to the broker. ends is the time when the broker will end the connection's
 // authentication, or zero if it won't.
 func (e *endpoint) dial(ctx context.Context) (conn net.Conn, ends time.Time, err error) {
-	if e.node >= 0 {
-		conn, err = e.reach(ctx, *e.addr.Load())
-	} else {
+	switch addr := *e.addr.Load(); {
+	case e.node >= 0:
+		conn, err = e.reach(ctx, addr)
+	case e.pinned.IsValid():
+		conn, err = e.reach(upstream.Pin(ctx, addr, e.pinned), addr)
+	default:
 		conn, err = e.reachAny(ctx, e.proxy.cfg.Bootstrap)
 	}
 	if ctx.Err() == nil {

@@ -18,6 +18,13 @@ const handshakeFor = 30 * time.Second
 func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 	defer p.writers.departs()
 	host := hostOf(conn)
+	if p.isRedirected(conn) {
+		if e = p.destination(conn); e == nil {
+			conn.Close()
+			return
+		}
+		host = loopback // the same client may come by IPv4 and by IPv6
+	}
 	of, ok := p.shares.join(host, (p.cfg.MaxConnections+1)/2)
 	if !ok {
 		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"sync"
@@ -26,10 +27,12 @@ type listeners struct {
 	host       string // the host to listen on
 	advertised string
 	bootstrap  net.Listener
+	ipv6       net.Listener // see listenOnIPv6; may be nil
 
 	mu     sync.Mutex
 	byNode map[int32]*brokerListener
-	ports  map[int]int32 // port → node id
+	ports  map[int]int32                // port → node id
+	routes map[netip.AddrPort]*endpoint // see route; nil after a change of the brokers
 	closed bool
 }
 
@@ -55,8 +58,36 @@ func newListeners(p *Proxy) (*listeners, error) {
 	if l.bootstrap, err = p.cfg.Network(p.cfg.Listen); err != nil {
 		return nil, fmt.Errorf("can't listen on LISTEN_ADDRESS=%s: %w; free the port, or set LISTEN_ADDRESS to another", p.cfg.Listen, err)
 	}
+	if p.cfg.Redirected {
+		if err := l.listenOnIPv6(); err != nil {
+			l.close()
+			return nil, err
+		}
+	}
 	return l, nil
 }
+
+// start accepts clients at the bootstrap address.
+func (l *listeners) start() {
+	e := newEndpoint(l.proxy, -1, "")
+	go l.accept(l.bootstrap, e)
+	if l.ipv6 != nil {
+		go l.accept(l.ipv6, e)
+	}
+}
+
+// Addr returns the address of the bootstrap listener.
+func (p *Proxy) Addr() net.Addr { return p.listeners.bootstrap.Addr() }
+
+// Bootstrap returns the address that clients use as bootstrap server.
+func (p *Proxy) Bootstrap() string {
+	_, port, _ := net.SplitHostPort(p.Addr().String())
+	return net.JoinHostPort(p.listeners.advertised, port)
+}
+
+// Unbound returns an error that names the brokers that clients can't reach because they have
+// no listener. It returns nil if there are none.
+func (p *Proxy) Unbound() error { return p.listeners.unbound() }
 
 // update makes sure that each of these brokers has a listener. A broker that is gone keeps its
 // own: it may come back.
@@ -86,10 +117,12 @@ func (l *listeners) ensure(node int32, addr string) *brokerListener {
 		b = &brokerListener{endpoint: newEndpoint(l.proxy, node, addr), port: l.portFor(node)}
 		l.byNode[node] = b
 		l.ports[b.port] = node
+		l.routes = nil
 	} else if *b.endpoint.addr.Load() != addr {
 		l.proxy.log.Info("a broker has a new address", zap.Int32("broker", node), zap.String("address", addr), zap.String("before", *b.endpoint.addr.Load()))
 		b.endpoint.addr.Store(&addr)
 		b.endpoint.leadershipDoubtful()
+		l.routes = nil
 	}
 	if b.listener == nil && !l.closed {
 		l.bind(b)
@@ -179,7 +212,7 @@ func (l *listeners) own(addr net.Addr) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if isAt(l.bootstrap, to) {
+	if isAt(l.bootstrap, to) || l.ipv6 != nil && isAt(l.ipv6, to) {
 		return true
 	}
 	for _, b := range l.byNode {
@@ -214,6 +247,9 @@ func (l *listeners) close() {
 	defer l.mu.Unlock()
 	l.closed = true
 	l.bootstrap.Close()
+	if l.ipv6 != nil {
+		l.ipv6.Close()
+	}
 	for _, b := range l.byNode {
 		if b.listener != nil {
 			b.listener.Close()

@@ -45,6 +45,7 @@ type Config struct {
 	BrokerBase     int    // first port of the brokers' listeners
 	BrokerCount    int    // how many ports from BrokerBase on may be used
 	AdvertisedHost string // what clients are told to connect to; default: the host of Listen
+	Redirected     bool   // the kernel redirects connections to Listen; see redirect.go
 
 	MaxFrame       int           // bytes; a client that sends a larger request is disconnected
 	MemoryBudget   int64         // bytes for requests in flight; if they are used up, clients are not read
@@ -188,22 +189,9 @@ func Start(cfg Config) (*Proxy, error) {
 	p.ticking.Go(p.tick)
 	p.ticking.Go(p.rebuildKeys)
 	p.ticking.Go(func() { p.receipts.SendAgain(ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
-	go p.listeners.accept(p.listeners.bootstrap, newEndpoint(p, -1, ""))
+	p.listeners.start()
 	return p, nil
 }
-
-// Addr returns the address of the bootstrap listener.
-func (p *Proxy) Addr() net.Addr { return p.listeners.bootstrap.Addr() }
-
-// Bootstrap returns the address that clients use as bootstrap server.
-func (p *Proxy) Bootstrap() string {
-	_, port, _ := net.SplitHostPort(p.Addr().String())
-	return net.JoinHostPort(p.listeners.advertised, port)
-}
-
-// Unbound returns an error that names the brokers that clients can't reach because they have
-// no listener. It returns nil if there are none.
-func (p *Proxy) Unbound() error { return p.listeners.unbound() }
 
 // now returns the time since the proxy started, in nanoseconds.
 func (p *Proxy) now() int64 { return int64(time.Since(p.started)) }
@@ -332,7 +320,7 @@ func (p *Proxy) serve(client net.Conn, host string, of *share, e *endpoint, link
 func (p *Proxy) newSession(client net.Conn, host string, of *share, e *endpoint, link dedup.Link) *session {
 	ctx, cancel := context.WithCancel(p.ctx)
 	s := &session{
-		host: host, share: of, topics: p.topics.Load(),
+		host: host, share: of, topics: p.topics.Load(), redirected: p.isRedirected(client),
 		proxy: p, endpoint: e, client: client, ctx: ctx, cancel: cancel,
 		link: link, wake: make(chan struct{}, 1), unwatch: func() {},
 	}

@@ -46,6 +46,10 @@ func rewriteError(p *pending, err error) error {
 
 func (s *answers) rewriteAddresses(p *pending, answer []byte) ([]byte, error) {
 	body, err := wire.RewriteAddresses(p.key, p.version, answer[frame.LengthPrefix:], func(a wire.Address) (string, int32) {
+		if s.redirected {
+			s.proxy.listeners.ensure(a.Node, joinHostPort(a.Host, a.Port))
+			return a.Host, a.Port
+		}
 		return s.proxy.listeners.advertise(a.Node, a.Host, a.Port)
 	})
 	if err != nil {

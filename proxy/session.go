@@ -38,6 +38,8 @@ type session struct {
 	unwatch  func()        // stops watching for the end of the client's connection
 	arrived  func() int64  // lastArrived, called only once
 
+	redirected bool // the client uses the brokers' own addresses
+
 	reader requests
 	up     uplink
 	out    outbox

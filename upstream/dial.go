@@ -102,7 +102,11 @@ func (d *Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, &DialError{Addr: addr, Step: StepResolve, Err: errors.New("the address is not host:port")}
 	}
-	conn, err := d.cfg.Network(ctx, addr)
+	to, err := pinned(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := d.cfg.Network(ctx, to)
 	if err != nil {
 		return nil, d.explainConnect(addr, err)
 	}

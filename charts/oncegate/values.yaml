@@ -40,6 +40,9 @@ sidecar:
     limits:
       memory: 512Mi
   startupSeconds: 120
+  redirect:
+    enabled: false
+    user: 61092
   startAfter:
     - istio-init
     - istio-validation

@@ -18,10 +18,12 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate demo       lose acknowledgements on purpose and show what is stored
   oncegate audit      find duplicates, gaps and reordering in a topic
   oncegate inject     run the Kubernetes webhook that adds the sidecar to pods
+  oncegate redirect   send an application's connections to Kafka through Oncegate
   oncegate protocol   print what Oncegate does with each kind of Kafka request
   oncegate version    print the version and commit
 
-'oncegate demo -h' lists the flags of demo. audit, check and inject have flags too.
+'oncegate demo -h' lists the flags of demo. audit, check, inject and redirect have
+flags too.
 `
 
 func main() {
@@ -59,6 +61,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return runAudit(ctx, args[1:], stdout, stderr)
 	case "inject":
 		return runInject(ctx, args[1:], stdout, stderr)
+	case "redirect":
+		return runRedirect(args[1:], stdout, stderr)
 	case "protocol":
 		return runProtocol(stdout)
 	case "version", "--version":

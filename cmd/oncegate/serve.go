@@ -152,8 +152,8 @@ func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.
 	return proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: cfg.UpstreamBrokers,
 		Listen: string(cfg.ListenAddress), BrokerBase: int(cfg.BrokerListenBase), BrokerCount: cfg.BrokerListenCount,
-		AdvertisedHost: cfg.AdvertisedHost,
-		MaxFrame:       int(cfg.MaxFrameBytes), MemoryBudget: int64(cfg.MemoryBudgetBytes), MaxConnections: cfg.MaxConnections,
+		AdvertisedHost: cfg.AdvertisedHost, Redirected: bool(cfg.ListenRedirected),
+		MaxFrame: int(cfg.MaxFrameBytes), MemoryBudget: int64(cfg.MemoryBudgetBytes), MaxConnections: cfg.MaxConnections,
 		FrameTimeout: cfg.FrameTimeout, MaxIdle: cfg.ConnectionsMaxIdle, GiveUp: cfg.UpstreamGiveUp,
 		AdminRequests: cfg.ListenAdminRequests,
 		CacheBytes:    int64(cfg.DedupCacheBytes),

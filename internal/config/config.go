@@ -43,6 +43,7 @@ type Config struct {
 	BrokerListenBase      Port     `env:"BROKER_LISTEN_BASE" unset:"LISTEN_ADDRESS's port + 1" doc:"each broker gets a port of its own: this port + its node id"`
 	BrokerListenCount     int      `env:"BROKER_LISTEN_COUNT" envDefault:"98" min:"1" max:"65535" doc:"how many ports may be used, from BROKER_LISTEN_BASE on; a broker whose node id is too high gets the last free port"`
 	AdvertisedHost        string   `env:"ADVERTISED_HOST" is:"host" unset:"LISTEN_ADDRESS's host" doc:"the host that clients are told to connect to"`
+	ListenRedirected      Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](redirect.md) to it"`
 	ListenTLSCertFile     File     `env:"LISTEN_TLS_CERT_FILE" unset:"plaintext" doc:"clients connect with TLS: the certificate for ADVERTISED_HOST and its chain (PEM)"`
 	ListenTLSKeyFile      File     `env:"LISTEN_TLS_KEY_FILE" doc:"its key (PEM)"`
 	ListenTLSClientCAFile File     `env:"LISTEN_TLS_CLIENT_CA_FILE" unset:"clients need no certificate" doc:"clients need a certificate from one of these CAs (PEM; mTLS)"`

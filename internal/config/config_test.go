@@ -345,3 +345,12 @@ func TestExamplesInDocs(t *testing.T) {
 		}
 	}
 }
+
+// Other machines must not reach a listener that takes them for redirected clients.
+func TestListenRedirected(t *testing.T) {
+	for addr, ok := range map[string]bool{"127.0.0.1:19092": true, ":9092": false, "192.0.2.1:9092": false} {
+		if _, _, err := Load([]string{"UPSTREAM_BROKERS=a:1", "ADVERTISED_HOST=gate", "LISTEN_REDIRECTED=on", "LISTEN_ADDRESS=" + addr}); (err == nil) != ok {
+			t.Errorf("LISTEN_ADDRESS=%s: %v", addr, err)
+		}
+	}
+}

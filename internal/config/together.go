@@ -23,6 +23,9 @@ func (c *Config) together(values map[string]string) (faults Faults) {
 	if port == 65535 && values["BROKER_LISTEN_BASE"] == "" {
 		faults = append(faults, fmt.Sprintf("LISTEN_ADDRESS=%s leaves no higher port for the brokers: set BROKER_LISTEN_BASE", c.ListenAddress))
 	}
+	if c.ListenRedirected && c.ListenAddress != "" && host != "127.0.0.1" {
+		faults = append(faults, fmt.Sprintf("LISTEN_ADDRESS=%s can't be used with LISTEN_REDIRECTED=on: redirected connections arrive at 127.0.0.1, so use this host", c.ListenAddress))
+	}
 	if inRange(port, base, count) {
 		faults = append(faults, fmt.Sprintf("LISTEN_ADDRESS=%s lies within the brokers' ports %d–%d (BROKER_LISTEN_BASE, BROKER_LISTEN_COUNT)", c.ListenAddress, base, base+count-1))
 	}

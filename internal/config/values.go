@@ -71,6 +71,18 @@ func (p *Port) UnmarshalText(b []byte) error {
 	return err
 }
 
+// ParsePorts reads ports that are separated by commas.
+func ParsePorts(text string) (ports []uint16, err error) {
+	for one := range strings.SplitSeq(text, ",") {
+		var p Port
+		if p.UnmarshalText([]byte(strings.TrimSpace(one))) != nil {
+			return nil, fmt.Errorf("%q is not a port from 1 to 65535", one)
+		}
+		ports = append(ports, uint16(p))
+	}
+	return ports, nil
+}
+
 // Bytes is a size, as a plain number or with the suffix KiB, MiB or GiB.
 type Bytes int64
 

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/config"
 )
 
 // The annotations of a pod. docs/kubernetes.md explains them.
@@ -22,6 +24,7 @@ const (
 	annotationEnv      = prefix + "bootstrap-env"
 	annotationFor      = prefix + "bootstrap-containers"
 	annotationAfter    = prefix + "start-after"
+	annotationRedirect = prefix + "redirect-ports"
 	defaultBootstrap   = "KAFKA_BOOTSTRAP_SERVERS"
 	upstreamBrokersVar = "UPSTREAM_BROKERS"
 )
@@ -45,6 +48,7 @@ type wishes struct {
 	bootstrap  []string        // variables that hold Oncegate's address
 	containers map[string]bool // those that get these variables; empty: all
 	startAfter []string
+	redirect   string // ports, separated by commas; empty: none
 	resources  map[resource]string
 }
 
@@ -108,6 +112,11 @@ func (w *wishes) read(name, value string) (err error) {
 		w.files = value
 	case annotationAfter:
 		w.startAfter, err = list(value, objectName, "the name of an init container")
+	case annotationRedirect:
+		if _, err := config.ParsePorts(value); err != nil {
+			return fmt.Errorf("is not a list of ports such as 9092,9094")
+		}
+		w.redirect, w.settings["LISTEN_REDIRECTED"] = value, "on"
 	case annotationFor:
 		var names []string
 		names, err = list(value, objectName, "the name of a container")
@@ -142,7 +151,7 @@ func list(value string, form *regexp.Regexp, what string) ([]string, error) {
 }
 
 func known() []string {
-	names := []string{annotationInject, annotationBrokers, annotationConfig, annotationSecret, annotationFiles, annotationEnv, annotationFor, annotationAfter, settingPrefix + "SETTING"}
+	names := []string{annotationInject, annotationBrokers, annotationConfig, annotationSecret, annotationFiles, annotationEnv, annotationFor, annotationAfter, annotationRedirect, settingPrefix + "SETTING"}
 	names = slices.AppendSeq(names, maps.Keys(resourceAnnotations))
 	slices.Sort(names)
 	return names

@@ -49,6 +49,11 @@ func (s *template) pod(p *pod, byNamespace bool) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if w.redirect != "" {
+		if err := s.Redirect.allows(p); err != nil {
+			return nil, err
+		}
+	}
 	if p.Spec.HostNetwork && (w.settings["LISTEN_ADDRESS"] == "" || w.settings["ADMIN_ADDRESS"] == "") {
 		// All such pods on a node share its ports, and everyone on the node could
 		// write through the sidecar.
@@ -99,6 +104,13 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers", []any{c}})
 	} else {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), c})
+	}
+	if w.redirect != "" {
+		rules, err := s.Redirect.containerFor(c, w.redirect, settings)
+		if err != nil {
+			return nil, err
+		}
+		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), rules})
 	}
 	fresh := p.Spec.Volumes == nil
 	for _, v := range s.volumesFor(w) {

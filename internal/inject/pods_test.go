@@ -43,6 +43,9 @@ func TestPods(t *testing.T) {
 				sidecar.Settings = nil
 				fromYAML(t, d.Input, &sidecar.Settings)
 				return "ok\n"
+			case "redirect":
+				fromYAML(t, d.Input, &sidecar.Redirect)
+				return "ok\n"
 			case "pod":
 				return ask(t, sidecar, d.Input, d.HasArg("by-namespace"))
 			}

@@ -27,6 +27,8 @@ type template struct {
 	Settings map[string]string `json:"settings"`
 	// StartAfter names init containers that must start before the sidecar.
 	StartAfter []string `json:"startAfter"`
+	// Redirect is nil if pods may not have their connections redirected.
+	Redirect *redirection `json:"redirect"`
 }
 
 // readTemplate reads a template from a JSON file.

@@ -2,7 +2,14 @@
 
 package peer
 
-import "net"
+import (
+	"errors"
+	"net"
+	"net/netip"
+)
+
+// Destination can't ask the kernel on this system.
+func Destination(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, errors.ErrUnsupported }
 
 // Received can't ask the kernel on this system: all written bytes count as received.
 func Received(conn net.Conn, written int64) int64 {

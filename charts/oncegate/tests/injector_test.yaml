@@ -178,3 +178,19 @@ tests:
     asserts:
       - failedTemplate:
           errorPattern: settings.STATE_DIR can't be set
+
+  - it: gives no pod NET_ADMIN by default
+    template: injector/sidecar.yaml
+    asserts:
+      - notMatchRegex:
+          path: data["sidecar.json"]
+          pattern: NET_ADMIN
+
+  - it: lets pods ask for a redirect
+    template: injector/sidecar.yaml
+    set:
+      sidecar.redirect.enabled: true
+    asserts:
+      - matchRegex:
+          path: data["sidecar.json"]
+          pattern: '(?s)"redirect": .*"NET_ADMIN".*"user": 61092'

@@ -1,6 +1,9 @@
 # Injector and gateway, watched by Prometheus and Grafana.
 upstream:
   brokers: [kafka:9092]
+sidecar:
+  redirect:
+    enabled: true
 gateway:
   enabled: true
   networkPolicy:

@@ -60,4 +60,27 @@ settings:
   {{- toYaml $settings | nindent 2 }}
 startAfter:
   {{- toYaml .Values.sidecar.startAfter | nindent 2 }}
+{{- if .Values.sidecar.redirect.enabled }}
+redirect:
+  user: {{ int64 .Values.sidecar.redirect.user }}
+  container:
+    image: {{ include "oncegate.image" . }}
+    imagePullPolicy: {{ .Values.image.pullPolicy }}
+    terminationMessagePolicy: FallbackToLogsOnError
+    {{- with .Values.sidecar.resources }}
+    resources:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
+    # Kubernetes gives capabilities only to root.
+    securityContext:
+      runAsUser: 0
+      runAsNonRoot: false
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities:
+        drop: [ALL]
+        add: [NET_ADMIN]
+      seccompProfile:
+        type: RuntimeDefault
+{{- end }}
 {{- end }}
