@@ -28,7 +28,7 @@ docs-test: tools ## the documentation: runs its commands and examples, and check
 	$(GO) test ./test/docs -count=1 -v
 
 # Tests that take long, and find what others rarely miss.
-LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
+LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
@@ -94,7 +94,7 @@ chaos: ## breaks everything at every moment, with control runs; needs root
 	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run 'TestMatrix|TestScenarios|TestTroubles|TestUnanswered' -full -results $(CURDIR)/docs/results
 
 emulate: ## the same faults, with a Kafka that gets no producer ids; needs root
-	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run TestWithoutIdempotence -full -results $(CURDIR)/docs/results
+	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run 'TestWithoutIdempotence|TestFrozenBroker' -full -results $(CURDIR)/docs/results
 
 MINUTES ?= 30
 soak: ## mixed clients and faults for MINUTES

@@ -1,0 +1,102 @@
+package chaos
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kafka"
+)
+
+const frozenPage = `# A frozen broker without idempotence
+
+Written by ` + "`make emulate`" + `, with one broker of Apache Kafka %s. [What is promised](../emulate.md).
+
+The broker was frozen %d times (SIGSTOP), up to 2 ms after producers had sent a batch each. Then all connections to it were cut. It went on after %v, and could still store what it had received. Meanwhile Oncegate looked for these batches in the log. A batch that the broker stores after this search is stored twice.
+
+| producers | batches without an answer when the connections were cut | stored twice |
+|---|---|---|
+| without Oncegate and without idempotence | %d | %d |
+| through Oncegate | %d | %d |
+
+No batch was lost.
+`
+
+// Measures how often a broker without idempotence stores a batch after Oncegate has looked for it.
+// Oncegate doesn't promise that this never happens.
+func TestFrozenBroker(t *testing.T) {
+	kafka.RequireTools(t, missing())
+	const producers, frozenFor = 8, emulate.Settle * time.Millisecond * 3 / 2
+	freezes := 4
+	if *full {
+		freezes = 50
+	}
+	k := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1, Config: map[string]string{"broker.session.timeout.ms": "60000"}})
+	hop := k.Break(t, &faults.Plan{})[0]
+	g := gate.Start(t, binary, k.FaultyBootstrap(), "127.0.0.1", noIdempotence)
+	type side struct {
+		clients           map[string]*kgo.Client // by topic
+		waiting           atomic.Int32
+		unanswered, twice int
+	}
+	control, gated := &side{clients: map[string]*kgo.Client{}}, &side{clients: map[string]*kgo.Client{}}
+	sides := []*side{control, gated}
+	for i := range producers {
+		control.clients[fmt.Sprint("control-", i)] = eagerClient(t, hop.Addr(), kgo.DisableIdempotentWrite())
+		gated.clients[fmt.Sprint("gated-", i)] = eagerClient(t, g.Bootstrap())
+	}
+	for _, s := range sides {
+		for topic := range s.clients {
+			k.CreateTopic(t, topic, 1, nil)
+		}
+	}
+	var sending sync.WaitGroup
+	send := func(n int) {
+		for _, s := range sides {
+			for topic, client := range s.clients {
+				s.waiting.Add(1)
+				sending.Go(func() { sendNumber(t, client, topic, n); s.waiting.Add(-1) })
+			}
+		}
+	}
+	for i := range freezes {
+		send(2 * i) // so that all are connected
+		sending.Wait()
+		send(2*i + 1)
+		time.Sleep(rand.N(2 * time.Millisecond))
+		k.Broker(1).Pause()
+		time.Sleep(200 * time.Millisecond) // what is on its way arrives
+		for _, s := range sides {
+			s.unanswered += int(s.waiting.Load())
+		}
+		hop.CutAll()
+		time.Sleep(frozenFor)
+		k.Broker(1).Resume()
+		sending.Wait()
+	}
+	for _, s := range sides {
+		for topic := range s.clients {
+			s.twice += extraCopies(t, k, topic, 2*freezes)
+		}
+	}
+	page := fmt.Sprintf(frozenPage, k.Version(), freezes, frozenFor, control.unanswered, control.twice, gated.unanswered, gated.twice)
+	t.Log(page)
+	if gated.twice >= control.twice {
+		t.Fatal("the control has no more duplicates than Oncegate")
+	}
+	if *results != "" {
+		if err := os.WriteFile(filepath.Join(*results, "emulate-frozen.md"), []byte(page), 0o644); err != nil {
+			t.Error(err)
+		}
+	}
+}
