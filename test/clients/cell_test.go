@@ -40,7 +40,9 @@ type cell struct {
 }
 
 // losesAcks reports whether answers get lost between the client and Oncegate.
-func (c *cell) losesAcks() bool { return c.strike == lostAcks || c.strike == emulated }
+func (c *cell) losesAcks() bool {
+	return c.strike == lostAcks || c.strike == emulated || c.strike == ownLogin
+}
 
 func (c *cell) name() string {
 	return fmt.Sprintf("%s/idempotent=%v/%s", strings.ReplaceAll(c.library.Name, "/", "-"), c.idempotent, c.codec)
@@ -92,7 +94,9 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 	// At least one fault must happen, even if the library sends only a few requests.
 	if c.strike == controlOfAll || c.losesAcks() && c.idempotent {
 		near.Next(faults.LoseAck)
-	} else if c.losesAcks() {
+	}
+	// With the client's own login, a fault near the broker may leave no answer to lose.
+	if c.losesAcks() && !c.idempotent || c.strike == ownLogin {
 		near.Next(faults.CutAfter)
 	}
 	history := c.produce(t, bootstrap, topic)

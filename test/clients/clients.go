@@ -17,6 +17,8 @@
 // of partition 0. Programs retry for as long as a service would. All other settings are the
 // library's defaults, except that batches are small, so that there are many.
 //
+// Some programs can log in. They use SASL PLAIN if the variables SASL_USER and SASL_PASSWORD are set.
+//
 // Not all programs have click. With it, each worker opens a producer with the library's
 // default settings and client id, but without idempotence. It sends the message "click" to
 // partition 0, closes the producer, and opens the next one, until the input has ended. Before
@@ -45,6 +47,7 @@ type Library struct {
 	tools   []string // commands that it needs
 	install string   // a shell command, in a copy of the folder, or for Go in the folder itself with the copy as $OUT
 	run     []string // in that copy
+	env     []string // further variables for run
 
 	// NotIdempotent is the reason why the library has no idempotent producer. It is empty
 	// if there is one.
@@ -54,6 +57,14 @@ type Library struct {
 	// InOrder means that without idempotence, the library has only one request in flight
 	// for a partition. So its retries keep the order, even after a change of the leader.
 	InOrder bool
+	// LogsIn means that the program can log in; see As.
+	LogsIn bool
+}
+
+// As returns the library with a program that logs in.
+func (l Library) As(user, password string) Library {
+	l.env = []string{"SASL_USER=" + user, "SASL_PASSWORD=" + password}
+	return l
 }
 
 const (
@@ -72,13 +83,13 @@ var (
 
 // The libraries.
 var (
-	Java       = Library{Name: "java", About: "Apache's kafka-clients", folder: "java", tools: []string{"mvn", "javac"}, install: maven("4.4.0"), run: java, Default: true}
+	Java       = Library{Name: "java", About: "Apache's kafka-clients", folder: "java", tools: []string{"mvn", "javac"}, install: maven("4.4.0"), run: java, Default: true, LogsIn: true}
 	OldJava    = Library{Name: "java-2.8", About: "Apache's kafka-clients", folder: "java", tools: []string{"mvn", "javac"}, install: maven("2.8.2"), run: java}
 	Kcat       = Library{Name: "kcat", About: "Debian's", tools: []string{"kcat", "bash"}, run: []string{"bash", "client.sh"}}
-	Librdkafka = Library{Name: "librdkafka", About: "Python's confluent-kafka", tools: []string{"python3"}, install: pip, run: python}
+	Librdkafka = Library{Name: "librdkafka", About: "Python's confluent-kafka", tools: []string{"python3"}, install: pip, run: python, LogsIn: true}
 	Confluent  = Library{Name: "confluent-kafka-go", tools: []string{"gcc"}, install: goBuild, run: goProgram}
 	Sarama     = Library{Name: "sarama", tools: []string{"go"}, install: goBuild, run: goProgram}
-	FranzGo    = Library{Name: "franz-go", tools: []string{"go"}, install: goBuild, run: goProgram, Default: true, InOrder: true}
+	FranzGo    = Library{Name: "franz-go", tools: []string{"go"}, install: goBuild, run: goProgram, Default: true, InOrder: true, LogsIn: true}
 	KafkaGo    = Library{Name: "kafka-go", About: "segmentio's", tools: []string{"go"}, install: goBuild, run: goProgram, InOrder: true,
 		NotIdempotent: "it has no idempotent producer"}
 	KafkaJS      = Library{Name: "kafkajs", tools: []string{"npm", "node"}, install: npm, run: []string{"node", "client.js"}, InOrder: true}

@@ -10,6 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/secured"
 )
 
 // lost breaks connections around Produce requests, mostly so that the batch is stored but
@@ -28,12 +29,13 @@ const (
 const (
 	lostAcks     = "lost acks"
 	emulated     = "Kafka without idempotence" // lost acks, and Kafka gets no producer ids
+	ownLogin     = "own login"                 // lost acks, and the client's SASL passes through
 	sidecarKill  = "sidecar restart"
 	brokerKill   = "broker restart"
 	controlOfAll = "control" // lost acks, without Oncegate
 )
 
-var strikes = []string{lostAcks, sidecarKill, brokerKill, emulated}
+var strikes = []string{lostAcks, sidecarKill, brokerKill, emulated, ownLogin}
 
 // world is one Kafka with several Oncegates in front of it. Each serves one cell at a time.
 type world struct {
@@ -71,17 +73,36 @@ func TestMatrix(t *testing.T) {
 		}
 		return err != nil
 	})
-	for _, v := range versions {
-		t.Run(v, func(t *testing.T) {
-			w := &world{cluster: kafka.Start(t, kafka.Options{Version: v, Brokers: 3})}
-			for _, strike := range slices.Concat([]string{controlOfAll}, strikes) {
-				if *onlyStrike == "" || *onlyStrike == strike {
-					w.play(t, book, strike, libraries, codecs)
-				}
+	// on plays strikes on a cluster of their own.
+	on := func(name string, o kafka.Options, libraries []Library, strikes ...string) {
+		strikes = slices.DeleteFunc(strikes, func(s string) bool { return *onlyStrike != "" && *onlyStrike != s })
+		if len(strikes) == 0 || len(libraries) == 0 {
+			return
+		}
+		t.Run(name, func(t *testing.T) {
+			w := &world{cluster: kafka.Start(t, o)}
+			for _, strike := range strikes {
+				w.play(t, book, strike, libraries, codecs)
 			}
 		})
 	}
+	for _, v := range versions {
+		on(v, kafka.Options{Version: v, Brokers: 3}, libraries, controlOfAll, lostAcks, sidecarKill, brokerKill, emulated)
+		if *full {
+			on(v+"-SASL", secured.Faulty(v, 3), loggedIn(libraries), ownLogin)
+		}
+	}
 	book.write(t)
+}
+
+// loggedIn returns the libraries whose programs can log in, each with a user.
+func loggedIn(libraries []Library) (all []Library) {
+	for _, l := range libraries {
+		if l.LogsIn {
+			all = append(all, l.As(secured.User, secured.Secret))
+		}
+	}
+	return all
 }
 
 // play runs all cells of one strike.
@@ -95,6 +116,9 @@ func (w *world) play(t *testing.T, book *book, strike string, libraries []Librar
 			w.together(t, book, 1, cells(strike, libraries, []bool{false}, codecs[:1]))
 			return
 		case lostAcks:
+			w.breakFar(t, lost)
+		case ownLogin:
+			codecs = codecs[:1]
 			w.breakFar(t, lost)
 		case emulated:
 			idempotence, codecs = "none", codecs[:1]

@@ -32,6 +32,7 @@ func (l Library) program(ctx context.Context, args ...string) (*program, error) 
 		cmd = exec.CommandContext(ctx, filepath.Join(dir, l.run[0]), append(l.run[1:len(l.run):len(l.run)], args...)...)
 	}
 	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), l.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 5 * time.Second

@@ -171,20 +171,20 @@ func (b *book) table() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, `# Client libraries
 
-`+"`make clients`"+`. Each library runs without and with idempotence, once for each of the codecs %s: %d records go through Oncegate, which has a STATE_DIR, to a partition with three replicas. Every fourth record is equal to others, and without idempotence two producers share the client id and the partition. *Lost acks*: on both hops, connections break around Produce requests, mostly so that the batch is stored but the answer is lost. Between Oncegate and a client without idempotence, the client closes the connection before the answer comes. *Sidecar restart*: Oncegate is killed (SIGKILL) and started again in the middle. *Broker restart*: the partition's leader is killed and started again. In both, every answer from the brokers is delayed by 30 ms, so that some are on their way. *Kafka without idempotence*: answers get lost as in *lost acks*, but Kafka gets no producer ids, so Oncegate checks the sequences itself (`+"`UPSTREAM_IDEMPOTENCE=none`"+`); with one codec. These four columns count acknowledged records, of records sent. The *control* sends directly to Kafka, without idempotence and without compression, and suffers the same lost acks. Its column counts the duplicates. *Consumed* counts the runs in which the library's own consumer read, through Oncegate, exactly the records that Kafka holds. *Unknown offsets* are acknowledgements with the offset −1: Oncegate knows that a batch is stored, but not at which offset (without idempotence, kcat never reports offsets). *Reordered* counts records that the library itself sent in another order: that happens if it retries without idempotence and has several requests in flight.
+`+"`make clients`"+`. Each library runs without and with idempotence, once for each of the codecs %s: %d records go through Oncegate, which has a STATE_DIR, to a partition with three replicas. Every fourth record is equal to others, and without idempotence two producers share the client id and the partition. *Lost acks*: on both hops, connections break around Produce requests, mostly so that the batch is stored but the answer is lost. Between Oncegate and a client without idempotence, the client closes the connection before the answer comes. *Sidecar restart*: Oncegate is killed (SIGKILL) and started again in the middle. *Broker restart*: the partition's leader is killed and started again. In both, every answer from the brokers is delayed by 30 ms, so that some are on their way. *Kafka without idempotence*: answers get lost as in *lost acks*, but Kafka gets no producer ids, so Oncegate checks the sequences itself (`+"`UPSTREAM_IDEMPOTENCE=none`"+`); with one codec. *Own login*: answers get lost as in *lost acks*, the client logs in to Kafka itself (SASL PLAIN), and Oncegate has no credentials; with three libraries and one codec. These five columns count acknowledged records, of records sent. The *control* sends directly to Kafka, without idempotence and without compression, and suffers the same lost acks. Its column counts the duplicates. *Consumed* counts the runs in which the library's own consumer read, through Oncegate, exactly the records that Kafka holds. *Unknown offsets* are acknowledgements with the offset −1: Oncegate knows that a batch is stored, but not at which offset (without idempotence, kcat never reports offsets). *Reordered* counts records that the library itself sent in another order: that happens if it retries without idempotence and has several requests in flight.
 
-| client | Kafka | idempotent | control | lost acks | sidecar restart | broker restart | Kafka without idempotence | faults between client and Oncegate | stored twice | lost | wrong offsets | unknown offsets | reordered | consumed |
-|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|
+| client | Kafka | idempotent | control | lost acks | sidecar restart | broker restart | Kafka without idempotence | own login | faults between client and Oncegate | stored twice | lost | wrong offsets | unknown offsets | reordered | consumed |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|
 `, strings.Join(Codecs, ", "), records)
 	for _, l := range All {
 		if why := b.missing[l.Name]; why != "" {
-			fmt.Fprintf(&text, "| %s || not available: %s |||||||||||||\n", l.Name, line(why))
+			fmt.Fprintf(&text, "| %s || not available: %s ||||||||||||||\n", l.Name, line(why))
 		}
 		for _, kafka := range []string{kafka.V40, kafka.V44} {
 			for _, idempotent := range []bool{false, true} {
 				all := b.sum(of(l.Name, kafka, idempotent, ""))
 				if idempotent && l.NotIdempotent != "" {
-					fmt.Fprintf(&text, "| %s | %s | %s |||||||||||||\n", l.Name, kafka, l.NotIdempotent)
+					fmt.Fprintf(&text, "| %s | %s | %s ||||||||||||||\n", l.Name, kafka, l.NotIdempotent)
 				}
 				if all.cells == 0 {
 					continue
@@ -194,8 +194,11 @@ func (b *book) table() string {
 					fmt.Fprintf(&text, "%d duplicates of %d records", c.Duplicated, c.Sent)
 				}
 				for _, strike := range strikes {
-					s := b.sum(of(l.Name, kafka, idempotent, strike))
-					fmt.Fprintf(&text, " | %d of %d", s.Acked, s.Sent)
+					if s := b.sum(of(l.Name, kafka, idempotent, strike)); s.cells > 0 {
+						fmt.Fprintf(&text, " | %d of %d", s.Acked, s.Sent)
+					} else {
+						text.WriteString(" | not run")
+					}
 				}
 				fmt.Fprintf(&text, " | %d | %d | %d | %d | %d | %d | %d of %d |\n", all.Faults, all.Duplicated, all.Lost, all.WrongOffset, all.OffsetUntold, all.Reordered, all.consumed, all.cells)
 			}

@@ -3,10 +3,12 @@ package main
 
 import (
 	"context"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
@@ -15,6 +17,13 @@ func main() { lines.Main("github.com/twmb/franz-go", produce, consume, click) }
 
 var codecs = map[string]kgo.CompressionCodec{
 	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+func newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	if user := os.Getenv("SASL_USER"); user != "" {
+		opts = append(opts, kgo.SASL(plain.Auth{User: user, Pass: os.Getenv("SASL_PASSWORD")}.AsMechanism()))
+	}
+	return kgo.NewClient(opts...)
 }
 
 func produce(j lines.Job) error {
@@ -30,7 +39,7 @@ func produce(j lines.Job) error {
 	if !j.Idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
-	client, err := kgo.NewClient(opts...)
+	client, err := newClient(opts...)
 	if err != nil {
 		return err
 	}
@@ -47,7 +56,7 @@ func produce(j lines.Job) error {
 }
 
 func click(j lines.Job) (int32, int64, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(j.Bootstrap, ",")...), kgo.DefaultProduceTopic(j.Topic), kgo.DisableIdempotentWrite())
+	client, err := newClient(kgo.SeedBrokers(strings.Split(j.Bootstrap, ",")...), kgo.DefaultProduceTopic(j.Topic), kgo.DisableIdempotentWrite())
 	if err != nil {
 		return 0, -1, err
 	}
@@ -60,7 +69,7 @@ func click(j lines.Job) (int32, int64, error) {
 }
 
 func consume(j lines.Job) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(j.Bootstrap), kgo.ConsumeTopics(j.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	client, err := newClient(kgo.SeedBrokers(j.Bootstrap), kgo.ConsumeTopics(j.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		return err
 	}

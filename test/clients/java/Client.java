@@ -33,9 +33,20 @@ public final class Client {
         }
     }
 
-    private static void produce(String bootstrap, String topic, String client, String idempotent, String codec) throws Exception {
+    private static Properties connection(String bootstrap) {
         Properties p = new Properties();
         p.put("bootstrap.servers", bootstrap);
+        if (System.getenv("SASL_USER") != null) {
+            p.put("security.protocol", "SASL_PLAINTEXT");
+            p.put("sasl.mechanism", "PLAIN");
+            p.put("sasl.jaas.config", String.format("org.apache.kafka.common.security.plain.PlainLoginModule required username=\"%s\" password=\"%s\";",
+                    System.getenv("SASL_USER"), System.getenv("SASL_PASSWORD")));
+        }
+        return p;
+    }
+
+    private static void produce(String bootstrap, String topic, String client, String idempotent, String codec) throws Exception {
+        Properties p = connection(bootstrap);
         p.put("client.id", client);
         p.put("enable.idempotence", idempotent);
         p.put("compression.type", codec);
@@ -77,8 +88,7 @@ public final class Client {
     }
 
     private static void clickOnce(String bootstrap, String topic) {
-        Properties p = new Properties();
-        p.put("bootstrap.servers", bootstrap);
+        Properties p = connection(bootstrap);
         p.put("acks", "1"); // which turns idempotence off
         p.put("client.id", "producer-1"); // the default of a process that opens one producer
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(p, new StringSerializer(), new StringSerializer())) {
@@ -91,8 +101,7 @@ public final class Client {
     }
 
     private static void consume(String bootstrap, String topic, int count) {
-        Properties p = new Properties();
-        p.put("bootstrap.servers", bootstrap);
+        Properties p = connection(bootstrap);
         p.put("auto.offset.reset", "earliest");
         try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(p, new StringDeserializer(), new StringDeserializer())) {
             consumer.assign(List.of(new TopicPartition(topic, 0)));

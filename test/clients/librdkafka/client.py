@@ -1,15 +1,26 @@
 """Confluent's client, which is librdkafka; the contract is in clients.go."""
 
+import os
 import sys
 import threading
 
 from confluent_kafka import Consumer, Producer, TopicPartition, libversion, version
 
 
+def connection(bootstrap):
+    settings = {"bootstrap.servers": bootstrap}
+    if "SASL_USER" in os.environ:
+        settings["security.protocol"] = "SASL_PLAINTEXT"
+        settings["sasl.mechanism"] = "PLAIN"
+        settings["sasl.username"] = os.environ["SASL_USER"]
+        settings["sasl.password"] = os.environ["SASL_PASSWORD"]
+    return settings
+
+
 def produce(bootstrap, topic, client, idempotent, codec):
     producer = Producer(
         {
-            "bootstrap.servers": bootstrap,
+            **connection(bootstrap),
             "client.id": client,
             "enable.idempotence": idempotent,
             "compression.type": codec,
@@ -59,7 +70,7 @@ def click(bootstrap, topic, workers):
 
     def work():
         while not ended.is_set():
-            producer = Producer({"bootstrap.servers": bootstrap, "log_level": 0})
+            producer = Producer({**connection(bootstrap), "log_level": 0})
             say("sent")
             producer.produce(topic, value="click", on_delivery=answer)
             producer.flush()
@@ -81,7 +92,7 @@ def say(line):
 
 
 def consume(bootstrap, topic, count):
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": topic, "enable.auto.commit": False, "log_level": 0})
+    consumer = Consumer({**connection(bootstrap), "group.id": topic, "enable.auto.commit": False, "log_level": 0})
     consumer.assign([TopicPartition(topic, 0, 0)])
     left = int(count)
     while left > 0:
