@@ -79,6 +79,16 @@ func (p *pending) repeatable() bool {
 	return len(p.batches) > 0
 }
 
+// hasOwnSequences reports whether an unanswered batch was forwarded with its client's sequences.
+func (p *pending) hasOwnSequences() bool {
+	for i := range p.batches {
+		if f := p.batches[i].fate; f == fateTracked || f == fateChecked {
+			return true
+		}
+	}
+	return false
+}
+
 // batch is one partition of a Produce request.
 type batch struct {
 	fate      fate

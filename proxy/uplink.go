@@ -188,7 +188,7 @@ func (s *answers) resume(up net.Conn, cause error) bool {
 		case !s.hasBatches(): // only a question is open; the client finds the leader by itself
 			return false
 		case s.leaderMoved():
-			s.log().Info("another broker leads a partition now; the client is told so", zap.Error(err))
+			s.log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
 			s.answerAll(codeNotLeader)
 			return false
 		}
@@ -302,12 +302,17 @@ func (s *session) hasBatches() bool {
 }
 
 // leaderMoved reports whether another broker now leads a partition that this session waits
-// for. The client then has to go there. It gets NOT_LEADER_OR_FOLLOWER and sends its retry to
-// the listener of that broker, which knows whether it has the batch.
+// for. The client then has to go there. It sends its retry to the listener
+// of that broker, which knows whether it has the batch. If Oncegate can't tell who leads, the
+// client has to find out itself.
 func (s *answers) leaderMoved() bool {
 	s.proxy.cfg.Cluster.Refresh()
+	if s.endpoint.node < 0 {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	leads := false
 	for i := range s.pending.size {
 		p := s.pending.at(i)
 		if p.reply != replyProduce || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
@@ -316,16 +321,20 @@ func (s *answers) leaderMoved() bool {
 		for j := range s.asked.Partitions {
 			part := &s.asked.Partitions[j]
 			leader, ok := s.proxy.cfg.Cluster.Leader(s.topics.name(part.Topic, part.TopicID), part.Index)
-			if ok && leader != s.endpoint.node && s.endpoint.node >= 0 {
+			if ok && leader != s.endpoint.node {
 				return true
 			}
+			leads = leads || ok
 		}
 	}
-	return false
+	return !leads
 }
 
 // answerAll answers the unanswered Produce requests at the head of the queue with a retriable
 // error. Nobody knows whether their batches are stored.
+//
+// An idempotent client could take NOT_LEADER_OR_FOLLOWER for "not stored", and use the sequences
+// for other records. So it only sees its connection end, as without Oncegate.
 func (s *answers) answerAll(code int16) {
 	for {
 		s.mu.Lock()
@@ -336,6 +345,9 @@ func (s *answers) answerAll(code int16) {
 		p := s.pending.at(0)
 		s.mu.Unlock()
 		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
+			break
+		}
+		if code == codeNotLeader && p.hasOwnSequences() {
 			break
 		}
 		s.lose(p)

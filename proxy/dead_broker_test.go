@@ -1,0 +1,128 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// mortal is the listener of a broker that can lose its answers, and die.
+type mortal struct {
+	net.Listener
+	silent atomic.Bool
+	conns  sync.Map
+}
+
+type mortalConn struct {
+	net.Conn
+	of *mortal
+}
+
+func (m *mortal) Accept() (net.Conn, error) {
+	conn, err := m.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	m.conns.Store(conn, nil)
+	return mortalConn{conn, m}, nil
+}
+
+func (c mortalConn) Write(b []byte) (int, error) {
+	if c.of.silent.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (m *mortal) die() {
+	m.Close()
+	for conn := range m.conns.Range {
+		conn.(net.Conn).Close()
+	}
+}
+
+// newMortalRig returns a rig with two brokers, and the listener of broker 0, which leads.
+func newMortalRig(t *testing.T) (*rig, *mortal) {
+	t.Helper()
+	leader := new(mortal)
+	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+		l, err := net.Listen(network, addr)
+		if err != nil || leader.Listener != nil {
+			return l, err
+		}
+		leader.Listener = l
+		return leader, nil
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	expect(t, "move", broker.MoveTopicPartition(testTopic, 0, 0), nil)
+	return newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, 25*time.Second }), leader
+}
+
+// A leader stores a message and dies before it answers. Meanwhile the program's deadline for the
+// message has passed. After an error, the client would give the message up. franz-go 1.19 would
+// then use its sequence for the next message, which is acknowledged and not stored.
+func TestLeaderDiesBeforeItAnswers(t *testing.T) {
+	for _, way := range []string{"direct", "oncegate"} {
+		t.Run(way, func(t *testing.T) {
+			r, leader := newMortalRig(t)
+			seed := r.Bootstrap()
+			if way == "direct" {
+				seed = r.broker.ListenAddrs()[1]
+			}
+			client, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.DefaultProduceTopic(testTopic), kgo.MetadataMinAge(50*time.Millisecond))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			send := func(ctx context.Context, value string) error {
+				return client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr()
+			}
+			end := func() int64 { return r.broker.PartitionInfo(testTopic, 0).HighWatermark }
+			expect(t, "the first message", send(t.Context(), "a"), nil)
+
+			leader.silent.Store(true)
+			ctx, cancel := context.WithCancel(t.Context())
+			second := make(chan error, 1)
+			go func() { second <- send(ctx, "b") }()
+			eventually(t, "the second message is stored", func() bool { return end() == 2 })
+			cancel()
+			expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+			leader.die()
+
+			expect(t, "the second message", <-second, nil)
+			expect(t, "the third message", send(t.Context(), "c"), nil)
+			expect(t, "log end", end(), 3)
+		})
+	}
+}
+
+// A leader dies, and Oncegate can't tell which partitions its client waits for. The client must
+// not wait until Oncegate gives up: another broker leads by now.
+func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
+	for name, version := range map[string]int16{"Oncegate is asking about the topic": 9, "it knows only the topic's id": 13} {
+		for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
+			t.Run(name+", "+way, func(t *testing.T) {
+				r, leader := newMortalRig(t)
+				c := dial(r, t)
+				pid := c.producerID()
+				leader.silent.Store(true)
+				c.send(r.byID(produceRequest(version, -1, testBatch{pid: pid, count: 1})))
+				eventually(t, "Oncegate waits for the broker", func() bool {
+					return way == "direct" || r.sum(func(s *session) int { return s.pending.size - s.renewal.unwritten }) > 0
+				})
+				expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+				leader.die()
+				c.mustBeClosed()
+			})
+		}
+	}
+}
