@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,7 +54,7 @@ func (s *answers) read() {
 			s.hangUp()
 			return
 		}
-		if !s.resume(up, err) {
+		if err == errCopyRefused || !s.resume(up, err) {
 			s.part()
 			return
 		}
@@ -192,6 +193,9 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 	r := &s.answered
 	if err := r.Peek(p.version, answer[frame.LengthPrefix:]); err != nil {
 		return nil, &protocolError{fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.version, err)}
+	}
+	if p.resent && p.hasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
+		return nil, errCopyRefused
 	}
 	byNumber := p.isAbout(r) && s.index.note(p.batches)
 	if !byNumber {

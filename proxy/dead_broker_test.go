@@ -126,3 +126,24 @@ func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
 		}
 	}
 }
+
+// A batch is stored, its answer is lost, and the broker refuses the copy that Oncegate sends. The
+// client knows of only one attempt, so it would take the batch for not stored. Directly with
+// Kafka, it sees its connection break.
+func TestSecondCopyIsRefused(t *testing.T) {
+	r, leader := newMortalRig(t)
+	c := r.dial(t)
+	expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, codeNone)
+	leader.silent.Store(true)
+	req := produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1})
+	c.send(req)
+	eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
+	expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+	s := r.theSession(t)
+	s.up.mu.Lock() // the repair waits until the broker answers again
+	s.upstream().Close()
+	leader.silent.Store(false)
+	s.up.mu.Unlock()
+	c.mustBeClosed()
+	expect(t, "a batch that is sent once", r.dial(t).produce(req)[0].code, codeNotLeader)
+}

@@ -7,8 +7,10 @@ import (
 	"net"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 )
@@ -260,6 +262,16 @@ func (s *session) pause(attempt int, deadline time.Time) bool {
 	case <-s.ctx.Done():
 		return false
 	}
+}
+
+// errCopyRefused ends a session if the broker refuses what Oncegate has sent again for an
+// idempotent client. The first copy may be stored, so the client gets no answer; see answerAll.
+var errCopyRefused = errors.New("the broker refused a batch that may be stored")
+
+// isRefusedForNow reports whether an answer means "not stored, try again" to a client.
+func isRefusedForNow(told wire.ProduceResponsePartition) bool {
+	code := told.ErrorCode
+	return code != codeRequestTimedOut && code != dedup.CodeNotEnoughAfterAppend && kerr.IsRetriable(kerr.ErrorForCode(code))
 }
 
 var errClientGone = errors.New("the client has closed its connection")
