@@ -191,3 +191,40 @@ func TestHandshakesThatDoNotGoOn(t *testing.T) {
 	}
 	expect(t, "produce", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 0)
 }
+
+// A client with TLS wants no answers (acks=0), and closes at once. Everything must be stored, as
+// without TLS. With TLS 1.2, one read returns the last bytes together with the connection's end.
+func TestNothingIsLostWithTLSAndWithoutAcks(t *testing.T) {
+	dir := t.TempDir()
+	_, _, pair := writePair(t, dir, "gate")
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for name, stop := range map[string]bool{"client closes": false, "and Oncegate stops": true} {
+			t.Run(tls.VersionName(version)+", "+name, func(t *testing.T) {
+				r, cfg := encrypted(t, dir, ""), trusting(pair)
+				cfg.MaxVersion = version
+				c, err := r.dialTLS(t, cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				c.producerID()
+				s := r.theSession(t)
+				s.up.mu.Lock() // as if the broker were slow
+				const count = 200
+				for i := range int64(count) {
+					c.send(produceRequest(9, 0, plain(0, "x", i)))
+				}
+				c.conn.Close()
+				if stop {
+					s.reader.in.Stop() // as Shutdown does
+				}
+				s.up.mu.Unlock()
+				eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
+				if n := r.Stats().Unprotected.Load(); n != count {
+					t.Fatalf("%d of %d messages were forwarded", n, count)
+				}
+				direct := r.direct(t)
+				eventually(t, "all are stored", func() bool { return direct.end(0) == count })
+			})
+		}
+	}
+}

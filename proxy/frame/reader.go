@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -261,7 +262,7 @@ func (f *Reader) read() error {
 		if f.chunk == nil {
 			f.chunk = f.newChunk(max(f.size, f.last))
 		}
-		f.n, f.err = f.conn.Read(f.chunk.buf[f.w:f.limit()])
+		f.readConn()
 	} else if err := f.raw.Read(f.readFD); err != nil {
 		if !f.stopped.Load() || !f.readLeft() {
 			return err
@@ -284,6 +285,40 @@ func (f *Reader) read() error {
 		f.size = MinChunk
 	}
 	return nil
+}
+
+// restWithin is how long a stopped reader waits for the rest of a TLS record.
+const restWithin = time.Second
+
+// readConn reads from a connection that isn't plain TCP.
+func (f *Reader) readConn() {
+	into := f.chunk.buf[f.w:f.limit()]
+	f.n, f.err = f.conn.Read(into)
+	for f.n == 0 && f.stopped.Load() && errors.Is(f.err, os.ErrDeadlineExceeded) && hasEncrypted(f.conn) {
+		f.conn.SetReadDeadline(time.Now().Add(restWithin))
+		f.n, f.err = f.conn.Read(into)
+		f.conn.SetReadDeadline(past)
+	}
+	if f.n > 0 {
+		f.err = nil // TLS can return the last bytes together with the end; the next read repeats it
+	}
+}
+
+// hasEncrypted reports whether bytes have arrived that TLS has not read yet.
+func hasEncrypted(conn net.Conn) bool {
+	encrypted, ok := conn.(*tls.Conn)
+	if !ok {
+		return false
+	}
+	tcp, ok := encrypted.NetConn().(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	n := 0
+	if raw, err := tcp.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { n, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
+	}
+	return n > 0
 }
 
 // readLeft reads what has arrived although reading was stopped. It returns false if nothing
