@@ -32,6 +32,8 @@ type renewal struct {
 	running sync.WaitGroup // counts the timer's function from the time when the timer is set
 	// unwritten counts the requests in the queue that are still to be written upstream.
 	unwritten int
+	// withoutAcks is set once the client has sent a request that gets no answer (acks=0).
+	withoutAcks bool
 	// quiet is closed once everything that was written is answered, or the connection has
 	// broken. It is nil while nobody waits for it.
 	quiet  chan struct{}
@@ -105,24 +107,51 @@ func (s *session) replace(old, up net.Conn, until time.Time) bool {
 	defer s.up.mu.Unlock()
 	s.mu.Lock()
 	if s.up.conn == old && s.renewal.broken != old && s.awaitsWritten() {
-		quiet := make(chan struct{})
-		s.renewal.quiet = quiet
-		s.mu.Unlock()
-		select {
-		case <-quiet:
-		case <-s.ctx.Done():
-		}
-		s.mu.Lock()
-		s.renewal.quiet = nil
+		s.awaitQuiet()
 	}
 	defer s.mu.Unlock()
 	if s.up.conn != old || s.ctx.Err() != nil || s.awaitsWritten() || !s.sameCluster() {
 		return false
 	}
+	if s.renewal.withoutAcks {
+		if s.awaitHandled(old); s.ctx.Err() != nil {
+			return false
+		}
+	}
 	s.adopt(up, until)
 	s.log().Debug("replaced the upstream connection before its authentication ends", zap.Time("next_ends", until))
 	old.Close() // so that the answer goroutine continues with the new one
 	return true
+}
+
+// awaitQuiet waits for noteQuiet or noteBroken; mu is held, and released meanwhile.
+func (s *session) awaitQuiet() {
+	quiet := make(chan struct{})
+	s.renewal.quiet = quiet
+	s.mu.Unlock()
+	select {
+	case <-quiet:
+	case <-s.ctx.Done():
+	}
+	s.mu.Lock()
+	s.renewal.quiet = nil
+}
+
+// awaitHandled waits until the broker has handled the requests on old that get no answer. Otherwise
+// later ones could overtake them. A broker closes a connection once it has read it to its end;
+// mu is held, and released meanwhile.
+func (s *session) awaitHandled(old net.Conn) {
+	half, ok := old.(interface{ CloseWrite() error })
+	if !ok {
+		return
+	}
+	s.mu.Unlock()
+	old.SetReadDeadline(time.Now().Add(s.proxy.cfg.GiveUp))
+	half.CloseWrite()
+	s.mu.Lock()
+	for s.renewal.broken != old && s.ctx.Err() == nil {
+		s.awaitQuiet()
+	}
 }
 
 // awaitsWritten reports whether a request that was written upstream has no answer yet; mu is

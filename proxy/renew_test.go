@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"bytes"
+	"io"
 	"net"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -127,4 +130,48 @@ func TestRenewedOverAndOver(t *testing.T) {
 	}
 	expect(t, "sent again", r.Stats().Resent.Load(), 0)
 	expect(t, "log end", c.end(0), requests)
+}
+
+// A slow broker has not handled a message with acks=0 yet. The next one must not overtake it on
+// the new connection.
+func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
+	for name, renew := range map[string]bool{"one connection": false, "renewed": true} {
+		t.Run(name, func(t *testing.T) {
+			broker, err := kfake.NewCluster(kfake.NumBrokers(1))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(broker.Close)
+			arrived, handled := make(chan struct{}), make(chan string, 2)
+			slow := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+				go io.Copy(client, server)
+				for {
+					switch request, err := readFrame(client); {
+					case err != nil:
+						return
+					case bytes.Contains(request, plain(0, "a", 7).encode()):
+						close(arrived)
+						time.Sleep(200 * time.Millisecond)
+						handled <- "a"
+					case bytes.Contains(request, plain(0, "b", 7).encode()):
+						handled <- "b"
+					default:
+						writeFrame(server, request)
+					}
+				}
+			})
+			r := newRigBefore(t, broker, []string{slow}, func(c *Config) { c.GiveUp = time.Minute })
+			r.addr = r.Addr().String()
+			c := r.dial(t)
+			c.send(produceRequest(9, 0, plain(0, "a", 7)))
+			<-arrived
+			if s := r.theSession(t); renew {
+				old := s.endsIn(time.Millisecond)
+				eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+			}
+			c.send(produceRequest(9, 0, plain(0, "b", 7)))
+			eventually(t, "both are handled", func() bool { return len(handled) == 2 })
+			expect(t, "order", <-handled+<-handled, "ab")
+		})
+	}
 }

@@ -324,7 +324,7 @@ func (s *requests) forward(p *pending, request []byte) {
 		s.pending.push(p)
 		s.follow(p)
 	} else {
-		s.unheard = true
+		s.unheard, s.renewal.withoutAcks = true, true
 	}
 	s.unsent = frame.Append(s.unsent, request)
 	s.mu.Unlock()
