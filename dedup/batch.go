@@ -36,7 +36,7 @@ type Batch struct {
 	// when the broker's log may have changed: when another broker leads, or when the
 	// connection to the same broker broke. It is never 0.
 	Leader uint32
-	// Known is the broker's answer after the verdict Ask.
+	// Known is the broker's answer after the verdict Ask, or after one that is MayBeStale.
 	Known Answer
 }
 
@@ -45,8 +45,9 @@ type Answer uint8
 
 const (
 	NotAsked Answer = iota
-	Yes             // or the broker never tells
-	No              // or the broker can't tell at the moment
+	Yes
+	No         // or the broker can't tell at the moment
+	NeverTells // the broker is too old, or the right to ask is missing
 )
 
 // noLeader is a leadership that no batch has. A window under it forwards every batch.

@@ -221,8 +221,12 @@ func (w *world) take(li int) {
 		return
 	}
 	v := w.tables[l.table].Submit(batch, 0)
+	if (v.Kind == Ask || v.MayBeStale) && w.broker.producers[batch.ProducerID] != nil {
+		l.known = Yes
+		return
+	}
 	if v.Kind == Ask {
-		l.known = Yes // also if the broker refuses to tell
+		l.known = NeverTells
 		if w.broker.producers[batch.ProducerID] == nil && !l.former && w.bug != nobodyAsks {
 			l.known = No
 		}

@@ -226,7 +226,7 @@ func (s *requests) askProducers(p *pending, about []int) (listed int) {
 	var unnamed error
 	of := -1
 	for _, i := range about {
-		answer(i, dedup.Yes)
+		answer(i, dedup.NeverTells)
 		part := &s.produce.Partitions[i]
 		if version < 0 || err != nil {
 			continue
@@ -264,7 +264,9 @@ func (s *requests) askProducers(p *pending, about []int) (listed int) {
 			known := slices.ContainsFunc(told.ActiveProducers, func(one kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
 				return one.ProducerID == p.batches[i].tracked.ProducerID
 			})
-			if told.ErrorCode == codeNone && !known || kerr.IsRetriable(kerr.ErrorForCode(told.ErrorCode)) {
+			if known {
+				answer(i, dedup.Yes)
+			} else if told.ErrorCode == codeNone || kerr.IsRetriable(kerr.ErrorForCode(told.ErrorCode)) {
 				answer(i, dedup.No)
 			}
 		}

@@ -17,6 +17,11 @@ func (r *rig) refusePartition0(newest int32) {
 		r.broker.KeepControl()
 		return refusal(req, 45), nil, req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition == 0
 	})
+	r.listProducers(newest)
+}
+
+// listProducers makes the broker say that it knows producers 0 to 9, up to this sequence.
+func (r *rig) listProducers(newest int32) {
 	r.broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)

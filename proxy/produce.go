@@ -188,6 +188,11 @@ func (s *requests) decide(p *pending) bool {
 	if len(unknown) > 0 {
 		s.askKnown(p, unknown)
 		for _, i := range unknown {
+			b := &p.batches[i]
+			if b.fate == fateLocal && b.tracked.Known != dedup.Yes {
+				continue // it stays held back
+			}
+			b.fate, b.own = fateUntracked, false
 			if s.submit(p, i) == dedup.Wait {
 				done = false
 			}
@@ -208,6 +213,9 @@ func (s *requests) submit(p *pending, i int) dedup.Kind {
 		b.fate = fateTracked
 	case dedup.Hold:
 		b.answerLocally(failure(v.Code))
+		if v.MayBeStale {
+			return dedup.Ask
+		}
 	case dedup.Duplicate:
 		// If the topic is not confirmed, only the broker knows whether it still exists, and
 		// whether this client may learn what it holds.

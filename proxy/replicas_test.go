@@ -8,9 +8,8 @@ import (
 )
 
 // Two replicas of Oncegate share one address. One of them has seen that a batch was refused,
-// and then the client continued through the other one. When it comes back to the first, its
-// next batch must be stored after a few attempts. Kafka accepts it at once, and sarama tries
-// four times by default.
+// and then the client continued through the other one. When it comes back to the first, the old
+// refusal is no longer true.
 func TestClientGoesOnThroughAnotherReplica(t *testing.T) {
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
@@ -27,13 +26,9 @@ func TestClientGoesOnThroughAnotherReplica(t *testing.T) {
 	for i := range int32(10) {
 		expect(t, "through the other replica", send(c, i), answerOf{0, 0, int64(i)})
 	}
+	one.listProducers(9)
+	expect(t, "a retry directly to Kafka", send(one.direct(t), 9), answerOf{0, 0, 9})
 	c = one.dial(t)
-	for try := 1; ; try++ {
-		if got := send(c, 10); got.code == codeNone {
-			if try > 4 {
-				t.Errorf("the batch was stored only at attempt %d", try)
-			}
-			return
-		}
-	}
+	expect(t, "a retry through the first replica", send(c, 9), answerOf{0, 0, 9})
+	expect(t, "the next batch", send(c, 10), answerOf{0, 0, 10})
 }
