@@ -57,6 +57,8 @@ type Verdict struct {
 	// retry was encoded anew, or the client used the sequences for two different contents. The
 	// broker decides.
 	Reused bool
+	// Retry reports that the batch was seen stored, perhaps under another leader.
+	Retry bool
 	// MayBeStale reports that a Hold repeats an earlier refusal. The producer may have gone on
 	// through another replica since. Ask the broker, and if it says Yes, submit the batch again.
 	MayBeStale bool

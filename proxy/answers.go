@@ -220,6 +220,10 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 		if p.resent && code == codeNone && b.fate != fateUntracked {
 			s.proxy.stats.Rescued.Add(1)
 			s.noteStopped(SentAgain, told.Topic, told.TopicID, told.Index, told.BaseOffset)
+		} else if b.retry && code == codeNone {
+			s.proxy.stats.Confirmed.Add(1)
+			s.proxy.stats.Clients.retried(s.name())
+			s.noteStopped(Answered, told.Topic, told.TopicID, told.Index, told.BaseOffset)
 		}
 		if s.settleBatch(p, i, told); b.own {
 			reworded, code = true, b.answer.ErrorCode

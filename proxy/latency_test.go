@@ -163,3 +163,16 @@ func TestBrokersDuplicateIsARetry(t *testing.T) {
 		expect(t, "counts of "+id, counts, ClientCounts{Retries: 1, Errors: map[int16]uint64{}})
 	})
 }
+
+// A client's only connection breaks. Its retry goes to the broker, which may have restarted
+// meanwhile. It counts all the same.
+func TestForwardedRetryIsCounted(t *testing.T) {
+	r := newRig(t)
+	for retries := range uint64(2) {
+		c := r.dial(t)
+		expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1})), []answerOf{{0, 0, 0}})
+		expect(t, "counted", r.Stats().Confirmed.Load(), retries)
+		c.conn.Close()
+		eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+	}
+}

@@ -205,6 +205,7 @@ func (s *requests) decide(p *pending) bool {
 func (s *requests) submit(p *pending, i int) dedup.Kind {
 	part, b := &s.produce.Partitions[i], &p.batches[i]
 	v := s.proxy.windows.submit(b, s.proxy.seconds())
+	b.retry = v.Retry
 	if v.Reused {
 		s.noteReuse(part, &b.tracked)
 	}

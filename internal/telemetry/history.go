@@ -20,7 +20,7 @@ type sample struct {
 }
 
 func take(s *proxy.Stats) (now sample) {
-	now.stopped = s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Rescued.Load()
+	now.stopped = s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Confirmed.Load() + s.Rescued.Load()
 	now.protected = s.Forwarded.Load() + s.Waited.Load() + s.Stamped.Load()
 	now.timed, _, now.upTo = s.Added.Read()
 	return now

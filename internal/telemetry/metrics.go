@@ -74,7 +74,7 @@ var metrics = []metric{
 		name: "rescues_total", kind: counter, labels: []string{"how"},
 		help: "Batches whose answer was lost without harm. retry: the client sent the batch again, and Oncegate knew it; sent_again: Oncegate sent it again, and the broker stored it once.",
 		values: func(r *reading, say say) {
-			say(float64(r.stats.Duplicates.Load()+r.stats.PartlyLeftOut.Load()), "retry")
+			say(float64(r.stats.Duplicates.Load()+r.stats.PartlyLeftOut.Load()+r.stats.Confirmed.Load()), "retry")
 			say(float64(r.stats.Rescued.Load()), "sent_again")
 		},
 	},
