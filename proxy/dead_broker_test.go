@@ -78,7 +78,8 @@ func TestLeaderDiesBeforeItAnswers(t *testing.T) {
 			if way == "direct" {
 				seed = r.broker.ListenAddrs()[1]
 			}
-			client, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.DefaultProduceTopic(testTopic), kgo.MetadataMinAge(50*time.Millisecond))
+			client, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.DefaultProduceTopic(testTopic), kgo.MetadataMinAge(50*time.Millisecond),
+				kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 			if err != nil {
 				t.Fatal(err)
 			}
