@@ -39,8 +39,12 @@ func newArena(t *testing.T) *arena {
 	t.Helper()
 	a := &arena{
 		// A slow machine must not change which replicas are in sync.
-		Cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 3, Config: map[string]string{"replica.lag.time.max.ms": "60000"}}),
-		hops:    newHops(), leader: 1,
+		Cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 3, Config: map[string]string{
+			"replica.lag.time.max.ms": "60000",
+			// After a move, the follower must not pause for long.
+			"replica.fetch.backoff.ms": "10", "replica.fetch.wait.max.ms": "50",
+		}}),
+		hops: newHops(), leader: 1,
 	}
 	t.Cleanup(func() {
 		a.hops.close()
@@ -168,7 +172,11 @@ func (a *arena) replicas(t *testing.T, few bool) {
 	for _, b := range a.Brokers()[:2] {
 		if b.ID == a.leader {
 			batch := raw.Batch{Topic: arenaTopic, Partition: probe, PID: -1, Epoch: -1, First: -1, Values: [][]byte{[]byte("probe")}}
-			await(t, b, raw.Request(&batch), want, func(r kmsg.Response) int16 { return raw.AnswerOf(r).Code })
+			req := raw.Request(&batch)
+			if few {
+				req.TimeoutMillis = 20 // a probe that is stored just before the change waits for its whole timeout
+			}
+			await(t, b, req, want, func(r kmsg.Response) int16 { return raw.AnswerOf(r).Code })
 		}
 	}
 }
