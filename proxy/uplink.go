@@ -187,8 +187,6 @@ func (s *answers) resume(up net.Conn, cause error) bool {
 			if err == errClientGone {
 				return false
 			}
-		case !s.hasBatches(): // only a question is open; the client finds the leader by itself
-			return false
 		case s.leaderMoved():
 			s.log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
 			s.answerAll(codeNotLeader)
@@ -300,18 +298,6 @@ func (s *session) sendAgain(up net.Conn, ends time.Time) error {
 // sameCluster reports whether the upstream addresses still lead to the cluster that the
 // session's producer ids and topics belong to.
 func (s *session) sameCluster() bool { return s.topics == s.proxy.topics.Load() }
-
-// hasBatches reports whether a Produce request of the client waits for its answer.
-func (s *session) hasBatches() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.pending.size {
-		if s.pending.at(i).reply == replyProduce {
-			return true
-		}
-	}
-	return false
-}
 
 // leaderMoved reports whether another broker now leads a partition that this session waits
 // for. The client then has to go there. It sends its retry to the listener
