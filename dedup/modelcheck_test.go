@@ -2,46 +2,22 @@ package dedup
 
 import (
 	"flag"
-	"hash/maphash"
-	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 var full = flag.Bool("full", false, "check the whole small world instead of a part that takes seconds")
 
-// check visits every state that can be reached, and returns their number. It stops at the
-// first fault, and returns the actions that led there.
-func check(start *world) (states int, fault string, story []string) {
-	seed := maphash.MakeSeed()
-	seen := map[uint64]struct{}{maphash.String(seed, start.key()): {}}
-	type step struct {
-		w    *world
-		prev int
-		name string
-	}
-	steps := []step{{w: start, prev: -1}}
-	for at := 0; at < len(steps); at++ {
-		w := steps[at].w
-		steps[at].w = nil
+// check visits every state that can be reached.
+func check(start *world) model.Result {
+	actions := func(w *world) (all []model.Action) {
 		for _, a := range w.actions() {
-			next := w.clone()
-			a.do(next)
-			k := maphash.String(seed, next.key())
-			if _, known := seen[k]; known {
-				continue
-			}
-			seen[k] = struct{}{}
-			if fault := next.fault(); fault != "" {
-				story = append(story, a.name)
-				for i := at; steps[i].prev >= 0; i = steps[i].prev {
-					story = append([]string{steps[i].name}, story...)
-				}
-				return len(seen), fault, story
-			}
-			steps = append(steps, step{next, at, a.name})
+			all = append(all, model.Action{Name: a.name, Do: func() { a.do(w) }})
 		}
+		return all
 	}
-	return len(seen), "", nil
+	return model.Check[*world]{Start: start.clone, Actions: actions, Key: (*world).key, Fault: (*world).fault, Clone: (*world).clone}.Run()
 }
 
 // smallWorld is one producer on one partition.
@@ -67,11 +43,11 @@ func TestModelCheck(t *testing.T) {
 		worlds = []*world{smallWorld(3, 3, 2, 1, 0), smallWorld(3, 3, 1, 2, 0), smallWorld(3, 3, 1, 1, 1), smallWorld(4, 3, 1, 1, 0), replicatedWorld(3, 2, 1)}
 	}
 	for _, w := range worlds {
-		states, fault, story := check(w)
-		t.Logf("%d batches, %d attempts each, %d cuts, %d broker errors, %d restarts, %d moves: %d states",
-			len(w.clients[0].batches), w.clients[0].attempts, w.cuts, w.faults, w.restarts, w.moves, states)
-		if fault != "" {
-			t.Fatalf("%s after\n  %s", fault, strings.Join(story, "\n  "))
+		r := check(w)
+		t.Logf("%d batches, %d attempts each, %d cuts, %d broker errors, %d restarts, %d moves: %v",
+			len(w.clients[0].batches), w.clients[0].attempts, w.cuts, w.faults, w.restarts, w.moves, r)
+		if r.Fault != "" {
+			t.FailNow()
 		}
 	}
 }
@@ -92,11 +68,11 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 			w = replicatedWorld(2, 1, 0)
 		}
 		w.bug = b
-		states, fault, story := check(w)
-		if fault == "" {
-			t.Errorf("%s: not found in %d states", name, states)
+		r := check(w)
+		if r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
 			continue
 		}
-		t.Logf("%s: found after %d states: %s\n  %s", name, states, fault, strings.Join(story, "\n  "))
+		t.Logf("%s: found %v", name, r)
 	}
 }

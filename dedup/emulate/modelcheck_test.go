@@ -2,9 +2,9 @@ package emulate
 
 import (
 	"flag"
-	"hash/maphash"
-	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")
@@ -17,39 +17,15 @@ type small struct {
 	bug                           bug
 }
 
-func (s small) at(history []int16) *world {
+func (s small) start() *world {
 	w := newWorld(s.batches...)
 	w.faults, w.deaf, w.restarts, w.wipes, w.bug = s.faults, s.deaf, s.restarts, s.wipes, s.bug
-	for _, n := range history {
-		a := w.actions()[n]
-		w.story = append(w.story, a.name)
-		a.do()
-	}
 	return w
 }
 
-// check visits every state that can be reached, but no more than most of them. It stops at the
-// first fault.
-func (s small) check(most int) (states int, fault string, story []string) {
-	seed := maphash.MakeSeed()
-	seen := make(map[uint64]struct{})
-	histories := [][]int16{nil}
-	for at := 0; at < len(histories) && len(seen) < most; at++ {
-		for n := range s.at(histories[at]).actions() {
-			history := append(histories[at][:len(histories[at]):len(histories[at])], int16(n))
-			w := s.at(history)
-			if fault := w.fault(); fault != "" {
-				return len(seen), fault, w.story
-			}
-			k := maphash.String(seed, w.key())
-			if _, known := seen[k]; !known {
-				seen[k] = struct{}{}
-				histories = append(histories, history)
-			}
-		}
-		histories[at] = nil
-	}
-	return len(seen), "", nil
+// check visits every state that can be reached, but no more than most of them.
+func (s small) check(most int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: most}.Run()
 }
 
 // Each batch is stored once, in order, and what is answered as stored is in the log. The check
@@ -73,10 +49,10 @@ func TestModelCheck(t *testing.T) {
 		most = 300_000
 	}
 	for _, s := range worlds {
-		states, fault, story := s.check(most)
-		t.Logf("%s, %d faults, %d restarts, %d new topics: %d states", s.name, s.faults, s.restarts, s.wipes, states)
-		if fault != "" {
-			t.Fatalf("%s after\n  %s", fault, strings.Join(story, "\n  "))
+		r := s.check(most)
+		t.Logf("%s, %d faults, %d restarts, %d new topics: %v", s.name, s.faults, s.restarts, s.wipes, r)
+		if r.Fault != "" {
+			t.FailNow()
 		}
 	}
 }
@@ -99,11 +75,11 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		case looksOnce:
 			s.batches[0], s.faults, s.deaf = 3, 0, 1
 		}
-		states, fault, story := s.check(200_000)
-		if fault == "" {
-			t.Errorf("%s: not found in %d states", name, states)
+		r := s.check(200_000)
+		if r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
 			continue
 		}
-		t.Logf("%s: found after %d states: %s\n  %s", name, states, fault, strings.Join(story, "\n  "))
+		t.Logf("%s: found %v", name, r)
 	}
 }

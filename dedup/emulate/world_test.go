@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 // world is a partition between producers and a broker that knows no sequences. Everything that can
-// happen is an action. A history is a list of actions' numbers, so any state can be reached again
-// from the beginning.
+// happen is an action.
 type world struct {
 	partition Partition
 	producers []*client
@@ -20,7 +21,6 @@ type world struct {
 	restarts  int       // of Oncegate left
 	wipes     int       // left: times that the topic is deleted and created again
 	bug       bug
-	story     []string
 	wrong     string // the first fault
 }
 
@@ -77,13 +77,8 @@ func (c *client) batch(n int) Batch {
 	return Batch{ProducerID: c.id, First: int32(2 * n), Last: int32(2*n + 1)}
 }
 
-type action struct {
-	name string
-	do   func()
-}
-
-func (w *world) actions() (all []action) {
-	add := func(name string, do func()) { all = append(all, action{name, do}) }
+func (w *world) actions() (all []model.Action) {
+	add := func(name string, do func()) { all = append(all, model.Action{Name: name, Do: do}) }
 	for i, c := range w.producers {
 		if most := c.acked + 1; c.next < c.batches && (c.next < most || c.sure && c.next == most) {
 			add(fmt.Sprintf("producer %d sends batch %d", i, c.next), func() { c.next++; c.queue++ })

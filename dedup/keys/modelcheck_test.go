@@ -2,9 +2,9 @@ package keys
 
 import (
 	"flag"
-	"hash/maphash"
-	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")
@@ -19,7 +19,7 @@ type small struct {
 	left                      bool // with a store: a and b are pending in a slot that holds only b
 }
 
-func (s small) at(history []int16) *world {
+func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
 	if s.shared {
@@ -28,64 +28,12 @@ func (s small) at(history []int16) *world {
 	if s.left {
 		w.leaveBehind("ab", "b")
 	}
-	for _, n := range history {
-		a := w.actions()[n]
-		w.story = append(w.story, a.name)
-		a.do()
-	}
 	return w
 }
 
-// check visits every state that can be reached, but no more than most of them. It stops at the
-// first fault. If it has seen all states, it also checks that every client can still get its
-// successes from each of them, without another fault.
-func (s small) check(most int) (states int, fault string, story []string) {
-	seed := maphash.MakeSeed()
-	seen := map[uint64]int{maphash.String(seed, s.at(nil).key()): 0}
-	histories := [][]int16{nil}
-	from := [][]int{nil} // the states that lead to this one without a fault
-	var ends []int
-	for at := 0; at < len(histories) && len(histories) < most; at++ {
-		w := s.at(histories[at])
-		if w.done() {
-			ends = append(ends, at)
-		}
-		for n, a := range w.actions() {
-			history := append(histories[at][:len(histories[at]):len(histories[at])], int16(n))
-			w := s.at(history)
-			if fault := w.fault(); fault != "" {
-				return len(histories), fault, w.story
-			}
-			k := maphash.String(seed, w.key())
-			to, known := seen[k]
-			if !known {
-				to = len(histories)
-				seen[k] = to
-				histories, from = append(histories, history), append(from, nil)
-			}
-			if a.help {
-				from[to] = append(from[to], at)
-			}
-		}
-	}
-	if len(histories) >= most {
-		return len(histories), "", nil
-	}
-	fine := make([]bool, len(histories))
-	for len(ends) > 0 {
-		at := ends[len(ends)-1]
-		ends = ends[:len(ends)-1]
-		if !fine[at] {
-			fine[at] = true
-			ends = append(ends, from[at]...)
-		}
-	}
-	for at := range histories {
-		if !fine[at] {
-			return len(histories), "a client can't get its success any more", s.at(histories[at]).story
-		}
-	}
-	return len(histories), "", nil
+// check visits every state that can be reached, but no more than most of them.
+func (s small) check(most int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Clone: (*world).clone, Done: (*world).done, Most: most}.Run()
 }
 
 // Each key is stored once, whoever sends it and whatever breaks. What a client was told is
@@ -99,13 +47,15 @@ func TestModelCheck(t *testing.T) {
 	shared := []small{
 		{name: "shared: one record, two clients", clients: []string{"a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "shared: two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1},
+		{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}},
 	}
-	most := 5000
+	most := 20_000
 	if *full {
 		shared = []small{
 			{name: "shared: one record, three clients", clients: []string{"a", "a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 			{name: "shared: two records, other orders", clients: []string{"ab", "ba"}, deaths: 1, refusals: 1, leaders: 1},
 			{name: "shared: two records, then a part", clients: []string{"ab", "b", "a"}, deaths: 1},
+			{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}, deaths: 1},
 			{name: "shared: records with and without a key", clients: []string{"aX", "a"}, deaths: 1, refusals: 1},
 		}
 		worlds = []small{
@@ -116,17 +66,17 @@ func TestModelCheck(t *testing.T) {
 			{name: "a retry of two batches", clients: []string{"ab", "c", "bc"}, deaths: 1},
 			{name: "records with and without a key", clients: []string{"aX", "a"}, deaths: 2, refusals: 1, leaders: 1},
 		}
-		most = 400_000
+		most = 1_000_000
 	}
 	for _, s := range shared {
 		s.shared = true
 		worlds = append(worlds, s)
 	}
 	for _, s := range worlds {
-		states, fault, story := s.check(most)
-		t.Logf("%s, %d sessions end, %d refusals, %d leaders lost: %d states", s.name, s.deaths, s.refusals, s.leaders, states)
-		if fault != "" {
-			t.Fatalf("%s after\n  %s", fault, strings.Join(story, "\n  "))
+		r := s.check(most)
+		t.Logf("%s, %d sessions end, %d refusals, %d leaders lost: %v", s.name, s.deaths, s.refusals, s.leaders, r)
+		if r.Fault != "" {
+			t.FailNow()
 		}
 	}
 }
@@ -145,16 +95,17 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"a batch is sent without some of the keys it claimed":  {clients: []string{"ab", "b"}, bug: halfSent},
 		"shared: the same, as the store's answer was lost":     {clients: []string{"ab", "b"}, shared: true, bug: halfHeard},
 		"shared: a claim is sent again after a lost answer":    {clients: []string{"ab", "a"}, shared: true, bug: claimedTwice},
+		"shared: a key is claimed for each of its records":     {clients: []string{"aba", "a"}, shared: true, bug: eachRecord},
 		"shared: late news replaces a newer claim":             {clients: []string{"a", "a"}, shared: true, left: true, bug: overwrite},
 		"shared: a slot in which keys are pending is reused":   {clients: []string{"ac", "d"}, deaths: 1, shared: true, left: true, bug: slotAgain},
 		"shared: a success for a part is believed":             {clients: []string{"ab", "b"}, shared: true, bug: notRead},
 	} {
 		t.Run(name, func(t *testing.T) {
-			states, fault, story := s.check(100_000)
-			if fault == "" {
-				t.Fatalf("not found in %d states", states)
+			r := s.check(100_000)
+			if r.Fault == "" {
+				t.Fatalf("not found in %v", r)
 			}
-			t.Logf("found after %d states: %s\n  %s", states, fault, strings.Join(story, "\n  "))
+			t.Logf("found %v", r)
 		})
 	}
 }

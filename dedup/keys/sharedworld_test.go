@@ -1,8 +1,8 @@
 package keys
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 )
 
 // news is what a client has learnt about a key that was pending in a slot. It may reach the
@@ -65,10 +65,9 @@ func (w *world) learn(c *client) {
 }
 
 // tells adds the arrivals of news at the shared store.
-func (w *world) tells(add func(bool, string, func())) {
+func (w *world) tells(add adder) {
 	for i, n := range w.news {
-		what := fmt.Sprintf("%c in %v, stored: %v", rune(n.key[0]), n.slot, n.stored)
-		add(true, "the store learns of "+what, func() {
+		add(true, say("the store learns of %c in %v, stored: %v", n.key[0], n.slot, n.stored), func() {
 			w.news = slices.Delete(w.news, i, i+1)
 			if w.bug == overwrite {
 				w.store.overwrite(n)
@@ -77,7 +76,7 @@ func (w *world) tells(add func(bool, string, func())) {
 			}
 		})
 		if w.deaths > 0 {
-			add(false, "the store never learns of "+what, func() {
+			add(false, say("the store never learns of %c in %v, stored: %v", n.key[0], n.slot, n.stored), func() {
 				w.deaths--
 				w.news = slices.Delete(w.news, i, i+1)
 			})
@@ -87,21 +86,27 @@ func (w *world) tells(add func(bool, string, func())) {
 
 // claims adds what can happen while a client's keys are claimed: one after the other, since the
 // store does not do it in one step.
-func (w *world) claims(i int, c *client, add func(bool, string, func())) {
+func (w *world) claims(i int, c *client, add adder) {
 	next := c.batch[len(c.held)]
-	claim := func() { c.held = append(c.held, w.store.claim(c.records[len(c.held)].Key, c.mine)) }
-	add(true, fmt.Sprintf("client %d claims %c", i, next), func() {
+	claim := func() {
+		if first := strings.IndexByte(c.batch, next); first < len(c.held) && w.bug != eachRecord {
+			c.held = append(c.held, c.held[first])
+		} else {
+			c.held = append(c.held, w.store.claim(c.records[len(c.held)].Key, c.mine))
+		}
+	}
+	add(true, say("client %d claims %c", i, next), func() {
 		claim()
 		w.claimed(c)
 	})
 	if w.deaths > 0 {
-		add(false, fmt.Sprintf("client %d ends before it claims %c", i, next), func() { w.deaths--; w.fail(c) })
+		add(false, say("client %d ends before it claims %c", i, next), func() { w.deaths--; w.fail(c) })
 	}
 	if w.bug == claimedTwice {
-		add(true, fmt.Sprintf("client %d claims %c, and will do so again", i, next), func() { claim(); c.held = c.held[:len(c.held)-1] })
+		add(true, say("client %d claims %c, and will do so again", i, next), func() { claim(); c.held = c.held[:len(c.held)-1] })
 	}
 	if n := len(c.held); w.bug == halfHeard && len(c.batch) > 1 {
-		add(true, fmt.Sprintf("client %d claims %c, and does not hear the answer", i, next), func() {
+		add(true, say("client %d claims %c, and does not hear the answer", i, next), func() {
 			claim()
 			c.held = c.held[:n]
 			c.batch, c.records = c.batch[:n]+c.batch[n+1:], slices.Delete(c.records, n, n+1)

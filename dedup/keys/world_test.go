@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 // world is a table between clients and a partition that decides as Kafka does. Everything that
-// can happen is an action. A history is a list of actions' numbers, so any state can be reached
-// again from the beginning.
+// can happen is an action.
 type world struct {
 	table     *Table
 	log       []entryOf
@@ -29,7 +30,6 @@ type world struct {
 	refusals int // errors from the broker, before it stores anything
 	leaders  int // leaders that are lost, with everything that is not committed
 
-	story []string
 }
 
 // attempt is a batch on its way to the broker.
@@ -81,6 +81,7 @@ const (
 	halfSent          // a batch is sent without some of the records whose keys it has claimed
 	halfHeard         // the same, since the shared store's answer for a key was lost
 	claimedTwice      // a claim is sent to the shared store again, since the answer was lost
+	eachRecord        // a key that comes twice in a batch is claimed twice
 	overwrite         // what is known of a slot replaces whatever the shared store holds
 )
 
@@ -112,15 +113,17 @@ func (w *world) arrive(a attempt) int {
 	return len(w.log) - 1
 }
 
-// action is one thing that can happen.
-type action struct {
-	name string
-	help bool // it can happen without a fault
-	do   func()
-}
+// adder adds an action. help means that it can happen without a fault.
+type adder func(help bool, name model.Action, do func())
 
-func (w *world) actions() (all []action) {
-	add := func(help bool, name string, do func()) { all = append(all, action{name, help, do}) }
+// say names an action.
+func say(format string, args ...any) model.Action { return model.Action{Name: format, Args: args} }
+
+func (w *world) actions() (all []model.Action) {
+	add := func(help bool, a model.Action, do func()) {
+		a.Harmful, a.Do = !help, do
+		all = append(all, a)
+	}
 	for _, a := range w.sent {
 		// Copies that change nothing are left out.
 		before := len(w.log)
@@ -128,13 +131,13 @@ func (w *world) actions() (all []action) {
 		lands := len(w.log) > before
 		w.log = w.log[:before]
 		if lands {
-			add(true, fmt.Sprintf("%s arrives at %v", a.words, a.slot), func() { w.arrive(a) })
+			add(true, say("%s arrives at %v", a.words, a.slot), func() { w.arrive(a) })
 		}
 	}
 	if w.committed < len(w.log) {
-		add(true, "the next entry is committed", func() { w.committed++ })
+		add(true, say("the next entry is committed"), func() { w.committed++ })
 		if w.leaders > 0 {
-			add(false, "the leader is lost", func() { w.leaders--; w.log = w.log[:w.committed] })
+			add(false, say("the leader is lost"), func() { w.leaders--; w.log = w.log[:w.committed] })
 		}
 	}
 	w.tells(add)
@@ -150,13 +153,13 @@ func (w *world) actions() (all []action) {
 		a := c.attempt()
 		at := w.arriveOnly(a)
 		if at < 0 || at < w.committed {
-			add(true, fmt.Sprintf("client %d's batch %s is answered", i, a.words), func() { w.answer(c, at) })
+			add(true, say("client %d's batch %s is answered", i, a.words), func() { w.answer(c, at) })
 		}
 		if w.deaths > 0 {
-			add(false, fmt.Sprintf("the session of client %d ends", i), func() { w.deaths--; w.fail(c) })
+			add(false, say("the session of client %d ends", i), func() { w.deaths--; w.fail(c) })
 		}
 		if w.refusals > 0 {
-			add(false, fmt.Sprintf("the broker refuses %s of client %d", a.words, i), func() {
+			add(false, say("the broker refuses %s of client %d", a.words, i), func() {
 				w.refusals--
 				w.refused(c)
 			})
@@ -175,10 +178,10 @@ func (w *world) arriveOnly(a attempt) int {
 }
 
 // begins adds the ways to send what has no success: all, or a part.
-func (w *world) begins(i int, c *client, add func(bool, string, func())) {
+func (w *world) begins(i int, c *client, add adder) {
 	for n := range len(c.want) {
 		some := c.want[n:]
-		add(n == 0, fmt.Sprintf("client %d sends %s", i, some), func() {
+		add(n == 0, say("client %d sends %s", i, some), func() {
 			c.batch, c.records = some, nil
 			for _, r := range some {
 				record := Record{Mark: uint64(r)}
@@ -199,7 +202,7 @@ func (w *world) submit(c *client) {
 		w.ids++
 		w.lane = lane{id: w.ids}
 	}
-	c.mine = Slot{ProducerID: w.lane.id, First: w.lane.next}
+	c.mine, c.own = Slot{ProducerID: w.lane.id, First: w.lane.next}, false
 	if w.store != nil {
 		w.lane.busy, c.claims, c.held = true, true, nil
 		return
@@ -352,44 +355,4 @@ func (w *world) fault() string {
 // done reports whether every client has its successes.
 func (w *world) done() bool {
 	return !slices.ContainsFunc(w.clients, func(c *client) bool { return c.want != "" })
-}
-
-// key returns a text that is different for different states.
-func (w *world) key() string {
-	var b strings.Builder
-	fmt.Fprint(&b, w.log, w.committed, w.lane, w.deaths, w.refusals, w.leaders)
-	sent := make([]string, 0, len(w.sent))
-	for _, a := range w.sent {
-		sent = append(sent, fmt.Sprint(a))
-	}
-	slices.Sort(sent)
-	fmt.Fprint(&b, sent)
-	for _, c := range w.clients {
-		fmt.Fprintf(&b, "%q", []string{c.want, c.told, c.batch})
-		if c.claims {
-			fmt.Fprint(&b, c.mine, c.held)
-		} else if c.batch != "" {
-			fmt.Fprint(&b, c.attempt(), c.verdict.Sure, c.verdict.Last, c.own, c.verdict.Claim.over)
-		}
-	}
-	for r := 'a'; r <= 'f'; r++ {
-		key := Key{uint64(r), 1}
-		if h, ok := w.store[key]; ok {
-			fmt.Fprint(&b, h)
-		}
-		if at, ok := w.table.stored.Find(key); ok {
-			fmt.Fprint(&b, "s", at.Offset)
-		} else if p := w.table.pending[key]; p != nil {
-			fmt.Fprint(&b, "p", p.Slot, p.taken, p.shared, len(p.records))
-		} else {
-			fmt.Fprint(&b, "-")
-		}
-	}
-	told := make([]string, 0, len(w.news))
-	for _, n := range w.news {
-		told = append(told, fmt.Sprint(n))
-	}
-	slices.Sort(told)
-	fmt.Fprint(&b, told)
-	return b.String()
 }

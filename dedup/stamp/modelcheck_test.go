@@ -2,10 +2,11 @@ package stamp
 
 import (
 	"flag"
-	"hash/maphash"
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")
@@ -20,40 +21,16 @@ type small struct {
 	bug                        bug
 }
 
-func (s small) at(history []int16) *world {
+func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
 	w.sweeps, w.slow = s.sweeps, s.slow
-	for _, n := range history {
-		a := w.actions()[n]
-		w.story = append(w.story, a.name)
-		a.do()
-	}
 	return w
 }
 
-// check visits every state that can be reached, but no more than most of them. It stops at the
-// first fault.
-func (s small) check(most int) (states int, fault string, story []string) {
-	seed := maphash.MakeSeed()
-	seen := make(map[uint64]struct{})
-	histories := [][]int16{nil}
-	for at := 0; at < len(histories) && len(seen) < most; at++ {
-		for n := range s.at(histories[at]).actions() {
-			history := append(histories[at][:len(histories[at]):len(histories[at])], int16(n))
-			w := s.at(history)
-			if fault := w.fault(); fault != "" {
-				return len(seen), fault, w.story
-			}
-			k := maphash.String(seed, w.key())
-			if _, known := seen[k]; !known {
-				seen[k] = struct{}{}
-				histories = append(histories, history)
-			}
-		}
-		histories[at] = nil
-	}
-	return len(seen), "", nil
+// check visits every state that can be reached, but no more than most of them.
+func (s small) check(most int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: most}.Run()
 }
 
 // For any content there are never more successes than copies in the log. There are never more
@@ -79,10 +56,10 @@ func TestModelCheck(t *testing.T) {
 		most = 300_000
 	}
 	for _, s := range worlds {
-		states, fault, story := s.check(most)
-		t.Logf("%s, %d broker faults, %d ends of connections, %d restarts: %d states", s.name, s.faults, s.ends, s.boots, states)
-		if fault != "" {
-			t.Fatalf("%s after\n  %s", fault, strings.Join(story, "\n  "))
+		r := s.check(most)
+		t.Logf("%s, %d broker faults, %d ends of connections, %d restarts: %v", s.name, s.faults, s.ends, s.boots, r)
+		if r.Fault != "" {
+			t.FailNow()
 		}
 	}
 }
@@ -99,12 +76,13 @@ func TestLongStories(t *testing.T) {
 	for n := range most {
 		w := newWorld(programs[n%len(programs)]...)
 		w.faults, w.ends, w.boots, w.backs, w.sweeps, w.slow = rand.IntN(8), rand.IntN(6), rand.IntN(2), rand.IntN(3), rand.IntN(2), rand.IntN(2) == 0
+		var story []string
 		for all := w.actions(); len(all) > 0; all = w.actions() {
 			a := all[rand.IntN(len(all))]
-			w.story = append(w.story, a.name)
-			a.do()
+			story = append(story, a.Name)
+			a.Do()
 			if fault := w.unpaid(); fault != "" {
-				t.Fatalf("%s after\n  %s", fault, strings.Join(w.story, "\n  "))
+				t.Fatalf("%s after\n  %s", fault, strings.Join(story, "\n  "))
 			}
 		}
 	}
@@ -124,11 +102,11 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		if b == oldValueStays {
 			s.programs, s.inTurn = []string{"k:1", "k:2", "k:1"}, true
 		}
-		states, fault, story := s.check(200_000)
-		if fault == "" {
-			t.Errorf("%s: not found in %d states", name, states)
+		r := s.check(200_000)
+		if r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
 			continue
 		}
-		t.Logf("%s: found after %d states: %s\n  %s", name, states, fault, strings.Join(story, "\n  "))
+		t.Logf("%s: found %v", name, r)
 	}
 }

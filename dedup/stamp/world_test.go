@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/test/model"
 )
 
 // world is a table between a broker and the processes that use one client id. Everything that
-// can happen is an action. A history is a list of actions' numbers, so any state can be
-// reached again from the beginning.
+// can happen is an action.
 type world struct {
 	table  *Table
 	log    []string // the contents that are stored, in order
@@ -24,7 +25,6 @@ type world struct {
 	sweeps int        // left: copies that are too old, or too many
 	slow   bool       // other things may happen while Oncegate asks for the topic or reads the log
 	bug    bug
-	story  []string
 	unread int // successes that reached a client which sent the records again all the same
 	// inTurn makes each process begin after the one before it has ended. Then the last
 	// acknowledged value of a key must be the last one in the log.
@@ -90,14 +90,8 @@ func newWorld(programs ...string) *world {
 	return w
 }
 
-// action is one thing that can happen.
-type action struct {
-	name string
-	do   func()
-}
-
-func (w *world) actions() (all []action) {
-	add := func(name string, do func()) { all = append(all, action{name, do}) }
+func (w *world) actions() (all []model.Action) {
+	add := func(name string, do func()) { all = append(all, model.Action{Name: name, Do: do}) }
 	for i, p := range w.procs {
 		switch {
 		case w.inTurn && i > 0 && !w.procs[i-1].over():

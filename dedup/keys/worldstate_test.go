@@ -1,0 +1,150 @@
+package keys
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// clone returns a world in the same state. They share nothing that changes.
+func (w *world) clone() *world {
+	claims := make(map[*Claim]*Claim)
+	claim := func(c *Claim) *Claim {
+		if c != nil && claims[c] == nil {
+			same := *c
+			claims[c] = &same
+		}
+		return claims[c]
+	}
+	table := func(t *Table) *Table {
+		stored := *t.stored
+		stored.entries, stored.heads = slices.Clone(stored.entries), slices.Clone(stored.heads)
+		same := NewTable(&stored)
+		for key, c := range t.pending {
+			same.pending[key] = claim(c)
+		}
+		return same
+	}
+	n := *w
+	n.log, n.sent, n.news, n.store, n.clients = slices.Clone(w.log), slices.Clone(w.sent), slices.Clone(w.news), maps.Clone(w.store), nil
+	if w.store == nil {
+		n.table = table(w.table)
+	}
+	for _, old := range w.clients {
+		c := *old
+		c.records, c.held, c.verdict.Claim, c.table = slices.Clone(c.records), slices.Clone(c.held), claim(c.verdict.Claim), n.table
+		if w.store != nil && c.batch != "" && !c.claims {
+			c.table = table(old.table)
+		}
+		n.clients = append(n.clients, &c)
+	}
+	return &n
+}
+
+// key returns a text that is different for different states. It leaves out what can't matter any
+// more. Otherwise there would be no end of states.
+func (w *world) key() string {
+	d := description{text: make([]byte, 0, 256), ids: make([]int64, 1, 16)}
+	d.numbers(len(w.log), w.committed, w.deaths, w.refusals, w.leaders)
+	for _, e := range w.log {
+		d.attempt(e)
+	}
+	for _, c := range w.clients {
+		d.words(c.want, c.batch) // what the client was told follows from what it wants
+		d.flags(c.claims)
+		if c.claims {
+			d.slot(c.mine)
+			d.numbers(len(c.held))
+			for _, h := range c.held {
+				d.held(h)
+			}
+		} else if v := &c.verdict; c.batch != "" {
+			d.attempt(c.attempt())
+			d.flags(v.Sure, v.Last, c.own, v.Claim.over)
+		}
+	}
+	for r := 'a'; r <= 'd'; r++ {
+		key := Key{uint64(r), 1}
+		d.held(w.store[key])
+		_, stored := w.table.stored.Find(key)
+		p := w.table.pending[key]
+		if d.flags(stored, p != nil); p != nil {
+			d.slot(p.Slot)
+			d.flags(p.taken, p.shared)
+			for _, r := range p.records {
+				d.numbers(int(r.Mark))
+			}
+		}
+	}
+	d.slot(Slot{ProducerID: w.lane.id, First: w.lane.next})
+	d.flags(w.lane.busy)
+	fixed := d.take()
+	var underWay []string // in any order
+	for _, a := range w.sent {
+		if !slices.ContainsFunc(w.log[:w.committed], func(e entryOf) bool { return e.slot == a.slot }) {
+			d.attempt(a)
+			underWay = append(underWay, d.take())
+		}
+	}
+	for _, n := range w.news {
+		if !w.store[n.key].Stored || w.bug == overwrite {
+			d.held(Held{Stored: n.stored, Slot: n.slot})
+			d.numbers(int(n.key[0]))
+			underWay = append(underWay, d.take())
+		}
+	}
+	slices.Sort(underWay)
+	return fixed + strings.Join(underWay, ";")
+}
+
+// description is the text of a state. It numbers producer ids in the order in which they come,
+// since their values don't matter.
+type description struct {
+	text []byte
+	ids  []int64 // begins with 0, which is none
+}
+
+func (d *description) take() string {
+	text := string(d.text)
+	d.text = d.text[:0]
+	return text
+}
+
+func (d *description) numbers(all ...int) {
+	for _, n := range all {
+		d.text = append(d.text, byte(n))
+	}
+}
+
+func (d *description) flags(all ...bool) {
+	for _, is := range all {
+		if is {
+			d.numbers('+')
+		} else {
+			d.numbers('-')
+		}
+	}
+}
+
+func (d *description) words(all ...string) {
+	for _, s := range all {
+		d.text = append(append(d.text, s...), ',')
+	}
+}
+
+func (d *description) slot(s Slot) {
+	if !slices.Contains(d.ids, s.ProducerID) {
+		d.ids = append(d.ids, s.ProducerID)
+	}
+	d.numbers(slices.Index(d.ids, s.ProducerID), int(s.First))
+}
+
+func (d *description) attempt(a attempt) {
+	d.slot(a.slot)
+	d.words(a.words)
+}
+
+func (d *description) held(h Held) {
+	d.slot(h.Slot)
+	d.flags(h.Stored)
+}
