@@ -12,7 +12,7 @@ type Held struct {
 // Shared returns a table for one batch. It knows what the shared store holds for the batch's keys
 // after each of them was claimed for the slot mine, unless the store held something already. The
 // store must have answered for every key. Otherwise keys may be pending in the slot that the
-// table does not know of.
+// table does not know of. It must have been asked once for each key, also if that comes twice.
 //
 // claimed reports whether keys are pending in the slot mine now. Then nothing else may ever be
 // written into it.

@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -31,12 +32,22 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 		answer once
 	}
 	var asked []question
+	// A key that comes twice in a batch is claimed once, for the reason given at the type once.
+	type repeat struct{ first, again *keys.Held }
+	var repeats []repeat
 	for _, b := range batches {
 		b.Held = make([]keys.Held, len(b.Records))
+		first := make(map[keys.Key]int, len(b.Records))
+		asked = slices.Grow(asked, len(b.Records))
 		for i, r := range b.Records {
 			if r.Key == (keys.Key{}) {
 				continue
 			}
+			if n, twice := first[r.Key]; twice {
+				repeats = append(repeats, repeat{&b.Held[n], &b.Held[i]})
+				continue
+			}
+			first[r.Key] = i
 			if at, ok := s.knows(r.Key); ok {
 				b.Held[i] = keys.Held{Stored: true, Place: at}
 			} else {
@@ -44,6 +55,11 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 			}
 		}
 	}
+	defer func() {
+		for _, r := range repeats {
+			*r.again = *r.first
+		}
+	}()
 	if len(asked) == 0 {
 		return nil
 	}
