@@ -19,19 +19,20 @@ import (
 
 // keyed is a batch of a topic whose records have keys.
 type keyed struct {
-	i        int // its index in the request
-	topic    string
-	rule     *KeyRule
-	id       [16]byte // of the topic
-	identity records.Identity
-	batch    *records.Batch // nil if it can't be decoded
-	records  []keys.Record
-	looked   bool        // the next four are set
-	claimed  bool        // keys are pending in the slot mine, in the shared store
-	mine     keys.Slot   // a new slot for the batch
-	at       int64       // when its keys were looked up, in milliseconds
-	table    *keys.Table // knows what is known of them
-	verdict  keys.Verdict
+	i         int // its index in the request
+	topic     string
+	rule      *KeyRule
+	id        [16]byte // of the topic
+	identity  records.Identity
+	batch     *records.Batch // nil if it can't be decoded
+	records   []keys.Record
+	timestamp int64       // the newest of its records
+	looked    bool        // the next four are set
+	claimed   bool        // keys are pending in the slot mine, in the shared store
+	mine      keys.Slot   // a new slot for the batch
+	at        int64       // when its keys were looked up, in milliseconds
+	table     *keys.Table // knows what is known of them
+	verdict   keys.Verdict
 	// The client's own stamp. producer.ID is −1 if it has none.
 	producer    keys.Producer
 	epoch       int16
@@ -235,7 +236,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 // be used.
 func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*keyed, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed{i: i, topic: topic, rule: rule, id: s.topics.id(part.Topic, part.TopicID)}
+	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: part.Batch.MaxTimestamp, id: s.topics.id(part.Topic, part.TopicID)}
 	if kb.id == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet

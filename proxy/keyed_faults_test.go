@@ -20,9 +20,9 @@ func TestKeysAreOnAllReplicas(t *testing.T) {
 		acks = req.(*kmsg.ProduceRequest).Acks
 		return nil, nil, false
 	})
-	with := plain(0, "", 7)
+	with := plain(0, "", recent)
 	with.ids = "1"
-	expect(t, "answers", r.dial(t).produce(produceRequest(9, 1, with, plain(1, "a", 7))), []answerOf{{0, 0, 0}, {1, 0, 0}})
+	expect(t, "answers", r.dial(t).produce(produceRequest(9, 1, with, plain(1, "a", recent))), []answerOf{{0, 0, 0}, {1, 0, 0}})
 	expect(t, "acks", acks, -1)
 }
 
@@ -31,7 +31,7 @@ func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
 	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].By = records.ByKey })
 	r.broker.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("closed by the test"), true })
 	c := r.dial(t)
-	b := plain(0, "a", 7)
+	b := plain(0, "a", recent)
 	b.pid, b.epoch = c.producerID(), 0
 	for first, want := range []int16{7, 45} {
 		b.first = int32(first)
@@ -48,7 +48,7 @@ func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
 func TestKeysWithoutProducerIDs(t *testing.T) {
 	r := newKeyedRig(t)
 	c := r.dial(t)
-	b := plain(0, "a", 7)
+	b := plain(0, "a", recent)
 	b.pid, b.epoch = c.producerID(), 0
 	r.broker.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
@@ -72,7 +72,7 @@ func TestKeysBeforeGuardedBrokers(t *testing.T) {
 	ask := kmsg.NewPtrMetadataRequest()
 	ask.Version = 12 // with the topic's id
 	c.ask(ask)
-	b := plain(0, "a", 7)
+	b := plain(0, "a", recent)
 	b.pid, b.epoch = c.producerID(), 0
 	for i := range int64(2) {
 		b.first = int32(i)
@@ -88,7 +88,7 @@ func TestKeysByTopicID(t *testing.T) {
 		r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Topics = rule })
 		ask, name := kmsg.NewPtrMetadataRequest(), testTopic
 		ask.Version, ask.Topics = 12, []kmsg.MetadataRequestTopic{{Topic: &name}}
-		req := produceRequest(13, 1, plain(0, "a", 7))
+		req := produceRequest(13, 1, plain(0, "a", recent))
 		req.Topics[0].Topic, req.Topics[0].TopicID = "", r.direct(t).ask(ask).(*kmsg.MetadataResponse).Topics[0].TopicID
 		expect(t, "first", r.dial(t).produce(req), []answerOf{{0, 0, 0}})
 		r.dial(t).produce(req)
@@ -103,9 +103,9 @@ func TestRefusedKeysAreForgotten(t *testing.T) {
 	r := newKeyedRig(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 29), nil, true })
 	c := r.dial(t)
-	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, 29)
+	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 29)
 	expect(t, "pending keys", r.KeyStats().Pending, 0)
-	expect(t, "another try", c.produce(produceRequest(9, 1, plain(0, "b", 7))), []answerOf{{0, 0, 0}})
+	expect(t, "another try", c.produce(produceRequest(9, 1, plain(0, "b", recent))), []answerOf{{0, 0, 0}})
 }
 
 // A client gives up on messages, and nobody knows whether they are stored. Their keys are
@@ -113,7 +113,7 @@ func TestRefusedKeysAreForgotten(t *testing.T) {
 func TestPendingKeysAreForgotten(t *testing.T) {
 	r := newKeyedRig(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
-	expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, 7)
+	expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 7)
 	c := r.claimOf(t)
 	for _, pending := range []int{2, 0} {
 		r.keys.mu.Lock()
@@ -128,7 +128,7 @@ func TestPendingKeysAreForgotten(t *testing.T) {
 // A client writes to a partition that does not exist. It gets the same error as from a broker.
 func TestKeysInNoPartition(t *testing.T) {
 	r := newKeyedRig(t)
-	expect(t, "answers", r.dial(t).produce(produceRequest(9, 1, plain(99, "a", 7), plain(0, "b", 7))), []answerOf{{99, 3, -1}, {0, 0, 0}})
+	expect(t, "answers", r.dial(t).produce(produceRequest(9, 1, plain(99, "a", recent), plain(0, "b", recent))), []answerOf{{99, 3, -1}, {0, 0, 0}})
 }
 
 // A topic is so new that the broker does not know it yet when Oncegate asks. The client has to try
@@ -149,7 +149,7 @@ func TestKeysOfANewTopic(t *testing.T) {
 		return a, nil, true
 	})
 	for _, want := range []answerOf{{0, 3, -1}, {0, 0, 0}, {0, 0, 0}} {
-		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{want})
+		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{want})
 	}
 	expect(t, "log end", r.direct(t).end(0), 1)
 	if n := r.logs.FilterMessageSnippet("the keys of a topic's records are not used").Len(); n > 0 {

@@ -26,7 +26,7 @@ func sharing(t *testing.T, server *redis.Server) func(*Config) {
 
 // withIDs returns a batch of equal messages with these ids.
 func withIDs(partition int32, ids string) testBatch {
-	b := plain(partition, "", 7)
+	b := plain(partition, "", recent)
 	b.ids = ids
 	return b
 }

@@ -76,13 +76,13 @@ func (r *rig) insist(t *testing.T, b testBatch) (got answerOf) {
 // records are sent again, each one is stored once.
 func TestKeysOfAFailedBatch(t *testing.T) {
 	for name, retries := range map[string][]testBatch{
-		"whole":                      {plain(0, "abc", 7)},
-		"in parts":                   {plain(0, "b", 7), plain(0, "ac", 7)},
-		"in another order":           {plain(0, "cba", 7)},
-		"with new ones":              {plain(0, "xby", 7), plain(0, "abc", 7)},
-		"to another partition":       {plain(1, "abc", 7)},
-		"in parts, to another one":   {plain(1, "c", 7), plain(2, "xa", 7), plain(0, "b", 7)},
-		"whole, after another error": {plain(0, "abc", 7), plain(0, "abc", 7)},
+		"whole":                      {plain(0, "abc", recent)},
+		"in parts":                   {plain(0, "b", recent), plain(0, "ac", recent)},
+		"in another order":           {plain(0, "cba", recent)},
+		"with new ones":              {plain(0, "xby", recent), plain(0, "abc", recent)},
+		"to another partition":       {plain(1, "abc", recent)},
+		"in parts, to another one":   {plain(1, "c", recent), plain(2, "xa", recent), plain(0, "b", recent)},
+		"whole, after another error": {plain(0, "abc", recent), plain(0, "abc", recent)},
 	} {
 		for _, stored := range []bool{false, true} {
 			t.Run(name+map[bool]string{true: ", stored", false: ", not stored"}[stored], func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestKeysOfAFailedBatch(t *testing.T) {
 				} else {
 					r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
 				}
-				expect(t, "first", r.dial(t).produce(produceRequest(9, 1, plain(0, "abc", 7))), []answerOf{{0, 7, -1}})
+				expect(t, "first", r.dial(t).produce(produceRequest(9, 1, plain(0, "abc", recent))), []answerOf{{0, 7, -1}})
 				want := map[byte]bool{'a': true, 'b': true, 'c': true}
 				for _, b := range retries {
 					expect(t, "retry", r.insist(t, b).code, 0)
@@ -117,7 +117,7 @@ func TestKeyedBatchesFailInOrder(t *testing.T) {
 	c := r.dial(t)
 	pid := c.producerID()
 	batch := func(first int32, values string) *kmsg.ProduceRequest {
-		b := plain(0, values, 7)
+		b := plain(0, values, recent)
 		b.pid, b.epoch, b.first = pid, 0, first
 		return produceRequest(9, -1, b)
 	}
@@ -134,7 +134,7 @@ func TestKeyedBatchesFailInOrder(t *testing.T) {
 	}
 	expect(t, "log end", c.end(0), 4)
 	expect(t, "a gap", c.produce(batch(9, "x"))[0].code, 45)
-	newer := plain(0, "y", 7)
+	newer := plain(0, "y", recent)
 	newer.pid, newer.epoch, newer.first = pid, 1, 0
 	expect(t, "a new epoch", c.produce(produceRequest(9, -1, newer)), []answerOf{{0, 0, 4}})
 	expect(t, "the old epoch", c.produce(batch(4, "z"))[0].code, 47)
@@ -144,7 +144,7 @@ func TestKeyedBatchesFailInOrder(t *testing.T) {
 func TestOtherContentUnderAKey(t *testing.T) {
 	r := newRig(t, byHeader)
 	for i, value := range []string{"a", "a", "b", "b"} {
-		b := plain(0, value, 7)
+		b := plain(0, value, recent)
 		b.ids = "1"
 		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, b)), []answerOf{{0, 0, 0}})
 		expect(t, "with other content", r.Stats().KeysChanged.Load(), uint64(max(0, i-1)))
@@ -157,17 +157,17 @@ func TestOtherContentUnderAKey(t *testing.T) {
 func TestRecordsWithoutAKey(t *testing.T) {
 	r := newRig(t, byHeader)
 	c := r.dial(t)
-	b := plain(0, "aa", 7)
+	b := plain(0, "aa", recent)
 	b.pid, b.epoch, b.first = c.producerID(), 0, 0
 	expect(t, "first", c.produce(produceRequest(9, 1, b)), []answerOf{{0, 0, 0}})
 	expect(t, "retry", r.dial(t).produce(produceRequest(9, 1, b)), []answerOf{{0, 0, 0}})
 	b.first = 2
 	expect(t, "an equal one", c.produce(produceRequest(9, 1, b)), []answerOf{{0, 0, 2}})
 	for i := range int64(2) {
-		expect(t, "without a producer id", c.produce(produceRequest(9, 1, plain(1, "a", 7))), []answerOf{{1, 0, i}})
+		expect(t, "without a producer id", c.produce(produceRequest(9, 1, plain(1, "a", recent))), []answerOf{{1, 0, i}})
 	}
-	r.hangUp(t, r.dial(t), plain(1, "b", 7))
-	expect(t, "a retry without a producer id", r.dial(t).produce(produceRequest(9, 1, plain(1, "b", 7))), []answerOf{{1, 0, 2}})
+	r.hangUp(t, r.dial(t), plain(1, "b", recent))
+	expect(t, "a retry without a producer id", r.dial(t).produce(produceRequest(9, 1, plain(1, "b", recent))), []answerOf{{1, 0, 2}})
 	expect(t, "records without a key", r.Stats().Keyless.Load(), 10)
 }
 
@@ -177,8 +177,8 @@ func TestKeysOfARecreatedTopic(t *testing.T) {
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	for range 2 {
-		expect(t, "a record", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
-		expect(t, "again", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+		expect(t, "a record", c.produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{{0, 0, 0}})
+		expect(t, "again", c.produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{{0, 0, 0}})
 		expect(t, "log end", c.end(0), 1)
 		r.remakeTopic(t)
 	}
@@ -228,7 +228,7 @@ func TestKeysAreObserved(t *testing.T) {
 	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = true })
 	c := r.dial(t)
 	send := func(partition int32, ids string) {
-		b := plain(partition, "", 7)
+		b := plain(partition, "", recent)
 		b.ids = ids
 		expect(t, ids, c.produce(produceRequest(9, 1, b))[0].code, 0)
 	}
@@ -247,11 +247,11 @@ func TestTakenSlotIsRead(t *testing.T) {
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
-	expect(t, "whole", c.produce(produceRequest(9, 1, plain(0, "ab", 7))), []answerOf{{0, 7, -1}})
+	expect(t, "whole", c.produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 7, -1}})
 	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("closed by the test"), true })
-	expect(t, "a part", c.produce(produceRequest(9, 1, plain(0, "b", 7))), []answerOf{{0, 7, -1}})
-	expect(t, "whole again", c.produce(produceRequest(9, 1, plain(0, "ab", 7))), []answerOf{{0, 19, -1}})
-	expect(t, "once more", c.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, 0)
+	expect(t, "a part", c.produce(produceRequest(9, 1, plain(0, "b", recent))), []answerOf{{0, 7, -1}})
+	expect(t, "whole again", c.produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 19, -1}})
+	expect(t, "once more", c.produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 0)
 	expect(t, "log end", c.end(0), 2)
 }
 
@@ -272,10 +272,10 @@ func (r *rig) claimOf(t *testing.T) *keys.Claim {
 func TestRetryAfterADay(t *testing.T) {
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, byContent)
 	l.once()
-	expect(t, "first", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", 7))), []answerOf{{0, 7, -1}})
+	expect(t, "first", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 7, -1}})
 	r.claimOf(t).At -= (24 * time.Hour).Milliseconds()
 	produced := r.countProduces()
-	expect(t, "retry", r.insist(t, plain(0, "ab", 7)), answerOf{0, 0, 0})
+	expect(t, "retry", r.insist(t, plain(0, "ab", recent)), answerOf{0, 0, 0})
 	expect(t, "Produce requests", produced(), 0)
 }
 
@@ -293,8 +293,9 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 		}
 		return refusal(req, 45), nil, h.ProducerID == lost
 	})
-	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 19)
-	expect(t, "again", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 7)
+	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, 19)
+	expect(t, "again", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, 7)
 	r.claimOf(t).Searches = outcome.MostSearches - 1
-	expect(t, "the last try", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	expect(t, "the last try", c.produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{{0, 0, 0}})
+	expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 1)
 }

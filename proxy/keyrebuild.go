@@ -156,14 +156,18 @@ func (r *keyReader) add(h *wire.BatchHeader, batch []byte, identity *records.Ide
 	if h.Control() || h.Transactional() {
 		return
 	}
-	decoded, err := records.Decode(batch)
+	decoded, whole, err := records.DecodeStored(batch)
 	if err != nil {
 		return // its keys were not used before, either
 	}
 	all, _ := decoded.Keys(identity)
 	for i, one := range all {
+		place := keys.Place{Partition: index, Offset: h.BaseOffset + int64(i), Sum: one.Sum}
+		if !whole {
+			place.Offset = unknownOffset
+		}
 		if one.Key != (keys.Key{}) {
-			r.all = append(r.all, keys.Stored{Key: one.Key, Place: keys.Place{Partition: index, Offset: h.BaseOffset + int64(i)}, At: at})
+			r.all = append(r.all, keys.Stored{Key: one.Key, Place: place, At: at})
 		}
 	}
 	r.read += int64(len(all))

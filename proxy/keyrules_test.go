@@ -16,7 +16,7 @@ func TestKeyRulesChange(t *testing.T) {
 	stored := int64(0)
 	send := func(c *testClient, b *testBatch, values string, want int64) {
 		t.Helper()
-		next := plain(0, values, 7)
+		next := plain(0, values, recent)
 		next.pid, next.epoch, next.first = b.pid, b.epoch, b.first
 		expect(t, "answer", c.produce(produceRequest(9, 1, next)), []answerOf{{0, 0, want}})
 		if b.pid >= 0 {
@@ -31,7 +31,7 @@ func TestKeyRulesChange(t *testing.T) {
 		send(c, b, values, want)
 	}
 	begin := func(pid bool) (*testClient, *testBatch) {
-		c, b := r.dial(t), plain(0, "", 7)
+		c, b := r.dial(t), plain(0, "", recent)
 		if pid {
 			b.pid, b.epoch, b.first = c.producerID(), 0, 0
 		}
@@ -67,7 +67,7 @@ func TestKeyRulesChange(t *testing.T) {
 func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []KeyRule{} })
 	c := r.dial(t)
-	b := plain(0, "a", 7)
+	b := plain(0, "a", recent)
 	b.pid, b.epoch, b.first = c.producerID(), 0, 0
 	expect(t, "without a rule", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 0}})
 	r.SetKeyRules([]KeyRule{{Topics: testTopic, By: records.ByContent}})

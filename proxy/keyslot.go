@@ -79,8 +79,8 @@ func (s *requests) fillSlot(ctx context.Context, kb *keyed) (code int16, err err
 	}
 	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
 	s.flush()
-	if isForgotten(v.Claim) {
-		switch known, err := s.readSlot(ctx, kb, slot.From); {
+	if expired := k.isExpired(kb); expired || kb.isForgotten(v.Claim) {
+		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
 		case err != nil:
 			return codeNone, err
 		case known:
@@ -101,10 +101,11 @@ func (s *requests) fillSlot(ctx context.Context, kb *keyed) (code int16, err err
 	default:
 		return code, nil
 	}
-	found, err := s.readSlot(ctx, kb, from)
+	found, err := s.readSlot(ctx, kb, from, false)
 	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.searchedInVain(v.Claim) {
 		s.log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.topic), zap.Int32("partition", slot.Partition), zap.Error(err))
+		s.proxy.stats.KeysUnchecked.Add(uint64(len(v.Write)))
 		k.found(kb, nil, unknownOffset)
 		return codeNone, nil
 	}
@@ -114,17 +115,39 @@ func (s *requests) fillSlot(ctx context.Context, kb *keyed) (code int16, err err
 	return codeNone, err
 }
 
+// isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
+// They remember it for a day, counted from the timestamps of its records. After that they would
+// fill the slot again.
+func (kb *keyed) isForgotten(c *keys.Claim) bool {
+	return time.Since(time.UnixMilli(min(c.At, kb.timestamp))) > 12*time.Hour
+}
+
+// isExpired reports whether a batch has new messages that only equal those of its verdict's claim.
+// A client gets its success before the shared store is told. If Oncegate is killed in between, the
+// keys stay pending for longer than the window.
+func (k *keyStore) isExpired(kb *keyed) bool {
+	return k.Store != nil && kb.rule.By == records.ByContent && time.Since(time.UnixMilli(kb.verdict.Claim.At)) > k.Window
+}
+
 // readSlot reads what the slot of a claim holds. It searches the log from an offset on. found
-// is false if all in-sync replicas have nothing there yet.
-func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64) (found bool, err error) {
+// is false if all in-sync replicas have nothing there yet. If the claim has expired, the
+// records in the slot don't count.
+func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64, expired bool) (found bool, err error) {
 	slot := kb.verdict.Claim.Slot
 	offset, held, err := s.proxy.cfg.Cluster.FindBatch(ctx, kb.topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
 	if err != nil || held == nil {
 		return false, err
 	}
-	decoded, err := records.Decode(held)
+	if expired {
+		s.proxy.keys.found(kb, nil, unknownOffset)
+		return true, nil
+	}
+	decoded, whole, err := records.DecodeStored(held)
 	if err != nil {
 		return false, err
+	}
+	if !whole {
+		offset = unknownOffset
 	}
 	all, _ := decoded.Keys(&kb.identity)
 	marks := make([]uint64, len(all))
@@ -153,9 +176,9 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 		k.stored(kb)
 		k.passed(laneKey{kb.producer.Topic, b.partition}, told.BaseOffset)
 		st.free(true)
-		if len(kb.verdict.Write) < len(kb.records) {
+		if offset := kb.verdict.Offset(b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
 			b.reword(codeNone)
-			b.answer.BaseOffset = kb.verdict.Offset(b.partition, told.BaseOffset)
+			b.answer.BaseOffset = offset
 		}
 	case isTaken(code): // the client's retry finds out what the slot holds
 		k.taken(kb)

@@ -52,6 +52,9 @@ type keyStore struct {
 	compacted map[[16]byte]bool
 	vain      map[keys.Slot]int // failed searches, if the store is shared
 	ends      map[laneKey]int64 // an offset that the next batch of a partition can't lie before
+	// endsBefore is what ends was at the last sweep. Older offsets are asked for again. Others may
+	// have written more since than a search reads.
+	endsBefore map[laneKey]int64
 }
 
 // newKeyStore returns nil if no topic ever has keys.
@@ -182,16 +185,12 @@ func (k *keyStore) submit(kb *keyed) keys.Verdict {
 		if c.At = kb.at; k.notes() && len(c.Records()) > 0 {
 			k.log.Claimed(c)
 		}
-	case isForgotten(c):
+	case kb.isForgotten(c):
 		kb.table.Taken(c) // so that the log is read
 		v = kb.table.Submit(kb.records, kb.mine)
 	}
 	return v
 }
-
-// isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
-// They remember it for a day. After that they would fill the slot again.
-func isForgotten(c *keys.Claim) bool { return time.Since(time.UnixMilli(c.At)) > 12*time.Hour }
 
 // settle calls f, which records what the slot of kb's claim holds. It notes that in the journal,
 // or in the shared store. mine reports whether this batch has claimed the keys itself.
@@ -327,7 +326,9 @@ func (k *keyStore) compacts(id [16]byte, ask func() (bool, error)) (bool, error)
 func (k *keyStore) end(of laneKey) (offset int64, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	offset, known = k.ends[of]
+	if offset, known = k.ends[of]; !known {
+		offset, known = k.endsBefore[of]
+	}
 	return offset, known
 }
 
@@ -347,6 +348,7 @@ type KeyStats struct {
 	Rules           uint32        // a number made from the rules; 0 if there are none
 	Rebuilding      bool          // keys are being read from their topics
 	StoreErrors     uint64        // times that the shared store could not be used
+	StoreDown       bool          // it can't be used now
 	StoreLost       uint64        // keys that it had lost, and got back
 }
 
@@ -358,7 +360,7 @@ func (p *Proxy) KeyStats() (stats KeyStats) {
 	}
 	if k.Store != nil {
 		is := k.Store.Stats()
-		return KeyStats{Stored: is.Near, Whole: is.Whole, Rules: k.rules.Load().sum, StoreErrors: is.Errors, StoreLost: is.Lost}
+		return KeyStats{Stored: is.Near, Whole: is.Whole, Rules: k.rules.Load().sum, StoreErrors: is.Errors, StoreDown: is.Down, StoreLost: is.Lost}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -385,6 +387,7 @@ func (k *keyStore) sweep(now, idle uint32) {
 	k.known.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
 	if at.Sub(k.swept) > time.Minute {
 		k.swept = at
+		k.endsBefore, k.ends = k.ends, make(map[laneKey]int64)
 		maps.DeleteFunc(k.began, func(p keys.Producer, _ *KeyRule) bool { return !k.order.Knows(p) })
 		k.table.Sweep(at.Add(-max(k.Window, longestUnderWay)).UnixMilli())
 	}

@@ -34,7 +34,7 @@ type Stats struct {
 	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's
 	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
 	Keyless            atomic.Uint64 // records without a key, on topics whose records have keys
-	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down
+	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down or their slot could not be read
 	Connections        atomic.Int64  // client connections open now
 	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit
 	Clients            ClientStats   // retries and errors by client id

@@ -110,7 +110,12 @@ func (r *logReader) find(ctx context.Context, producerID int64, epoch int16, fir
 			}
 		})
 		if errors.Is(err, sarama.ErrOffsetOutOfRange) {
-			return 0, nil, nil // the log ends before this offset, or begins behind it
+			start, err := r.offset(ctx, aConsumer, oldest)
+			if err != nil || start <= from { // the log ends before this offset
+				return 0, nil, err
+			}
+			from = start // Kafka has deleted the records before it
+			continue
 		}
 		if err != nil || batch != nil {
 			return offset, batch, err

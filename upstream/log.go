@@ -148,8 +148,8 @@ func (r *logReader) close() { r.conn.Close() }
 
 // committed reads batches from an offset on, at most 1 MiB or one batch, and calls each for
 // every one (Fetch; needs READ on the topic). It reads only what all in-sync replicas have. It
-// returns the offset behind the last batch, or from if there is none. After an error the
-// reader can't be used any more.
+// returns the offset behind the last batch, or from if there is none. After an error that
+// is not the broker's own, the reader can't be used any more.
 func (r *logReader) committed(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
 	fail := func(err error) (int64, error) {
 		return from, fmt.Errorf("can't read %s/%d at offset %d: %w", r.topic, r.index, from, err)

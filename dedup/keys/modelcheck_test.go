@@ -75,7 +75,7 @@ func TestModelCheck(t *testing.T) {
 	for _, s := range worlds {
 		r := s.check(most)
 		t.Logf("%s, %d sessions end, %d refusals, %d leaders lost: %v", s.name, s.deaths, s.refusals, s.leaders, r)
-		if r.Fault != "" {
+		if !r.All { // a fault, or too many states to tell whether a client is stuck
 			t.FailNow()
 		}
 	}

@@ -34,6 +34,7 @@ type Claim struct {
 	records []Record // never changes
 	shared  bool     // others were told to write into the slot, too
 	taken   bool     // the slot is full, and nobody knows yet of what
+	mixed   bool     // its records were sent in several orders, so a success does not tell their offsets
 	over    bool     // it is known what the slot holds
 }
 
@@ -139,8 +140,8 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 			return t.fill(c, batch)
 		}
 	}
-	v := Verdict{places: make([]place, len(batch)), Sure: true, Last: true}
-	mine := &Claim{Slot: fresh}
+	v := Verdict{places: make([]place, len(batch)), Write: make([]int, 0, len(batch)), Sure: true, Last: true}
+	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch))}
 	for i, r := range batch {
 		if r.Key != (Key{}) {
 			if at, ok := t.stored.Find(r.Key); ok {
@@ -148,7 +149,7 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 				continue
 			}
 			if t.pending[r.Key] != nil { // the key comes twice in this batch
-				v.places[i] = v.places[v.first(batch, r.Key)]
+				v.places[i] = place{Place{Offset: -1}, before} // so the batch has no offset
 				continue
 			}
 			t.pending[r.Key] = mine
@@ -173,16 +174,6 @@ func (v *Verdict) known(i int, at Place, sum uint16) {
 
 // before is the rank of a record that was stored before.
 const before = -1
-
-// first returns the index of the record with this key that is written.
-func (v *Verdict) first(batch []Record, key Key) int {
-	for _, i := range v.Write {
-		if batch[i].Key == key {
-			return i
-		}
-	}
-	panic("keys: a key is claimed, but its record is not written")
-}
 
 // fill makes the caller write the records that are pending in c's slot into that slot again.
 func (t *Table) fill(c *Claim, batch []Record) Verdict {
@@ -211,6 +202,11 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	// Every batch that was ever sent to the slot holds some of the claim's records. If one with
 	// all of them has the same size as the batch in the slot, both hold the same records.
 	v.Sure = len(v.Write) == len(c.records) && !c.taken
+	if len(v.Write) == len(c.records) {
+		for rank, i := range v.Write {
+			c.mixed = c.mixed || batch[i].Key != c.records[rank].Key
+		}
+	}
 	v.Last = v.Last && v.Sure
 	return v
 }
@@ -238,6 +234,9 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 		return
 	}
 	v.Claim.over = true
+	if v.Claim.mixed {
+		offset = -1
+	}
 	for rank, i := range v.Write {
 		if r := &batch[i]; r.Key != (Key{}) {
 			t.store(r.Key, Place{v.Claim.Slot.Partition, behind(offset, rank), r.Sum})
@@ -283,6 +282,9 @@ func (t *Table) Found(c *Claim, marks []uint64, offset int64) {
 // in this partition. Otherwise it returns −1. offset is that of the first record that was
 // written for the verdict.
 func (v *Verdict) Offset(partition int32, offset int64) int64 {
+	if v.Claim != nil && v.Claim.mixed {
+		return -1
+	}
 	base := int64(-1)
 	for i, at := range v.places {
 		if at.rank != before {

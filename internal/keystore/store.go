@@ -187,12 +187,13 @@ type Stats struct {
 	Near   int           // keys that are known to be stored without asking
 	Whole  time.Duration // for how long the store has lost no keys, as far as anybody knows; at most Config.Window
 	Errors uint64        // times that the store did not answer, or refused
+	Down   bool          // it can't be used now
 	Lost   uint64        // keys that it had lost, and got back
 }
 
 // Stats returns how the store is.
 func (s *Store) Stats() Stats {
-	stats := Stats{Near: int(s.near.MaxCost() - s.near.RemainingCost()), Errors: s.errors.Load(), Lost: s.restored.Load()}
+	stats := Stats{Near: int(s.near.MaxCost() - s.near.RemainingCost()), Errors: s.errors.Load(), Down: s.down.Load() != nil, Lost: s.restored.Load()}
 	if since := s.since.Load(); since > 0 {
 		stats.Whole = min(time.Since(time.UnixMilli(since)), s.cfg.Window)
 	}

@@ -44,6 +44,25 @@ func Decode(b []byte) (*Batch, error) {
 	if problem != wire.BatchOK {
 		return nil, fmt.Errorf("the records are %v", problem)
 	}
+	return readRecords(h, b)
+}
+
+// DecodeStored is Decode for a batch from a log. whole is false if compaction has removed some
+// of its records. Then the index of a record does not tell its offset.
+func DecodeStored(b []byte) (batch *Batch, whole bool, err error) {
+	switch h, problem := wire.PeekBatch(b); {
+	case problem != wire.BatchBadCount:
+		batch, err = Decode(b)
+		whole = true
+	case h.RecordCount > 0:
+		batch, err = readRecords(h, b)
+	default:
+		batch = &Batch{header: h}
+	}
+	return batch, whole, err
+}
+
+func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 	if h.RecordCount > MaxRecords {
 		return nil, fmt.Errorf("the batch has %d records, more than the limit of %d", h.RecordCount, MaxRecords)
 	}

@@ -1,0 +1,113 @@
+package proxy
+
+import (
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// recent is a timestamp that is too new for brokers to forget its producer.
+var recent = time.Now().UnixMilli()
+
+// newDoubtingRig returns a rig, and a function that stores a batch but gets an error for it.
+func newDoubtingRig(t *testing.T) (*rig, func(testBatch)) {
+	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, byContent)
+	return r, func(b testBatch) {
+		t.Helper()
+		l.once()
+		expect(t, "first", r.dial(t).produce(produceRequest(9, 1, b)), []answerOf{{0, 7, -1}})
+	}
+}
+
+// A retry has its records in another order. Nobody knows which order the log has.
+func TestKeysInAnotherOrder(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	doubt(plain(0, "ab", recent))
+	expect(t, "retry", r.insist(t, plain(0, "ba", recent)), answerOf{0, 0, -1})
+	expect(t, "one of them", r.insist(t, plain(0, "a", recent)), answerOf{0, 0, -1})
+}
+
+// Brokers forget a producer by the timestamps of its records. If these are old, the brokers may
+// fill the slot again at any time. So the log is read first.
+func TestKeysWithOldTimestamps(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	doubt(plain(0, "ab", 1000))
+	produced := r.countProduces()
+	expect(t, "retry", r.insist(t, plain(0, "ab", 1000)), answerOf{0, 0, 0})
+	expect(t, "Produce requests", produced(), 0)
+}
+
+// Kafka has deleted the records at which the search for a slot begins. The slot is still there.
+func TestKeysBehindDeletedRecords(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	r.insist(t, plain(0, "x", recent))
+	doubt(plain(0, "ab", recent))
+	if _, err := kadm.NewClient(r.client(t)).DeleteRecords(t.Context(), kadm.Offsets{testTopic: {0: {Topic: testTopic, At: 1}}}); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "retry", r.insist(t, plain(0, "b", recent)), answerOf{0, 0, 2})
+	expect(t, "log end", r.direct(t).end(0), 3)
+}
+
+// Others may write much while Oncegate writes nothing. A search would end before it reaches the
+// next slot, so that slot must not name the old end of the log.
+func TestKeysAfterAPause(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	r.insist(t, plain(0, "x", recent))
+	r.direct(t).produce(produceRequest(9, 1, plain(0, "others", recent)))
+	for range 2 {
+		r.keys.mu.Lock()
+		r.keys.swept = time.Time{}
+		r.keys.mu.Unlock()
+		r.keys.sweep(0, 0)
+	}
+	doubt(plain(0, "ab", recent))
+	expect(t, "where a search begins", r.claimOf(t).Slot.From, 7)
+}
+
+// Compaction has removed the first record of a slot. The other one counts as stored.
+func TestKeysInACompactedSlot(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	doubt(plain(0, "ab", recent))
+	b, slot := plain(0, "b", recent), r.claimOf(t).Slot
+	b.pid, b.epoch, b.first = slot.ProducerID, slot.Epoch, slot.First
+	left := b.encode()
+	binary.BigEndian.PutUint32(left[23:], 1) // the last offset stays
+	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		a := req.ResponseKind().(*kmsg.FetchResponse)
+		a.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 2, RecordBatches: left}}}}
+		return a, nil, true
+	})
+	expect(t, "retry", r.insist(t, plain(0, "b", recent)), answerOf{0, 0, -1})
+	expect(t, "log end", r.direct(t).end(0), 2)
+}
+
+// An Oncegate stored a message, and was killed before it told the shared store. After the window,
+// an equal message is a new one all the same.
+func TestKeysOfContentEndWithTheWindow(t *testing.T) {
+	server := redis.Start(t)
+	for age, want := range map[time.Duration]int64{time.Minute: 1, 2 * time.Hour: 2} {
+		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Rules[0].By = records.ByContent })
+		r.insist(t, plain(1, "x", recent)) // now the topic's id is known
+		id, c, b := r.topics.Load().id([]byte(testTopic), [16]byte{}), r.direct(t), plain(0, "a", recent)
+		b.pid, b.epoch, b.first = c.producerID(), 0, 0
+		decoded, _ := records.Decode(b.encode())
+		left := &keystore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.pid}, At: time.Now().Add(-age).UnixMilli()}
+		left.Records, _ = decoded.Keys(&records.Identity{By: records.ByContent, Header: "id", Scope: string(id[:])})
+		if err := r.keys.Store.Claim(t.Context(), []*keystore.Batch{left}); err != nil {
+			t.Fatal(err)
+		}
+		c.produce(produceRequest(9, -1, b))
+		expect(t, "an equal message", r.insist(t, plain(0, "a", recent)).code, 0)
+		expect(t, "log end", c.end(0), want)
+	}
+}
