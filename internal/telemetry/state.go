@@ -41,6 +41,8 @@ type Keys struct {
 	LeftOut       uint64  `json:"left_out"`       // oncegate_keyed_records_total{result="left_out"}
 	WindowSeconds float64 `json:"window_seconds"` // oncegate_keys_window_seconds
 	Rebuilding    bool    `json:"rebuilding"`     // they are being read from their topics
+	Repeated      uint64  `json:"repeated"`       // oncegate_keyed_records_total{result="repeated"}
+	StoreDown     bool    `json:"store_down"`     // IDEMPOTENCY_STORE can't be used
 }
 
 // Totals count from the start of Oncegate, except for the latency.

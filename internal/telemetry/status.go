@@ -113,7 +113,7 @@ func (s *status) state(q question) *State {
 		t.Stopped = append(t.Stopped, Stopped{one.At, one.Client, one.Topic, one.Partition, one.Offset, hows[one.How]})
 	}
 	if k := s.proxy.KeyStats(); k.Rules != 0 {
-		t.Keys = &Keys{k.Stored, k.Pending, stats.KeysLeftOut.Load(), k.Whole.Seconds(), k.Rebuilding}
+		t.Keys = &Keys{k.Stored, k.Pending, stats.KeysLeftOut.Load(), k.Whole.Seconds(), k.Rebuilding, stats.KeysRepeated.Load(), k.StoreDown}
 	}
 	for _, b := range s.proxy.Brokers() {
 		t.Brokers = append(t.Brokers, Broker(b))

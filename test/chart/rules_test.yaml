@@ -210,6 +210,22 @@ tests:
               summary: IDEMPOTENCY_STORE of pay/a has lost keys
               description: Some messages that come again may be stored twice. Let the store write its data to disk, and find out why it was restarted or replaced.
 
+  - name: a client uses keys again
+    interval: 1m
+    input_series:
+      - series: oncegate_keys_reused_total{namespace="pay", pod="a"}
+        values: 0x10 1x30
+      - series: oncegate_keys_reused_total{namespace="pay", pod="b"}
+        values: 2x40
+    alert_rule_test:
+      - alertname: OncegateKeysReused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: a}
+            exp_annotations:
+              summary: A client of pay/a sends new content under old keys
+              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
+
   - name: a journal can't be written
     interval: 1m
     input_series:

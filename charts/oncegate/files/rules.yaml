@@ -100,6 +100,14 @@ groups:
         annotations:
           summary: IDEMPOTENCY_STORE of {{ $labels.namespace }}/{{ $labels.pod }} has lost keys
           description: Some messages that come again may be stored twice. Let the store write its data to disk, and find out why it was restarted or replaced.
+      - alert: OncegateKeysReused
+        expr: |
+          sum by (namespace, pod) (increase(oncegate_keys_reused_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A client of {{ $labels.namespace }}/{{ $labels.pod }} sends new content under old keys
+          description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
       - alert: OncegateJournalFails
         expr: |
           sum by (namespace, pod) (increase(oncegate_journal_errors_total[15m])) > 0

@@ -137,7 +137,9 @@ function show(state) {
   const k = state.keys;
   get('keys').hidden = !k;
   if (k) put(get('keys-detail'), k.rebuilding ? 'Being read from their topics. Until then, producers of these topics have to wait.'
-    : `${plural(k.left_out, 'message', 'messages')} left out. ${plural(k.stored, 'key', 'keys')} of the last ${span(k.window_seconds)} known.`);
+    : k.store_down ? 'The shared store can’t be used. The log says why.'
+    : `${plural(k.left_out, 'message', 'messages')} left out. ${plural(k.stored, 'key', 'keys')} of the last ${span(k.window_seconds)} known.`
+      + (k.repeated ? ` With enforce, ${plural(k.repeated, 'more message', 'more messages')} would have been left out.` : ''));
   list(get('brokers'), 'broker', state.brokers, fillBroker);
   get('no-brokers').hidden = state.brokers.length > 0;
 }
