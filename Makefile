@@ -28,7 +28,7 @@ docs-test: tools ## the documentation: runs its commands and examples, and check
 	$(GO) test ./test/docs -count=1 -v
 
 # Tests that take long, and find what others rarely miss.
-LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
+LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestKeysAtEachStep|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
@@ -85,7 +85,7 @@ stamp: ## producers without a producer id, of six client libraries, on real Kafk
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqualMessages|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
 
 keys: ## programs that crash 50 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move
-	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestKeysOutliveKills -crashes 10
+	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 10
 
 moving: ## idempotent producers of six client libraries while leaders move and a broker restarts, beside controls; 8 minutes
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestLeadersKeepMoving -clients

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -129,6 +130,8 @@ func shareKeys(t *testing.T, cluster *kafka.Cluster) {
 		switch {
 		case n == 4:
 			restartBroker(t, cluster)
+		case n%5 == 3:
+			cluster.MoveLeader(t, topic, rand.Int32N(partitions))
 		case n%5 == 2:
 			store.Kill()
 			store.Restart(t)
@@ -185,6 +188,7 @@ func crashAndRepeat(t *testing.T, topic string, bootstraps ...[]string) {
 			if p%2 == 0 {
 				opts = append(opts, kgo.DisableIdempotentWrite())
 			}
+			succeeded := make([]atomic.Bool, (*crashes+1)*perRun)
 			for run := range *crashes + 1 {
 				client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(bootstraps[rand.IntN(len(bootstraps))]...))...)
 				if err != nil {
@@ -196,16 +200,18 @@ func crashAndRepeat(t *testing.T, topic string, bootstraps ...[]string) {
 				if !last {
 					time.AfterFunc(time.Duration(100+rand.IntN(1500))*time.Millisecond, crash)
 				}
-				from := max(0, run*perRun-again)
-				if last {
-					from = 0 // some may never have been sent
-				}
-				for n := from; n < (run+1)*perRun; n++ {
+				for n := range (run + 1) * perRun {
+					// The last run also sends what has had no success. If it sent all, it could hide a loss.
+					if n < run*perRun-again && (!last || succeeded[n].Load()) {
+						continue
+					}
 					client.Produce(ctx, &kgo.Record{
 						Partition: rand.Int32N(partitions), Value: []byte("equal"),
 						Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, p, "-", n)}},
 					}, func(_ *kgo.Record, err error) {
-						if err != nil && last {
+						if err == nil {
+							succeeded[n].Store(true)
+						} else if last {
 							t.Errorf("program %d: %v", p, err)
 						}
 					})
@@ -223,8 +229,8 @@ func crashAndRepeat(t *testing.T, topic string, bootstraps ...[]string) {
 	running.Wait()
 }
 
-// count returns how many messages are stored more than once, and how many are not stored.
-func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing int) {
+// copiesOf returns how often each id is stored.
+func copiesOf(t *testing.T, cluster *kafka.Cluster, topic string) map[string]int {
 	t.Helper()
 	time.Sleep(200 * time.Millisecond) // a broker may still be storing requests of clients that have gone
 	cluster.AwaitInSync(t, topic)
@@ -251,6 +257,13 @@ func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing i
 			left--
 		})
 	}
+	return copies
+}
+
+// count returns how many messages are stored more than once, and how many are not stored.
+func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing int) {
+	t.Helper()
+	copies := copiesOf(t, cluster, topic)
 	for p := range programs {
 		for n := range (*crashes + 1) * perRun {
 			switch id := fmt.Sprint(p, "-", n); copies[id] {
