@@ -27,6 +27,18 @@ func limitMemory(root fs.FS) int64 {
 	return limit
 }
 
+// garbageBesideKeys is how much garbage may gather because of the memory for keys.
+const garbageBesideKeys = 32 << 20
+
+// limitGarbage makes the garbage collector run earlier if keys take much memory. Usually it waits
+// until there is as much garbage as memory in use, so each key would take twice its size. GOGC has
+// priority.
+func limitGarbage(keyBytes int64) {
+	if keyBytes > 2*garbageBesideKeys && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(int(max(10, 100*garbageBesideKeys/keyBytes)))
+	}
+}
+
 // containerMemory returns the smallest memory limit of the control groups that
 // this process is in, in bytes, or 0 if there is none. Control groups of version 2
 // are nested. A container usually sees its own group as the root.

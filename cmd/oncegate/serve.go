@@ -67,6 +67,9 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err := shareKeys(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
+	if keys := &settings.Keys; keys.Rules != nil && keys.Store == nil {
+		limitGarbage(keys.Bytes)
+	}
 	settings.Journal = noted
 	if settings.Network, err = clientNetwork(cfg, log); err != nil {
 		return err
