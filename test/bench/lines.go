@@ -10,7 +10,7 @@ import (
 )
 
 // reported lists the workloads in docs/performance.md.
-var reported = []string{"sizes", "connections", "partitions", "retries", "producers", "real"}
+var reported = []string{"sizes", "connections", "partitions", "retries", "producers", "keys", "real"}
 
 // resultsOf returns the path of a workload's result files, without their extension.
 func resultsOf(root, what string) string { return filepath.Join(root, "docs", "results", what) }
@@ -21,6 +21,7 @@ type lines struct {
 	measured      []measurement
 	memory        []memory
 	real          []realRun
+	trips         []trips
 }
 
 // readLines reads a file that a run has written.
@@ -54,8 +55,10 @@ func (l *lines) add(line []byte) error {
 	switch kind.Workload {
 	case circumstancesOf:
 		return json.Unmarshal(line, &l.circumstances)
-	case idleConnections, idleProducers:
+	case idleConnections, idleProducers, knownKeys:
 		return appendLine(&l.memory, line)
+	case storeTrips:
+		return appendLine(&l.trips, line)
 	case "real":
 		return appendLine(&l.real, line)
 	default:

@@ -9,6 +9,7 @@
 //	go run ./test/bench edges        one client id on many connections, compression, low load
 //	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench producers    memory by producer-partitions
+//	go run ./test/bench keys         topics with and without idempotency keys
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into docs/results, and then:
 //	go run ./test/bench report       tables and plots of docs/performance.md
@@ -135,7 +136,7 @@ type bench struct {
 var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
-	"edges": (*bench).runEdges, "compare": (*bench).runCompare,
+	"edges": (*bench).runEdges, "keys": (*bench).runKeys, "compare": (*bench).runCompare,
 }
 
 func runBench(what string, args []string) (err error) {

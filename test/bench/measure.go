@@ -20,7 +20,9 @@ type measurement struct {
 	BatchBytes  int     `json:"batch_bytes"`
 	Partitions  int     `json:"partitions"` // in each request
 	RetryShare  float64 `json:"retry_share"`
-	Rate        float64 `json:"rate,omitempty"` // asked for, requests per second
+	Rate        float64 `json:"rate,omitempty"`  // asked for, requests per second
+	Keys        int     `json:"keys,omitempty"`  // in each batch
+	Plain       bool    `json:"plain,omitempty"` // without producer ids
 
 	Requests int64   `json:"requests"`
 	Bytes    int64   `json:"bytes"`
@@ -60,7 +62,7 @@ func (m *measurement) cpuPerRequest() float64 {
 // one measures one subject once.
 func (b *bench) one(workload string, s *subject, l load.Load, round int) (measurement, error) {
 	l.Addr, l.Topic, l.Advertised, l.Dedups = s.addr, null.Topic, s.rewrites, s.dedups
-	l.Plain = s.plain
+	l.Plain = l.Plain || s.plain
 	// After the warm-up, each connection has its upstream connection and has sent twice.
 	l.Warmup = max(b.measure/10, 100*time.Millisecond, time.Duration(l.Connections)*200*time.Microsecond)
 	l.Measure = b.measure
@@ -81,7 +83,7 @@ func (b *bench) one(workload string, s *subject, l load.Load, round int) (measur
 	}
 	m := measurement{
 		Workload: workload, Subject: s.name, Loop: "closed", Round: round, Connections: l.Connections, InFlight: l.InFlight,
-		BatchBytes: l.BatchBytes, Partitions: l.Partitions, RetryShare: l.Retries, Rate: l.Rate,
+		BatchBytes: l.BatchBytes, Partitions: l.Partitions, RetryShare: l.Retries, Rate: l.Rate, Keys: l.Keys, Plain: l.Plain,
 		Requests: r.Requests, Bytes: r.Bytes, Seconds: r.Seconds,
 		P50: micros(r.P50), P99: micros(r.P99), Max: micros(r.Max),
 		CPU: (subject[1] - subject[0]).Seconds(), LoadCPU: (own[1] - own[0]).Seconds(), BrokerCP: (broker[1] - broker[0]).Seconds(),

@@ -52,7 +52,7 @@ func readAll(root string) (map[string]*lines, error) {
 // marks with its name.
 var blocks = map[string]func(io.Writer, map[string]*lines) error{
 	"goals": writeGoals, "sizes": writeSizes, "open": writeOpen, "cost": writeCost, "sizing": writeSizing, "none": writeNone,
-	"connections": writeConnections, "partitions": writePartitions, "retries": writeRetries, "producers": writeProducers, "runs": writeRuns,
+	"connections": writeConnections, "partitions": writePartitions, "retries": writeRetries, "producers": writeProducers, "keys": writeKeys, "runs": writeRuns,
 }
 
 // renew returns the document with all blocks generated again.

@@ -28,6 +28,7 @@ type Load struct {
 	InFlight    int // requests on each connection; brokers remember five
 	BatchBytes  int // approximate size of each record batch
 	Partitions  int // in each request
+	Keys        int // if it is set, a request has one batch of so many records, each with a new key
 	// Retries is the share of requests, from 0 to 1, that repeat a batch which
 	// was answered before.
 	Retries float64

@@ -58,6 +58,10 @@ func (l *Load) newProducer(addr string, n int) (*producer, error) {
 			return p, err
 		}
 	}
+	if l.Keys > 0 {
+		p.template, err = newKeyedTemplate(l.Topic, n, l.Keys, pid)
+		return p, err
+	}
 	p.template, err = newTemplate(l.Topic, n*l.Partitions, l.Partitions, l.BatchBytes, pid)
 	return p, err
 }
@@ -106,16 +110,22 @@ func (p *producer) write() error {
 			f.batch = batches
 			batches++
 		}
-		if p.load.Plain {
-			p.template.correlate(n)
-		} else {
-			p.template.set(n, p.sequence(f.batch))
-		}
+		p.prepare(n, f.batch)
 		p.flights <- f
 		if _, err := p.conn.Write(p.template.frame); err != nil {
 			return err
 		}
 	}
+}
+
+// prepare makes the template request n, with a batch.
+func (p *producer) prepare(n int32, batch int64) {
+	if p.load.Plain {
+		p.template.correlate(n)
+	} else {
+		p.template.set(n, p.sequence(batch))
+	}
+	p.template.renewKeys()
 }
 
 // sequence returns the base sequence of a batch. After 2147483647 comes 0.

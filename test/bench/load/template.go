@@ -31,6 +31,7 @@ type template struct {
 	records int // in each batch
 	size    int // of each batch, in bytes
 	batches []batch
+	keys    []int // where the keys of the records are in the frame
 	// crcBits holds, for each bit of the base sequence, how it changes a batch's CRC. A
 	// CRC is linear: the changes of several bits add up (xor).
 	crcBits [32]uint32
@@ -49,9 +50,14 @@ func newTemplate(topic string, first, partitions, size int, pid int64) (*templat
 	if err != nil {
 		return nil, err
 	}
+	return templateOf(topic, first, partitions, values, "", pid)
+}
+
+// templateOf is newTemplate for records with these values, and this header "id".
+func templateOf(topic string, first, partitions int, values [][]byte, id string, pid int64) (*template, error) {
 	var batches []*raw.Batch
 	for i := range partitions {
-		b := &raw.Batch{Topic: topic, Partition: int32(first + i), PID: pid, Values: values}
+		b := &raw.Batch{Topic: topic, Partition: int32(first + i), PID: pid, Values: values, ID: id}
 		if pid < 0 {
 			b.Epoch, b.First = -1, -1
 		}
@@ -62,7 +68,7 @@ func newTemplate(topic string, first, partitions, size int, pid int64) (*templat
 	if err := p.Peek(body); err != nil {
 		return nil, err
 	}
-	t := &template{frame: append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...), records: records}
+	t := &template{frame: append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...), records: len(values)}
 	for _, part := range p.Partitions {
 		t.size = part.End - part.Start
 		b := batch{at: 4 + part.Start}

@@ -17,6 +17,7 @@ var offered = []struct {
 	min, max int16
 }{
 	{kmsg.Produce, 0, 13},
+	{kmsg.ListOffsets, 1, 7},
 	{kmsg.Metadata, 0, 13},
 	{kmsg.FindCoordinator, 0, 4},
 	{kmsg.ApiVersions, 0, 4},
@@ -58,6 +59,8 @@ func (b *Broker) answerOther(out, frame []byte) ([]byte, error) {
 		resp = apiVersions(h.Version)
 	case *kmsg.MetadataRequest:
 		resp = b.metadata(req)
+	case *kmsg.ListOffsetsRequest:
+		resp = b.ends(req)
 	case *kmsg.FindCoordinatorRequest:
 		resp = b.coordinator(req)
 	case *kmsg.InitProducerIDRequest:
@@ -124,6 +127,23 @@ func (b *Broker) coordinator(req *kmsg.FindCoordinatorRequest) kmsg.Response {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Host, c.Port = key, NodeID, r.Host, r.Port
 		r.Coordinators = append(r.Coordinators, c)
+	}
+	return r
+}
+
+// ends answers with the end of each partition, whatever time was asked for.
+func (b *Broker) ends(req *kmsg.ListOffsetsRequest) kmsg.Response {
+	r := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+	for _, asked := range req.Topics {
+		t := kmsg.ListOffsetsResponseTopic{Topic: asked.Topic}
+		for _, a := range asked.Partitions {
+			p := kmsg.ListOffsetsResponseTopicPartition{Partition: a.Partition, ErrorCode: errUnknownTopic}
+			if t.Topic == Topic && a.Partition >= 0 && int(a.Partition) < len(b.partitions) {
+				p.ErrorCode, p.Offset = 0, b.partitions[a.Partition].next.Load()
+			}
+			t.Partitions = append(t.Partitions, p)
+		}
+		r.Topics = append(r.Topics, t)
 	}
 	return r
 }
