@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"context"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -9,13 +8,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // mortal is the listener of a broker that can lose its answers, and die.
 type mortal struct {
 	net.Listener
 	silent atomic.Bool
+	dead   atomic.Bool
 	conns  sync.Map
 }
 
@@ -29,7 +29,9 @@ func (m *mortal) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.conns.Store(conn, nil)
+	if m.conns.Store(conn, nil); m.dead.Load() {
+		conn.Close()
+	}
 	return mortalConn{conn, m}, nil
 }
 
@@ -41,6 +43,7 @@ func (c mortalConn) Write(b []byte) (int, error) {
 }
 
 func (m *mortal) die() {
+	m.dead.Store(true)
 	m.Close()
 	for conn := range m.conns.Range {
 		conn.(net.Conn).Close()
@@ -67,41 +70,23 @@ func newMortalRig(t *testing.T) (*rig, *mortal) {
 	return newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, 25*time.Second }), leader
 }
 
-// A leader stores a message and dies before it answers. Meanwhile the program's deadline for the
-// message has passed. After an error, the client would give the message up. franz-go 1.19 would
-// then use its sequence for the next message, which is acknowledged and not stored.
+// A leader stores a batch and dies before it answers. The client must get no answer. After an
+// error, franz-go gives the batch up if its deadline has passed. Version 1.19 then uses the
+// sequence for the next message, which is acknowledged and not stored.
 func TestLeaderDiesBeforeItAnswers(t *testing.T) {
-	for _, way := range []string{"direct", "oncegate"} {
+	for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
 		t.Run(way, func(t *testing.T) {
 			r, leader := newMortalRig(t)
-			seed := r.Bootstrap()
-			if way == "direct" {
-				seed = r.broker.ListenAddrs()[1]
-			}
-			client, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.DefaultProduceTopic(testTopic), kgo.MetadataMinAge(50*time.Millisecond),
-				kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer client.Close()
-			send := func(ctx context.Context, value string) error {
-				return client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr()
-			}
-			end := func() int64 { return r.broker.PartitionInfo(testTopic, 0).HighWatermark }
-			expect(t, "the first message", send(t.Context(), "a"), nil)
-
+			c := dial(r, t)
+			expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, codeNone)
 			leader.silent.Store(true)
-			ctx, cancel := context.WithCancel(t.Context())
-			second := make(chan error, 1)
-			go func() { second <- send(ctx, "b") }()
-			eventually(t, "the second message is stored", func() bool { return end() == 2 })
-			cancel()
+			c.send(produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1}))
+			eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
 			expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+			// kfake keeps listing the dead broker, so a refresh could take long.
+			r.cfg.Cluster.NoteLeaders(testTopic, &kmsg.MetadataResponseTopic{Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1}}})
 			leader.die()
-
-			expect(t, "the second message", <-second, nil)
-			expect(t, "the third message", send(t.Context(), "c"), nil)
-			expect(t, "log end", end(), 3)
+			c.mustBeClosed()
 		})
 	}
 }
