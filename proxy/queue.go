@@ -94,7 +94,7 @@ type batch struct {
 	fate      fate
 	partition int32 // its number
 	own       bool  // the client gets answer, not the broker's
-	retry     bool  // fateTracked: it was seen stored before
+	retry     bool  // it is known to be a retry, and goes upstream all the same
 	answer    wire.PartitionAnswer
 	shard     *shard      // fateTracked: where its window is
 	tracked   dedup.Batch // fateTracked

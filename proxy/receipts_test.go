@@ -143,3 +143,13 @@ func TestRetryOnABusyPartition(t *testing.T) {
 	expect(t, "retry", r.dial(t).produce(req), []answerOf{{0, 0, others}})
 	expect(t, "log end", direct.end(0), others+1)
 }
+
+// A retry that goes into the slot of its original is counted like one that is left out.
+func TestRetryIntoItsSlotIsCounted(t *testing.T) {
+	r := newRig(t)
+	c := r.dial(t)
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
+	expect(t, "original", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 7, -1}})
+	expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	expect(t, "counted", r.Stats().Confirmed.Load(), 1)
+}

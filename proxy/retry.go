@@ -92,7 +92,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 				st.Refill(v)
 				s.holdClaims(p, st)
 				s.mu.Unlock()
-				p.batches[i].fate = fateStamped
+				p.batches[i].fate, p.batches[i].retry = fateStamped, true
 				return nil, nil
 			}
 			s.sureOf = -1 // this takes a while

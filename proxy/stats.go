@@ -27,7 +27,7 @@ type Stats struct {
 	BudgetWaits        atomic.Uint64 // times that a client was not read because there was no memory
 	BadFrames          atomic.Uint64 // client connections closed because of what the client sent
 	PartlyLeftOut      atomic.Uint64 // batches without a producer id that were forwarded without their stored records
-	Confirmed          atomic.Uint64 // retries of stored batches that were forwarded, and got a success
+	Confirmed          atomic.Uint64 // known retries that were forwarded, and got a success
 	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their answer was lost
 	RecordsLeftOut     atomic.Uint64 // records without a producer id that were left out because they were stored already
 	KeysLeftOut        atomic.Uint64 // records that were left out because their keys were stored already

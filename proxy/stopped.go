@@ -20,7 +20,7 @@ type Stopped struct {
 type How uint8
 
 const (
-	Answered  How = iota // the client sent a stored batch again, and Oncegate knew it
+	Answered  How = iota // the client sent a batch again, and Oncegate knew it
 	LeftOut              // the same for a batch without a producer id, or for some of its records
 	SentAgain            // Oncegate sent the batch again, and the broker stored it once
 )

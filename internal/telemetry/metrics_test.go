@@ -144,6 +144,7 @@ func stamped(r *rig) {
 	c.Close()
 	r.want("oncegate_open_batches", 1)
 	release()
+	r.eventually("the broker has answered", func() bool { return r.proxy.Stats().Connections.Load() == 0 })
 	r.produce(r.dial("mail"), lost)
 	r.want("oncegate_records_left_out_total", 1)
 	r.want(`oncegate_rescues_total{how="retry"}`, 1)
