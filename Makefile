@@ -6,14 +6,16 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all tools lint unit long ui-test demo differential modelcheck simulate security stamp keys moving chaos emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys moving chaos emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
 
-test: tools lint unit chart ## linters, unit tests with the race detector, the common cases on real Kafka, the chart
+test: tools unit ## Oncegate's own packages with the race detector, and the common cases on real Kafka
 
-test-all: test long ## all of that, and the long cases
+test-all: test more ## all that CI runs, except the image
+
+more: lint chart suites long
 
 tools: ## installs what the tests need and this machine lacks, on Debian and Ubuntu
 	@test/install.sh java=default-jdk-headless mvn=maven kcat=kcat krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 redis-server=redis-server gcc=gcc curl=curl jq=jq npm=npm chromium=chromium zsh=zsh fish=fish
@@ -33,21 +35,31 @@ LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClie
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
 CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate
-OTHERS = $$($(GO) list ./... | grep -vE '/dedup(/stamp|/keys|/emulate)?$$')
+# The slowest come first. These tests mostly wait, so three packages run at a time.
+UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/cold ./internal/... ./proxy/...)
+SUITES = $$($(GO) list ./packaging ./test/... | grep -v '/test/e2e$$')
+# -count=1: the test cache would miss changes of the binary that some tests build.
+RACE = $(GO) test -race -count=1 -timeout 25m
+NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
-unit long: export NOT_RUN_FILE := $(CURDIR)/.not-run
+unit suites long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	$(GO) test -count=1 -skip '$(LONG)' $(CORES)
-	$(GO) test -race -count=1 -timeout 25m -skip '$(LONG)' $(OTHERS) # -count=1: the test cache would miss changes of the binary that test/e2e builds
-	$(GO) test -count=1 -run TestAllocatesNothing ./proxy # without the race detector, which makes sync.Pool drop items
-	@if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
+	@$(GO) test -count=1 -skip '$(LONG)' $(CORES)
+	@$(RACE) -p 3 -skip '$(LONG)' $(UNITS)
+	@$(NOT_RUN)
+
+suites: ## the simulation, attacks, logins, the documentation, the status page and the packages
+	@rm -f $(NOT_RUN_FILE)
+	@$(RACE) -skip '$(LONG)' $(SUITES)
+	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite' ./proxy/... # what the race detector changes
+	@$(NOT_RUN)
 
 long: ## the long cases
 	@rm -f $(NOT_RUN_FILE)
-	$(GO) test -count=1 -run '$(LONG)' $(CORES)
-	$(GO) test -race -count=1 -timeout 25m -run '$(LONG)' $(OTHERS)
-	@if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
+	@$(GO) test -count=1 -run '$(LONG)' $(CORES)
+	@$(RACE) -run '$(LONG)' ./test/chaos $(UNITS) $(SUITES)
+	@$(NOT_RUN)
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
 	@test/install.sh chromium=chromium
@@ -69,7 +81,7 @@ kube: ## the chart in a real API server; the first run builds the server in 7 mi
 
 BATCHES ?= 100000
 differential: ## sends random histories to real Kafka, directly and through Oncegate, and compares every answer
-	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 4 -batches $(BATCHES)
+	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
 	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate -count=1 -v -timeout 60m -run 'TestModelCheck' -full
