@@ -166,7 +166,7 @@ func (c cell) strikes() int {
 	case c.kind == cut || c.kind == reset:
 		return 20
 	case c.kind == kill && c.target == sidecar:
-		return 6
+		return *kills
 	case c.kind == kill:
 		return 1
 	}
