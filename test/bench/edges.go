@@ -17,6 +17,7 @@ var edges = []struct {
 }{
 	{"100 connections with one client id", func(l *load.Load) { l.Connections = crowded }},
 	{"100 connections with one client id, to one partition", func(l *load.Load) { l.Connections, l.Groups = crowded, 1 }},
+	{"compressed batches of 100 KiB", func(l *load.Load) { l.BatchBytes, l.Compressed = 100<<10, true }},
 	{"6,000 requests/s", func(l *load.Load) { l.Rate = 6000 }},
 }
 

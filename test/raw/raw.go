@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/klauspost/compress/snappy"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
@@ -94,6 +95,7 @@ type Batch struct {
 	First     int32 // sequence number of the first record
 	Values    [][]byte
 	ID        string // the header "id" of each record; empty: none
+	Snappy    bool   // compresses the records
 }
 
 // created is the time of all records. So a batch that is encoded again has the same bytes, as a
@@ -114,6 +116,9 @@ func (b *Batch) Encode() []byte {
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(len(b.Values) - 1), FirstTimestamp: created, MaxTimestamp: created,
 		NumRecords: int32(len(b.Values)), Records: records,
+	}
+	if b.Snappy {
+		batch.Attributes, batch.Records = 2, snappy.Encode(nil, records)
 	}
 	out := batch.AppendTo(nil)
 	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/raw"
 )
 
 // someKey is as long as a UUID. A number replaces its first 8 bytes.
@@ -19,7 +20,7 @@ var usedKeys atomic.Uint64
 // newKeyedTemplate makes a request with one batch. Each record has a value of 100 bytes, and a
 // key in the header "id".
 func newKeyedTemplate(topic string, partition, records int, pid int64) (*template, error) {
-	t, err := templateOf(topic, partition, 1, slices.Repeat([][]byte{make([]byte, 100)}, records), someKey, pid)
+	t, err := templateOf(raw.Batch{Topic: topic, Partition: int32(partition), PID: pid, Values: slices.Repeat([][]byte{make([]byte, 100)}, records), ID: someKey}, 1)
 	for at := 0; err == nil && len(t.keys) < records; at += len(someKey) {
 		at += bytes.Index(t.frame[at:], []byte(someKey))
 		t.keys = append(t.keys, at)

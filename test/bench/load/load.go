@@ -25,10 +25,11 @@ type Load struct {
 	Advertised  bool   // connect to the leader's address in Metadata, instead of Addr
 	Topic       string
 	Connections int
-	InFlight    int // requests on each connection; brokers remember five
-	BatchBytes  int // approximate size of each record batch
-	Partitions  int // in each request
-	Keys        int // if it is set, a request has one batch of so many records, each with a new key
+	InFlight    int  // requests on each connection; brokers remember five
+	BatchBytes  int  // approximate size of each record batch
+	Partitions  int  // in each request
+	Keys        int  // if it is set, a request has one batch of so many records, each with a new key
+	Compressed  bool // a request has one compressed batch; BatchBytes is its size before that
 	// Retries is the share of requests, from 0 to 1, that repeat a batch which
 	// was answered before.
 	Retries float64

@@ -58,11 +58,14 @@ func (l *Load) newProducer(addr string, n int) (*producer, error) {
 			return p, err
 		}
 	}
-	if l.Keys > 0 {
+	switch {
+	case l.Keys > 0:
 		p.template, err = newKeyedTemplate(l.Topic, n, l.Keys, pid)
-		return p, err
+	case l.Compressed:
+		p.template, err = newCompressedTemplate(l.Topic, n, l.BatchBytes, pid)
+	default:
+		p.template, err = newTemplate(l.Topic, n*l.Partitions, l.Partitions, l.BatchBytes, pid)
 	}
-	p.template, err = newTemplate(l.Topic, n*l.Partitions, l.Partitions, l.BatchBytes, pid)
 	return p, err
 }
 

@@ -50,32 +50,42 @@ func newTemplate(topic string, first, partitions, size int, pid int64) (*templat
 	if err != nil {
 		return nil, err
 	}
-	return templateOf(topic, first, partitions, values, "", pid)
+	return templateOf(raw.Batch{Topic: topic, Partition: int32(first), PID: pid, Values: values}, partitions)
 }
 
-// templateOf is newTemplate for records with these values, and this header "id".
-func templateOf(topic string, first, partitions int, values [][]byte, id string, pid int64) (*template, error) {
+// newCompressedTemplate makes a request with one compressed batch, which had the given size before.
+func newCompressedTemplate(topic string, partition, size int, pid int64) (*template, error) {
+	values, err := valuesFor(size, max(1, size/1024))
+	if err != nil {
+		return nil, err
+	}
+	return templateOf(raw.Batch{Topic: topic, Partition: int32(partition), PID: pid, Values: values, Snappy: true}, 1)
+}
+
+// templateOf makes a request with a batch like first for each of so many partitions.
+func templateOf(first raw.Batch, partitions int) (*template, error) {
+	if first.PID < 0 {
+		first.Epoch, first.First = -1, -1
+	}
 	var batches []*raw.Batch
 	for i := range partitions {
-		b := &raw.Batch{Topic: topic, Partition: int32(first + i), PID: pid, Values: values, ID: id}
-		if pid < 0 {
-			b.Epoch, b.First = -1, -1
-		}
-		batches = append(batches, b)
+		b := first
+		b.Partition += int32(i)
+		batches = append(batches, &b)
 	}
 	body := wire.AppendRequest(nil, 0, "bench", raw.Request(batches...))
 	var p wire.Produce
 	if err := p.Peek(body); err != nil {
 		return nil, err
 	}
-	t := &template{frame: append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...), records: len(values)}
+	t := &template{frame: append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...), records: len(first.Values)}
 	for _, part := range p.Partitions {
 		t.size = part.End - part.Start
 		b := batch{at: 4 + part.Start}
 		b.crc = crc32.Checksum(t.frame[b.at+crcFrom:4+part.End], castagnoli)
 		t.batches = append(t.batches, b)
 	}
-	if pid >= 0 {
+	if first.PID >= 0 {
 		t.learnBits(t.frame[t.batches[0].at:][:t.size], t.batches[0].crc)
 	}
 	return t, nil
