@@ -33,6 +33,9 @@ type outbox struct {
 const (
 	toldAnswers = 32
 	toldBytes   = 128 << 10
+	// It is asked earlier if all sessions together remember more than a processor's cache holds.
+	toldFew   = 8
+	toldCache = 512 << 10
 	// All sessions together may use 1/toldShare of the memory budget for this. Beyond that,
 	// answers count as arrived.
 	toldShare = 8
@@ -132,7 +135,7 @@ func (s *session) flushClient() {
 	spent := s.out.spent
 	s.out.spent = nil
 	s.mu.Lock()
-	ask := s.out.told.size > toldAnswers || s.out.toldSize > toldBytes
+	ask := s.out.told.size > toldAnswers || s.out.toldSize > toldBytes || s.out.told.size > toldFew && s.proxy.remembered.Load() > toldCache
 	s.mu.Unlock()
 	s.out.mu.Unlock()
 	s.letGoAll(spent)

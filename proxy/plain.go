@@ -156,11 +156,18 @@ func (s *requests) isNewest(p *pending) bool {
 	newest, alone := s.begins(p)
 	if !alone {
 		// The client may have closed another connection, and now send again what it sent there.
-		s.proxy.ends.Look()
+		// One look is enough for requests that were read together, unless other connections matter now.
+		if now := (look{s.in.Reads(), s.writer.joined.Load()}); now != s.looked {
+			s.looked = now
+			s.proxy.ends.Look()
+		}
 		s.overtake(p)
 	}
 	return newest || !s.out.gone.Load()
 }
+
+// look is the moment in which a session looked for connections that have ended.
+type look struct{ reads, joined uint64 }
 
 // overtake looks for the client's batches that still wait at earlier leaders of p's partitions.
 // After a kill, they must not be sent to the new leader: p may hold newer values.

@@ -11,8 +11,9 @@ import (
 // writer is a client as receipts know it: all connections of one user, client id and host.
 type writer struct {
 	place       string
-	connections int         // guarded by writers.mu
-	plain       atomic.Bool // it has written without a producer id
+	connections int           // guarded by writers.mu
+	plain       atomic.Bool   // it has written without a producer id
+	joined      atomic.Uint64 // how often a connection began to write to a partition beside another one
 
 	mu     sync.Mutex
 	writes map[laneKey]writing
@@ -117,6 +118,7 @@ func (w *writer) begins(link dedup.Link, to laneKey, open func(dedup.Link) bool)
 		}
 	case at.newest != link && !slices.Contains(at.others, link):
 		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)
+		w.joined.Add(1)
 	case closed(at.others[0]):
 		at.others = slices.DeleteFunc(at.others, closed)
 	}

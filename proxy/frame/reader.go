@@ -35,6 +35,8 @@ type Reader struct {
 	want  int // how many bytes from r on are needed in one piece
 	last  int // length of the last frame if it was large, else 0; the next one may be as long
 
+	reads uint64
+
 	armed   bool      // a read deadline is set; it may be for an earlier frame
 	since   time.Time // when the half-sent frame began to arrive
 	stopped atomic.Bool
@@ -126,6 +128,9 @@ func (f *Reader) Whole(size int) (frame []byte, c *Chunk, err error) {
 	}
 	return frame, f.chunk, nil
 }
+
+// Reads returns how often bytes were read from the connection.
+func (f *Reader) Reads() uint64 { return f.reads }
 
 // Buffered reports whether the next n bytes have been received already.
 func (f *Reader) Buffered(n int) bool { return f.w-f.r >= n }
@@ -279,6 +284,7 @@ func (f *Reader) read() error {
 		return io.EOF
 	}
 	f.w += n
+	f.reads++
 	if f.want <= largeFrame {
 		f.size = min(manyFrames, max(MinChunk, 2*n))
 	} else {
