@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -95,4 +96,28 @@ func TestSharedStoreIsDown(t *testing.T) {
 			expect(t, "log end", r.direct(t).end(0), 2)
 		}
 	}
+}
+
+// Two replicas share one address. An idempotent producer goes on through the other one, and comes
+// back. The first replica has missed some sequences. Error 45 would end the producer.
+func TestKeyedProducerComesBack(t *testing.T) {
+	server := redis.Start(t)
+	a := newRig(t, sharing(t, server))
+	one, other := a.dial(t), newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server)).dial(t)
+	pid := one.producerID()
+	send := func(c *testClient, sequences ...int32) (codes []int16) {
+		for _, first := range sequences {
+			b := withIDs(0, string('a'+first))
+			b.pid, b.epoch, b.first = pid, 0, first
+			codes = append(codes, c.produce(produceRequest(9, -1, b))[0].code)
+		}
+		return codes
+	}
+	for range 2 {
+		a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
+		expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), codeNone), false)
+	}
+	expect(t, "through the other one", send(other, 0, 1, 2), []int16{0, 0, 0})
+	expect(t, "back, with retries", send(one, 3, 4, 3, 4, 5), []int16{19, 19, 0, 0, 0})
+	expect(t, "log end", a.direct(t).end(0), 6)
 }

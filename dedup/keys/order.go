@@ -18,6 +18,9 @@ type position struct {
 	epoch int16
 	next  int32  // sequence of the next record
 	used  uint32 // on the caller's clock
+
+	gap   bool  // the last batch was Early (see Resumes)
+	early int32 // its first sequence
 }
 
 // NewOrder returns an Order that knows no producers.
@@ -43,11 +46,29 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 		at = position{epoch: epoch, next: first}
 	}
 	at.used = now
+	at.gap = at.gap && ahead(first, at.next)
 	o.next[p] = at
 	if ahead(first, at.next) {
 		return Early
 	}
 	return InOrder
+}
+
+// Resumes reports whether an Early batch is in order after all, since the missing ones took
+// another way. It must be called once for each such batch. After an error, a client goes back to
+// the oldest batch that it still has. If that one is Early, too, the missing ones will never come.
+func (o *Order) Resumes(p Producer, epoch int16, first int32) bool {
+	at, known := o.next[p]
+	if !known || at.epoch != epoch || !ahead(first, at.next) {
+		return false
+	}
+	wentBack := at.gap && !ahead(first, at.early)
+	if wentBack {
+		at.next = first
+	}
+	at.gap, at.early = !wentBack, first
+	o.next[p] = at
+	return wentBack
 }
 
 // Stored records that a batch is stored which ends with a sequence.

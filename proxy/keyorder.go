@@ -1,0 +1,70 @@
+package proxy
+
+import (
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// inOrder returns an error code for a batch that is out of order. If the client has a producer
+// id, its earlier batches are settled first. A success for a later batch would tell
+// some clients that the earlier ones are stored, too.
+func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
+	s.readStamp(i, kb)
+	for kb.producer.ID >= 0 && s.hasInFlight(kb.producer) {
+		if !s.lanesWanted.Swap(true) {
+			continue // it may have been settled before anybody knew that somebody waits
+		}
+		if err := s.await(nil, nil); err != nil {
+			return codeNone, err
+		}
+	}
+	k := s.proxy.keys
+	if code = s.checkOrder(i, kb); code != dedup.CodeOutOfOrderSequence || k.Store == nil {
+		return code, nil
+	}
+	// The missing batches may have gone through another Oncegate. The client's retry will tell.
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.order.Resumes(kb.producer, kb.epoch, kb.first) {
+		return codeNone, nil
+	}
+	return codeNotEnoughReplicas, nil
+}
+
+// checkOrder returns the error that a broker would give to a batch out of order. It does not wait.
+func (s *requests) checkOrder(i int, kb *keyed) (code int16) {
+	s.readStamp(i, kb)
+	if kb.producer.ID < 0 {
+		return codeNone
+	}
+	switch s.proxy.keys.check(kb, s.proxy.seconds()) {
+	case keys.Early:
+		return dedup.CodeOutOfOrderSequence
+	case keys.OldEpoch:
+		return dedup.CodeInvalidProducerEpoch
+	}
+	return codeNone
+}
+
+// readStamp reads the client's own stamp from batch i.
+func (s *requests) readStamp(i int, kb *keyed) {
+	part := &s.produce.Partitions[i]
+	h := &part.Batch
+	kb.producer = keys.Producer{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
+	kb.epoch, kb.first, kb.last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
+}
+
+// hasInFlight reports whether a batch of the producer awaits its answer in this session.
+func (s *session) hasInFlight(by keys.Producer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.pending.size {
+		p := s.pending.at(i)
+		for j := range p.stamps {
+			if kb := p.stamps[j].keyed; kb != nil && kb.producer == by && p.batches[j].fate == fateKeyed {
+				return true
+			}
+		}
+	}
+	return false
+}
