@@ -223,7 +223,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 		switch code, err := s.fillSlot(ctx, kb); {
 		case err != nil:
 			return nil, err
-		case code != codeNone && v.Claim.Slot.Partition == part.Index:
+		case code != codeNone && v.Claim.Slot.Partition == part.Index, isRefusedEverywhere(code):
 			b.answerLocally(failure(code))
 			return nil, nil
 		case code != codeNone:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -160,6 +161,12 @@ func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64, expired 
 
 // isTaken reports whether a broker's error means that a slot may hold another batch.
 func isTaken(code int16) bool { return outcome.AboutSequences(code) || code == codeDuplicateSequence }
+
+// isRefusedEverywhere reports whether a broker's error is about the records or their topic. Then
+// no partition would take them, and no retry helps.
+func isRefusedEverywhere(code int16) bool {
+	return wire.NeverStored(code) && !kerr.IsRetriable(kerr.ErrorForCode(code))
+}
 
 // settleKeyed records the broker's answer for a batch whose records have keys. If nobody
 // knows whether the batch is stored, its keys stay pending, and the client's retry goes into the

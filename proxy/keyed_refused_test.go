@@ -1,0 +1,25 @@
+package proxy
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// A broker refuses a message, and the application sends it again, to another partition. If no
+// partition would take it, the client must learn that. Otherwise it would try for ever.
+func TestRefusedKeyInAnotherPartition(t *testing.T) {
+	server := redis.Start(t)
+	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 6: 7, 19: 7} {
+		r := newRig(t, sharing(t, server))
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			return refusal(req, code), nil, true
+		})
+		c := r.dial(t)
+		expect(t, "first", c.produce(produceRequest(9, 1, withIDs(0, "1")))[0].code, code)
+		expect(t, "again", c.produce(produceRequest(9, 1, withIDs(1, "1")))[0].code, want)
+	}
+}
