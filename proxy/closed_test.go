@@ -3,13 +3,14 @@ package proxy
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // A program sends messages and closes its connection without waiting for the answers. Oncegate
 // decides on some of them while it records the end of that connection. All must be stored.
 func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	const letters = "abcdefghijklmnopqrstuvwxyz"
-	r := newRig(t)
+	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	c := r.dial(t)
 	release := make(chan struct{})
 	r.holdProduce(release)

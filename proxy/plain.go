@@ -265,7 +265,7 @@ func (s *requests) noteSent(p *pending) {
 	if j == nil || len(p.stamps) == 0 {
 		return
 	}
-	// The next requests are read right into the journal, unless one of them may hold a password.
+	// The next requests are read right into the journal, unless the client may send its password again.
 	ownLogin := s.saslSeen.Load()
 	if s.in.Memory == nil && !ownLogin {
 		s.in.Memory = j.Chunk

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"net"
 	"os"
 	"sync/atomic"
 	"testing"
@@ -89,42 +88,12 @@ func TestKilledWithABatchInFlight(t *testing.T) {
 // process stores them by itself, in their order, before anything newer of the same client. That also
 // works if it is killed before it has done so.
 func TestBatchesOfClientsThatAreGone(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
-			}
-			if request[1] == byte(kmsg.Produce) {
-				continue // it is lost
-			}
-			if !writeFrame(server, request) {
-				return
-			}
-			answer, err := readFrame(server)
-			if err != nil || !writeFrame(client, answer) {
-				return
-			}
-		}
-	})
-	config := journal.Config{Dir: t.TempDir(), Size: 1 << 20, Log: zap.NewNop()}
-	j, err := journal.Open(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { j.Close() })
-	first := &journaled{newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Journal = j }), config.Dir}
-	first.addr = first.Addr().String()
-	c := first.dial(t)
+	first, c, handled := newUnanswered(t, []bool{false, false, false})
+	broker := first.broker
 	for _, records := range []string{"a", "bc", "d"} {
 		c.send(produceRequest(9, 1, plain(0, records, 7)))
 	}
-	eventually(t, "all are on their way", func() bool { return j.Pending() == 3 })
+	eventually(t, "all are on their way", handled)
 	var refused atomic.Int32
 	var ready atomic.Bool
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -53,11 +54,11 @@ func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [1
 	if err != nil {
 		return false, err
 	}
-	t := &answer.(*kmsg.MetadataResponse).Topics[0]
-	if t.ErrorCode != 0 {
-		return false, sarama.KError(t.ErrorCode)
+	topics := answer.(*kmsg.MetadataResponse).Topics
+	if len(topics) != 1 {
+		return false, sarama.ErrIncompleteResponse
 	}
-	return t.TopicID == id, nil
+	return topics[0].TopicID == id, kerr.ErrorForCode(topics[0].ErrorCode)
 }
 
 // End returns the offset of a partition's next record. What is written from now on has this

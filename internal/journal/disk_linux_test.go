@@ -52,6 +52,8 @@ func TestRoomIsGivenBack(t *testing.T) {
 // smallDisk is set in the process that runs TestFullDisk on a small disk of its own.
 const smallDisk = "ONCEGATE_TEST_SMALL_DISK"
 
+const noMount = "can't mount a disk:"
+
 // On a full disk there is an error, and no batch is noted. Writing to memory for which the disk
 // has no room would kill the process.
 func TestFullDisk(t *testing.T) {
@@ -61,7 +63,7 @@ func TestFullDisk(t *testing.T) {
 		return
 	}
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"); err != nil {
-		t.Fatal(err)
+		t.Fatal(noMount, err)
 	}
 	j, logs := open(t, dir)
 	defer j.Close()
@@ -101,7 +103,7 @@ func onSmallDisk(t *testing.T) {
 		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 	}
 	out, err := cmd.CombinedOutput()
-	if errors.Is(err, os.ErrPermission) || strings.Contains(string(out), "permission denied") {
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.ENOSPC) || strings.Contains(string(out), noMount) {
 		kafka.RequireTools(t, fmt.Errorf("user namespaces: %w", err))
 	}
 	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {

@@ -84,18 +84,19 @@ func (j *Journal) Size() int64 {
 	return int64(noteAt(j.head.used) + j.memory.room - noteAt(j.head.most))
 }
 
-// Errors returns how many batches could not be noted.
+// Errors returns how often the file had no room, or could not be changed.
 func (j *Journal) Errors() uint64 { return j.errors.Load() }
 
 // report logs when the journal begins to fail, and when it works again.
 func (j *Journal) report(err error) {
-	if err != nil {
+	failing := err != nil
+	if failing {
 		j.errors.Add(1)
 	}
-	if j.failing.Load() == (err != nil) || j.failing.Swap(err != nil) == (err != nil) {
+	if j.failing.Load() == failing || j.failing.Swap(failing) == failing {
 		return
 	}
-	if err != nil {
+	if failing {
 		j.cfg.Log.Error("the journal can't be written: if Oncegate restarts now, it may store retries again", zap.String("STATE_DIR", j.cfg.Dir), zap.Error(err))
 	} else {
 		j.cfg.Log.Info("the journal can be written again", zap.String("STATE_DIR", j.cfg.Dir))

@@ -101,11 +101,7 @@ func (m *memory) close() error {
 // cut gives back all room from a position on; mu is held.
 func (m *memory) cut(from int) error {
 	m.room = from
-	err := errors.Join(m.file.Truncate(int64(from)), m.file.Truncate(int64(len(m.all))))
-	if err != nil {
-		m.free = nil // there may be no file behind this memory any more
-	}
-	return err
+	return errors.Join(m.file.Truncate(int64(from)), m.file.Truncate(int64(len(m.all))))
 }
 
 var zeros [64 << 10]byte

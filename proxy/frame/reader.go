@@ -254,7 +254,7 @@ func (f *Reader) makeRoom(n int) {
 }
 
 func (f *Reader) newChunk(size int) *Chunk {
-	if f.Memory != nil {
+	if f.Memory != nil && f.raw != nil { // other connections hold a chunk while they are idle
 		if c := f.Memory(size); c != nil {
 			return c
 		}

@@ -160,5 +160,8 @@ func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error
 	if err != nil {
 		return 0, err
 	}
+	if code == kerr.DuplicateSequenceNumber.Code {
+		return unknownOffset, nil
+	}
 	return offset, kerr.ErrorForCode(code)
 }

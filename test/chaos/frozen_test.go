@@ -72,6 +72,9 @@ func TestFrozenBroker(t *testing.T) {
 	for i := range freezes {
 		send(2 * i) // so that all are connected
 		sending.Wait()
+		if i == 0 { // so that at least one freeze hits
+			k.Broker(1).Pause()
+		}
 		send(2*i + 1)
 		time.Sleep(rand.N(2 * time.Millisecond))
 		k.Broker(1).Pause()

@@ -20,6 +20,7 @@ import (
 type program struct {
 	name        string
 	sent, acked int
+	begun       chan struct{} // closed after some answers
 }
 
 func (p *program) run(addr, topic string) {
@@ -42,22 +43,36 @@ func (p *program) run(addr, topic string) {
 		if err != nil || raw.AnswerOf(r).Code != 0 {
 			return
 		}
-		p.acked++
+		if p.acked++; p.acked == 20 {
+			close(p.begun)
+		}
 	}
 }
 
 // killAmong starts programs, and kills Oncegate when strike has returned. It returns the programs.
-func killAmong(o *oncegate, topic string, count int, strike func()) (programs []*program) {
+func killAmong(o *oncegate, topic string, count int, strike func([]*program)) (programs []*program) {
 	var running sync.WaitGroup
 	for range count {
-		p := &program{name: fmt.Sprintf("p%d", rand.Uint64())}
+		p := &program{name: fmt.Sprintf("p%d", rand.Uint64()), begun: make(chan struct{})}
 		programs = append(programs, p)
 		running.Go(func() { p.run(fmt.Sprintf("127.0.0.1:%d", o.Port+2), topic) })
 	}
-	strike()
+	strike(programs)
 	o.Kill()
 	running.Wait()
 	return programs
+}
+
+// awaitBegun waits until all programs get answers.
+func awaitBegun(t *testing.T, programs []*program) {
+	t.Helper()
+	for _, p := range programs {
+		select {
+		case <-p.begun:
+		case <-time.After(limit):
+			t.Errorf("%s gets no answers", p.name)
+		}
+	}
 }
 
 // last is a value that no program sends.
@@ -68,15 +83,20 @@ const last = "last"
 func awaitSentAgain(t *testing.T, o *oncegate, topic string, programs []*program) {
 	t.Helper()
 	for _, p := range programs {
-		client, err := kgo.NewClient(kgo.SeedBrokers(o.Bootstrap()), kgo.ClientID(p.name), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0), kgo.RecordDeliveryTimeout(limit))
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(last)}).FirstErr()
-		client.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		writeLast(t, o, topic, p.name)
+	}
+}
+
+func writeLast(t *testing.T, o *oncegate, topic, clientID string) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(o.Bootstrap()), kgo.ClientID(clientID), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0), kgo.RecordDeliveryTimeout(limit))
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(last)}).FirstErr()
+	client.Close()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -135,9 +155,10 @@ func TestKilledWithFramesInFlight(t *testing.T) {
 				state = t.TempDir()
 			}
 			topic := newTopicOf(t, c, 1)
-			o := startOncegate(t, c.Bootstrap(), "127.0.0.1", "STATE_DIR="+state, "UPSTREAM_GIVE_UP=2m")
-			programs := killAmong(o, topic, 5, func() {
-				time.Sleep(3 * time.Second)
+			o := startOncegate(t, c.Bootstrap(), "127.0.0.1", "STATE_DIR="+state, "UPSTREAM_GIVE_UP=5m")
+			writeLast(t, o, topic, "first") // until the broker takes messages
+			programs := killAmong(o, topic, 5, func(all []*program) {
+				awaitBegun(t, all)
 				c.Broker(1).Pause()
 				time.Sleep(2 * time.Second)
 			})
@@ -163,10 +184,16 @@ func TestKilledAtEveryMoment(t *testing.T) {
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	c.Break(t, kafka.Plan(t, "seed=1 delay=30ms delay-ack=0.3"))
 	topic := newTopicOf(t, c, 1)
-	o := startOncegate(t, c.FaultyBootstrap(), "127.0.0.1", "STATE_DIR="+t.TempDir())
+	o := startOncegate(t, c.FaultyBootstrap(), "127.0.0.1", "STATE_DIR="+t.TempDir(), "UPSTREAM_GIVE_UP=5m")
+	writeLast(t, o, topic, "first") // until the broker takes messages
 	var programs []*program
-	for range 10 * *gateKills {
-		programs = append(programs, killAmong(o, topic, 4, func() { time.Sleep(rand.N(300 * time.Millisecond)) })...)
+	for left := 10 * *gateKills; left > 0; left-- {
+		programs = append(programs, killAmong(o, topic, 4, func(all []*program) {
+			if left == 1 {
+				awaitBegun(t, all)
+			}
+			time.Sleep(rand.N(300 * time.Millisecond))
+		})...)
 		o.Restart(t)
 	}
 	awaitSentAgain(t, o, topic, programs)
@@ -176,7 +203,7 @@ func TestKilledAtEveryMoment(t *testing.T) {
 	}
 	stored, _ := check(t, logOf(t, c, topic), programs)
 	t.Logf("%d kills: %d batches were acknowledged, and %d others are stored", 10**gateKills, acked, stored)
-	if acked == 0 || stored == 0 {
+	if acked == 0 || stored == 0 || !strings.Contains(o.Log(t), "restored batches from STATE_DIR") {
 		t.Error("the kills hit nothing in flight")
 	}
 }
