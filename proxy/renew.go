@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"net"
 	"sync"
 	"time"
@@ -146,8 +147,15 @@ func (s *session) awaitHandled(old net.Conn) {
 		return
 	}
 	s.mu.Unlock()
-	old.SetReadDeadline(time.Now().Add(s.proxy.cfg.GiveUp))
+	// A read deadline would not do: frame.Reader clears it between two frames.
+	giveUp := time.AfterFunc(s.proxy.cfg.GiveUp, func() { old.Close() })
+	defer giveUp.Stop()
 	half.CloseWrite()
+	if secured, ok := old.(*tls.Conn); ok { // Kafka can miss the end of TLS, so TCP has to end, too
+		if tcp, ok := secured.NetConn().(*net.TCPConn); ok {
+			tcp.CloseWrite()
+		}
+	}
 	s.mu.Lock()
 	for s.renewal.broken != old && s.ctx.Err() == nil {
 		s.awaitQuiet()

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"crypto/tls"
 	"io"
 	"net"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // theSession returns the only session, once it has an upstream connection.
@@ -172,6 +175,44 @@ func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
 			c.send(produceRequest(9, 0, plain(0, "b", 7)))
 			eventually(t, "both are handled", func() bool { return len(handled) == 2 })
 			expect(t, "order", <-handled+<-handled, "ab")
+		})
+	}
+}
+
+// After a message with acks=0, a renewal waits until the broker closes the old connection. Kafka
+// can miss the end of TLS, and then closes only at the end of TCP. A broker that hangs never
+// closes. In all cases the next message must be stored.
+func TestRenewalWithoutAcksEnds(t *testing.T) {
+	for name, peer := range map[string]struct {
+		giveUp time.Duration
+		linger func(*testing.T, net.Conn)
+	}{
+		"closes at the end of TLS": {time.Minute, func(*testing.T, net.Conn) {}},
+		"closes at the end of TCP": {time.Minute, func(_ *testing.T, c net.Conn) { io.Copy(io.Discard, c) }},
+		"never closes":             {50 * time.Millisecond, func(t *testing.T, _ net.Conn) { <-t.Context().Done() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ca, _, pair := writePair(t, t.TempDir(), "broker")
+			r := newRig(t, func(c *Config) {
+				c.Bootstrap = []string{listenBefore(t, c.Bootstrap[0], func(client, server net.Conn) {
+					secured := tls.Server(client, &tls.Config{Certificates: []tls.Certificate{pair}})
+					go io.Copy(secured, server)
+					io.Copy(server, secured)
+					peer.linger(t, client)
+				})}
+				c.Dialer = upstream.NewDialer(upstream.Config{TLS: &upstream.TLS{CAFile: ca}, DialTimeout: time.Minute, Log: c.Log})
+				c.GiveUp = peer.giveUp
+			})
+			r.addr = r.Addr().String()
+			c := r.dial(t)
+			end := func() int64 { return r.broker.PartitionInfo(testTopic, 0).HighWatermark }
+			c.send(produceRequest(9, 0, plain(0, "a", 7)))
+			eventually(t, "the first message is stored", func() bool { return end() == 1 })
+			s := r.theSession(t)
+			old := s.endsIn(time.Millisecond)
+			eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+			c.send(produceRequest(9, 0, plain(0, "b", 7)))
+			eventually(t, "the next message is stored", func() bool { return end() == 2 })
 		})
 	}
 }
