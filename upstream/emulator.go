@@ -47,6 +47,7 @@ type partition struct {
 	turn  chan struct{}
 	core  emulate.Partition
 	open  bool  // the core knows the end of the log
+	seen  int64 // when the core last learnt it
 	swept int64 // when idle producers were last forgotten
 }
 

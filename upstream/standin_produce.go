@@ -129,6 +129,10 @@ func reword(refusal sarama.KError) int16 {
 	return int16(sarama.ErrNotLeaderForPartition) // the client looks for the leader, and tries again
 }
 
+// staleEnd is after how many milliseconds the end of a log is asked for again. Others write to it,
+// too, and a search for a lost batch can only read so much.
+const staleEnd = 5000
+
 // decide asks the core about a batch, until there is a verdict or the log has to be searched again
 // later. An error may be a sarama.KError, which the client gets.
 func (s *standIn) decide(c *checked) (later time.Duration, err error) {
@@ -137,13 +141,17 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	if c.header.Transactional() {
 		return 0, sarama.ErrInvalidTxnState
 	}
-	if !c.part.open {
+	if !c.part.open || s.now() > c.part.seen+staleEnd {
 		end, err := log.offset(context.Background(), aConsumer, newest)
 		if err != nil {
 			return 0, err
 		}
-		core.Open(end, s.now())
-		c.part.open = true
+		if c.part.open {
+			core.Reached(end)
+		} else {
+			core.Open(end, s.now())
+		}
+		c.part.open, c.part.seen = true, s.now()
 	}
 	s.sweep(c.part)
 	for {
@@ -328,6 +336,7 @@ func (s *standIn) learn(batches []checked) {
 			c.part.core.Lost(c.batch, false, s.now())
 		case t.ErrorCode == 0 && t.BaseOffset >= 0:
 			c.part.core.Stored(c.batch, t.BaseOffset, s.now())
+			c.part.seen = s.now()
 		case !wire.NeverStored(t.ErrorCode):
 			c.part.core.Lost(c.batch, true, s.now())
 		}

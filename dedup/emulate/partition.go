@@ -106,6 +106,9 @@ type doubt struct {
 // Open must be called before the first batch is submitted. end is the log's end.
 func (p *Partition) Open(end, now int64) { p.end, p.opened = end, now }
 
+// Reached records where the log ends now. A search for a later batch begins there.
+func (p *Partition) Reached(end int64) { p.end = end }
+
 // Submit decides on a batch. isNew reports whether its producer can't have written to the partition
 // without p's knowledge.
 func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
