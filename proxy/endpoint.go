@@ -19,6 +19,7 @@ type endpoint struct {
 	proxy *Proxy
 	node  int32 // −1 for the bootstrap addresses
 	addr  atomic.Pointer[string]
+	spare int // the port, if the listener is a spare one; see spare.go
 	// pinned is set if addr is a bootstrap address, of which a redirected client has chosen this IP
 	// address.
 	pinned netip.AddrPort

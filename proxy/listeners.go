@@ -33,6 +33,7 @@ type listeners struct {
 	byNode map[int32]*brokerListener
 	ports  map[int]int32                // port → node id
 	routes map[netip.AddrPort]*endpoint // see route; nil after a change of the brokers
+	spares map[int]net.Listener         // by port; see spare.go
 	closed bool
 }
 
@@ -90,11 +91,18 @@ func (p *Proxy) Bootstrap() string {
 func (p *Proxy) Unbound() error { return p.listeners.unbound() }
 
 // update makes sure that each of these brokers has a listener. A broker that is gone keeps its
-// own: it may come back.
+// own: it may come back. An empty list means that only clients can ask for the brokers.
 func (l *listeners) update(brokers []upstream.Broker) {
+	if len(brokers) == 0 {
+		l.openSpares()
+		return
+	}
 	for _, b := range brokers {
 		l.ensure(b.ID, b.Addr)
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closeSpares()
 }
 
 // advertise returns the host and port that clients are told in place of a broker's own.
@@ -154,6 +162,10 @@ func (l *listeners) bind(b *brokerListener) {
 			l.proxy.log.Error("no port is left for a broker: raise BROKER_LISTEN_COUNT", zap.Int32("broker", node), zap.Int("BROKER_LISTEN_COUNT", l.proxy.cfg.BrokerCount))
 		})
 		return
+	}
+	if spare := l.spares[b.port]; spare != nil {
+		spare.Close()
+		delete(l.spares, b.port)
 	}
 	addr := net.JoinHostPort(l.host, strconv.Itoa(b.port))
 	listener, err := l.proxy.cfg.Network(addr)
@@ -220,7 +232,8 @@ func (l *listeners) own(addr net.Addr) bool {
 			return true
 		}
 	}
-	return false
+	spare := l.spares[to.Port]
+	return spare != nil && isAt(spare, to)
 }
 
 // isAt reports whether a listener accepts connections to an address of this machine.
@@ -246,6 +259,7 @@ func (l *listeners) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
+	l.closeSpares()
 	l.bootstrap.Close()
 	if l.ipv6 != nil {
 		l.ipv6.Close()

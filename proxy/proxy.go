@@ -285,6 +285,8 @@ func (p *Proxy) lookAfterSessions() {
 			s.log().Debug("closed an idle client connection")
 			s.stopped = true
 			s.reader.in.Stop() // requests that have arrived are still handled
+		case s.isAstray():
+			s.reader.in.Stop()
 		}
 		if told > 0 {
 			s.forgetArrived()

@@ -115,4 +115,6 @@ func (s *answers) observe(p *pending, body []byte) {
 		}
 	}
 	s.proxy.cfg.Cluster.Observe(brokers)
+	// Ports are given out by ascending id, so that they are the same in each Oncegate.
+	s.proxy.listeners.update(s.proxy.cfg.Cluster.Brokers())
 }

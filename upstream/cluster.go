@@ -69,8 +69,8 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 }
 
 // Subscribe sets a function that gets the list of brokers, by ascending id, whenever a broker
-// was added, removed or got another address. It is not called concurrently. Subscribe must be
-// called before Run.
+// was added, removed or got another address. It gets an empty list when the cluster turns out to be
+// Guarded. It is not called concurrently. Subscribe must be called before Run.
 func (c *Cluster) Subscribe(f func([]Broker)) { c.onChange = f }
 
 // OnTopics sets a function that gets the ids of topics (KIP-516), so that a topic that was

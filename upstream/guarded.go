@@ -46,6 +46,9 @@ func (c *Cluster) becomeGuarded() bool {
 	c.guarded.Store(true)
 	c.cfg.Log.Info("the brokers ask for SASL, and UPSTREAM_SASL_MECHANISM is not set: clients log in to the brokers themselves, so Oncegate can't repair broken connections",
 		zap.String("offered", strings.Join(offered, ", ")))
+	if c.onChange != nil {
+		c.onChange(nil)
+	}
 	return true
 }
 

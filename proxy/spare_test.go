@@ -1,0 +1,43 @@
+package proxy
+
+import (
+	"net"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Clients log in themselves, and Oncegate has just been started. A client that knows only a broker's
+// port gets in, without asking the bootstrap address again.
+func TestBrokersPortBeforeAnyBootstrap(t *testing.T) {
+	broker := guarded(t, users()...)
+	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.BrokerCount = 2 })
+	c := r.as(t, "alice", "apple")
+	told := c.ask(kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Brokers[0]
+	expect(t, "address", joinHostPort(told.Host, told.Port), r.addr)
+	c.mustBeClosed() // it may have led to another broker
+	r.as(t, "alice", "apple")
+	expect(t, "brokers without a listener", r.Unbound(), nil)
+	if conn, err := net.Dial("tcp", joinHostPort(told.Host, told.Port+1)); err == nil {
+		conn.Close()
+		t.Error("a port without a broker is still open")
+	}
+}
+
+// Kafka names its brokers in any order. Those with high ids get the same ports in each Oncegate.
+func TestPortsDontDependOnTheOrderOfBrokers(t *testing.T) {
+	for _, ids := range [][]int32{{1001, 1002}, {1002, 1001}} {
+		r, _ := passingRig(t, func(c *Config) { c.BrokerCount = 2 })
+		c := r.dial(t).as("alice", "apple")
+		r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			resp := req.ResponseKind().(*kmsg.MetadataResponse)
+			for _, id := range ids {
+				resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "127.0.0.1", Port: id})
+			}
+			return resp, nil, true
+		})
+		c.ask(kmsg.NewPtrMetadataRequest())
+		expect(t, "port of 1001", r.Brokers()[0].Port, r.cfg.BrokerBase+1)
+	}
+}
