@@ -461,15 +461,7 @@ func TestRefusalWithoutAcksIsTold(t *testing.T) {
 // holds. The records must be stored, and the client must not have to wait.
 func TestLogThatCannotBeRead(t *testing.T) {
 	r := errorRig(t, 7, true)
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		topic, part := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-		topic.Topic, part.ErrorCode = testTopic, 29
-		topic.Partitions = append(topic.Partitions, part)
-		resp.Topics = append(resp.Topics, topic)
-		return resp, nil, true
-	})
+	r.forbidReading()
 	c := r.dial(t)
 	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
 	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 2}})
