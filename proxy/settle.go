@@ -107,5 +107,8 @@ func (s *answers) acknowledge(p *pending, i int, offset int64) {
 			return
 		}
 	}
-	s.proxy.receipts.Acknowledge(st.Place, sent, offset)
+	s.mu.Lock()
+	claims := st.Claims
+	s.mu.Unlock()
+	s.proxy.receipts.Acknowledge(st.Place, sent, offset, claims...)
 }

@@ -187,8 +187,8 @@ func (c Claim) record() *Record { return &c.Copy.Records[c.At] }
 
 // Acknowledge records that a client is about to get a success for a batch that was stored at
 // this offset. It is for batches that were not submitted, because nothing was open when they
-// came.
-func (t *Table) Acknowledge(at Place, batch []Record, offset int64) {
+// came. It spares what the batch has claimed: the client may still miss the success.
+func (t *Table) Acknowledge(at Place, batch []Record, offset int64, claims ...Claim) {
 	p := t.places[at]
 	if p == nil {
 		return
@@ -197,7 +197,7 @@ func (t *Table) Acknowledge(at Place, batch []Record, offset int64) {
 	for i, r := range batch {
 		written[r.Key] = write{sum: r.Sum, at: offset + int64(i)}
 	}
-	t.supersede(p, written, nil)
+	t.supersede(p, written, claims)
 }
 
 // Replace records that a client writes a batch that is not submitted, such as one with a producer

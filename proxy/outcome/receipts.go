@@ -143,8 +143,8 @@ func (r *Receipts) Replace(at stamp.Place, batch []stamp.Record) {
 }
 
 // Acknowledge ends the receipts for older values of the keys in a batch that is stored at offset.
-func (r *Receipts) Acknowledge(at stamp.Place, batch []stamp.Record, offset int64) {
-	r.change(func(t *stamp.Table) { t.Acknowledge(at, batch, offset) })
+func (r *Receipts) Acknowledge(at stamp.Place, batch []stamp.Record, offset int64, claims ...stamp.Claim) {
+	r.change(func(t *stamp.Table) { t.Acknowledge(at, batch, offset, claims...) })
 }
 
 // Answered records a broker's answer for a batch, or that its connection broke.
