@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"hash/fnv"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -19,6 +21,9 @@ import (
 // cluster keep its topics.
 type topics struct {
 	cluster atomic.Pointer[string] // the cluster's id; nil while unknown
+	// restored holds the clusters of the topics without an id that an earlier process has left, as
+	// digests. It does not change once clients are served.
+	restored []uint64
 
 	mu     sync.RWMutex
 	byName map[string]topic
@@ -57,10 +62,23 @@ func newTopics() *topics {
 // belongTo reports whether these topics belong to the cluster with this id. If their cluster
 // isn't known yet, it is this one. Clusters before Kafka 0.10.1 have no id.
 func (t *topics) belongTo(id string) bool {
+	if id != "" && slices.ContainsFunc(t.restored, func(sum uint64) bool { return sum != clusterSum(id) }) {
+		return false
+	}
 	if id == "" || t.cluster.CompareAndSwap(nil, &id) {
 		return true
 	}
 	return *t.cluster.Load() == id
+}
+
+// clusterSum returns a digest of a cluster's id, 0 if that is unknown.
+func clusterSum(id string) uint64 {
+	if id == "" {
+		return 0
+	}
+	h := fnv.New64a()
+	h.Write([]byte(id))
+	return h.Sum64()
 }
 
 // clusterID returns the id of the cluster, "" while it is unknown.
@@ -218,14 +236,22 @@ func (t *topics) describe(name []byte, id [16]byte) outcome.Topic {
 	if len(name) == 0 {
 		return outcome.Topic{Name: t.byID[id].name, ID: id}
 	}
-	if known, ok := t.byName[string(name)]; ok {
-		return outcome.Topic{Name: t.live[known.handle], ID: known.id}
+	known, ok := t.byName[string(name)]
+	topic := outcome.Topic{Name: t.live[known.handle], ID: known.id}
+	if !ok {
+		topic.Name = string(name)
 	}
-	return outcome.Topic{Name: string(name)}
+	if topic.ID == [16]byte{} {
+		topic.Cluster = clusterSum(t.clusterID())
+	}
+	return topic
 }
 
 // restore returns the handle of a topic that an earlier process has described.
 func (t *topics) restore(topic outcome.Topic) uint32 {
+	if topic.Cluster != 0 && !slices.Contains(t.restored, topic.Cluster) {
+		t.restored = append(t.restored, topic.Cluster)
+	}
 	t.learn(topic.Name, topic.ID)
 	return t.handle([]byte(topic.Name), topic.ID)
 }
@@ -270,6 +296,6 @@ func (p *Proxy) noteCluster(id string) {
 	next.cluster.Store(&id)
 	p.cfg.Cluster.Move(id)
 	if p.topics.CompareAndSwap(before, next) {
-		p.log.Warn("the addresses in UPSTREAM_BROKERS now lead to another cluster; nothing that is known of the previous one is used there", zap.String("cluster_id", id), zap.String("before", *before.cluster.Load()))
+		p.log.Warn("the addresses in UPSTREAM_BROKERS now lead to another cluster; nothing that is known of the previous one is used there", zap.String("cluster_id", id), zap.String("before", before.clusterID()))
 	}
 }

@@ -20,7 +20,7 @@ import (
 //	32  seed        uint64, the secret for digests
 //	40  boot        uint32, the checksum of the id of the machine's start (see bootID)
 //
-// Then come the notes, 368 bytes each:
+// Then come the notes, 376 bytes each:
 //
 //	  0  state       uint32, see below
 //	  4  sum         uint32, the checksum of the bytes from 24 on
@@ -38,6 +38,7 @@ import (
 //	 84  client      16 bytes, a digest that names the client
 //	100  topicID     16 bytes, 0 if unknown
 //	116  topic       252 bytes, the name, filled up with zeros
+//	368  cluster     uint64, a digest of the cluster's id if topicID is 0; 0 if unknown
 //
 // The rest of the file holds the data. For a batch in flight, that is the batch as it is sent to
 // the broker, with Kafka's own checksum. For a batch whose client has missed the success, it is 24
@@ -47,7 +48,7 @@ import (
 // A process may be killed between any two writes. So the state is written last when a note is made,
 // and first when it is removed. A note that replaces another one gets the same order. If both are
 // found, they say the same, and only one is used.
-const version = 4
+const version = 5
 
 // The states of a note. They differ in many bits, so that damage doesn't turn one into another.
 const (
@@ -94,6 +95,7 @@ type Batch struct {
 	Client    [16]byte
 	TopicID   [16]byte
 	Topic     [252]byte
+	Cluster   uint64
 }
 
 func noteAt(i uint64) int { return headerBytes + int(i)*noteBytes }

@@ -271,7 +271,7 @@ func TestCloseErases(t *testing.T) {
 func TestLayout(t *testing.T) {
 	var n note
 	got := []uintptr{unsafe.Offsetof(n.order), unsafe.Offsetof(n.At), unsafe.Offsetof(n.Partition), unsafe.Offsetof(n.Topic), unsafe.Sizeof(n)}
-	if want := []uintptr{24, 56, 80, 116, 368}; !slices.Equal(got, want) {
+	if want := []uintptr{24, 56, 80, 116, 376}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
@@ -317,7 +317,7 @@ func TestOtherVersionIsRefused(t *testing.T) {
 	if err := os.WriteFile(fileName(older, 1), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for dir, theirs := range map[string]int{dir: version + 1, older: version - 1} {
+	for dir, theirs := range map[string]int{dir: version + 1, older: 3} {
 		if _, err := Open(configOf(dir, zap.NewNop())); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("version %d", theirs)) {
 			t.Errorf("error %v", err)
 		}

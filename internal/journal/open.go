@@ -28,7 +28,7 @@ func (e errVersion) Error() string {
 // new one.
 func (j *Journal) open() error {
 	if older, err := fileNumbers(j.cfg.Dir); err != nil || len(older) > 0 {
-		return cmp.Or(err, error(errVersion{version - 1, version}))
+		return cmp.Or(err, error(errVersion{3, version}))
 	}
 	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, "inflight"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -9,15 +9,16 @@ import (
 // The journal must never say that a record is open when its client may have a success for it.
 // After a restart, the record would pay for a second success.
 
-// Topic names a topic for the next process, which has other handles. One of the fields may be
+// Topic names a topic for the next process, which has other handles. Its name or its id may be
 // unknown.
 type Topic struct {
-	Name string
-	ID   [16]byte
+	Name    string
+	ID      [16]byte
+	Cluster uint64 // a digest of the cluster's id, if ID is unknown
 }
 
 func describe(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journal.Batch {
-	b := journal.Batch{At: now, Slot: slot, Partition: at.Partition, TopicID: topic.ID}
+	b := journal.Batch{At: now, Slot: slot, Partition: at.Partition, TopicID: topic.ID, Cluster: topic.Cluster}
 	copy(b.Client[:], at.Client)
 	copy(b.Topic[:], topic.Name)
 	return b

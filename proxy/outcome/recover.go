@@ -30,7 +30,7 @@ func (r *Receipts) Recover(handle func(Topic) uint32) Left {
 	}
 	left := make(Left)
 	for _, n := range r.cfg.Journal.Left {
-		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID}
+		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID, n.Cluster}
 		at := stamp.Place{Client: string(n.Client[:]), Topic: handle(topic), Partition: n.Partition}
 		if r.cfg.Dialer != nil {
 			r.cfg.Dialer.Left(n.Slot.ProducerID, topic.Name, n.Partition, firstTimestamp(n))
