@@ -16,7 +16,7 @@ type small struct {
 	name                       string
 	programs                   []string
 	faults, ends, boots, backs int
-	sweeps                     int
+	sweeps, moves              int
 	inTurn, slow               bool
 	bug                        bug
 }
@@ -24,7 +24,7 @@ type small struct {
 func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
-	w.sweeps, w.slow = s.sweeps, s.slow
+	w.sweeps, w.moves, w.slow = s.sweeps, s.moves, s.slow
 	return w
 }
 
@@ -42,6 +42,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "two records, grouped anew", programs: []string{"a b", "a"}, faults: 1, ends: 1, backs: 1},
 		{name: "values of a key", programs: []string{"k:1", "k:2", "k:1"}, faults: 1, ends: 1, inTurn: true},
 		{name: "restart", programs: []string{"a", "a"}, faults: 1, ends: 1, boots: 1},
+		{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 	}
 	most := 8000
 	if *full {
@@ -52,6 +53,7 @@ func TestModelCheck(t *testing.T) {
 			{name: "two equal records", programs: []string{"a a", "a"}, faults: 2, ends: 1},
 			{name: "values of a key", programs: []string{"k:1", "k:2", "k:1"}, faults: 2, ends: 2, inTurn: true},
 			{name: "restart", programs: []string{"a", "a", "a"}, faults: 1, ends: 1, boots: 1},
+			{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 		}
 		most = 300_000
 	}
@@ -97,10 +99,14 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"out of order is taken for stored":                    errorIsStored,
 		"an unknown batch is written into a new slot":         newSlot,
 		"a receipt outlives a newer value of its key":         oldValueStays,
+		"a copy counts in another cluster":                    copiesMove,
 	} {
 		s := small{programs: []string{"a b", "a", "a"}, faults: 1, ends: 2, bug: b}
 		if b == oldValueStays {
 			s.programs, s.inTurn = []string{"k:1", "k:2", "k:1"}, true
+		}
+		if b == copiesMove {
+			s.moves = 1
 		}
 		r := s.check(200_000)
 		if r.Fault == "" {

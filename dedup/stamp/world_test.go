@@ -21,6 +21,8 @@ type world struct {
 	faults int        // left: errors of the broker, broken connections
 	ends   int        // left: connections that end before the process has read its success
 	boots  int        // restarts of Oncegate left
+	moves  int        // left: the addresses lead to another cluster
+	topic  uint32     // the handle of the topic in this cluster
 	backs  int        // left: requests that are not sent after all
 	sweeps int        // left: copies that are too old, or too many
 	slow   bool       // other things may happen while Oncegate asks for the topic or reads the log
@@ -79,6 +81,7 @@ const (
 	errorIsStored      // "out of order" from the broker is taken for "stored"
 	newSlot            // the retry of a batch in an unknown state gets a new slot
 	oldValueStays      // a receipt stays when another value of its key is written
+	copiesMove         // the copies in one cluster count in the next one
 )
 
 func newWorld(programs ...string) *world {
@@ -121,7 +124,10 @@ func (w *world) actions() (all []model.Action) {
 		})
 	}
 	if w.boots > 0 {
-		add("Oncegate restarts", w.restart)
+		add("Oncegate restarts", func() { w.boots--; w.restart() })
+	}
+	if w.moves > 0 {
+		add("the addresses lead to another cluster", w.move)
 	}
 	for n, c := range w.table.oldest {
 		if w.sweeps > 0 && !c.gone {
@@ -152,7 +158,7 @@ func (w *world) sends(i int, p *process, add func(string, func())) {
 		some := left[:n]
 		add(fmt.Sprintf("process %d sends %v", i, pick(p.words, some)), func() {
 			p.tries++
-			p.req = &request{Batch: Batch{Place: Place{Client: "app"}}, proc: i, which: some}
+			p.req = &request{Batch: Batch{Place: Place{Client: "app", Topic: w.topic}}, proc: i, which: some}
 			for _, r := range some {
 				record := parse(p.words[r])
 				if w.bug == oldValueStays {
@@ -402,7 +408,6 @@ func (w *world) end(r *request, told bool) {
 // restart restarts Oncegate with what its journal holds: all copies stay open, except those
 // whose success was about to be sent.
 func (w *world) restart() {
-	w.boots--
 	for _, r := range w.late {
 		if r.filling != nil {
 			w.table.Filled(*r.filling, Unknown, -1)
@@ -440,6 +445,26 @@ func (w *world) restart() {
 		}
 	}
 	w.resubmit()
+}
+
+// move puts an empty cluster behind Oncegate, which gives out the same producer ids again. All
+// connections end. The log keeps only the copies that have paid for a success, so each further
+// success needs a copy in the new cluster.
+func (w *world) move() {
+	w.moves--
+	w.restart()
+	w.log, w.strays, w.ids, w.unread = nil, nil, 0, 0
+	clear(w.slots)
+	for _, p := range w.procs {
+		for i, word := range p.words {
+			if p.acked[i] {
+				w.log = append(w.log, plain(word))
+			}
+		}
+	}
+	if w.bug != copiesMove {
+		w.topic++
+	}
 }
 
 // count returns how often each content is stored, and how often it occurs among the records
@@ -490,7 +515,7 @@ func (w *world) fault() string {
 // key returns a text that is different for different states.
 func (w *world) key() string {
 	var b strings.Builder
-	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.backs, w.sweeps, w.unread, w.landed)
+	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.moves, w.backs, w.sweeps, w.unread, w.landed)
 	copies := func(c *Copy) int { return slices.Index(w.table.oldest, c) }
 	say := func(r *request) {
 		if r == nil {
@@ -519,7 +544,7 @@ func (w *world) key() string {
 	}
 	for _, c := range w.table.oldest {
 		if !c.gone {
-			fmt.Fprint(&b, "c", copies(c), c.State, c.Offset, c.spent, c.again, c.refilled, c.partly, c.unsure, c.rank, c.follows, c.Slot, len(c.Records), w.slots[c.Slot])
+			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.spent, c.again, c.refilled, c.partly, c.unsure, c.rank, c.follows, c.Slot, len(c.Records), w.slots[c.Slot])
 		}
 	}
 	return b.String()
