@@ -217,6 +217,9 @@ func (s *session) resumable() (deadline time.Time, ok bool) {
 			oldest = p.since
 		}
 	}
+	if oldest == 0 { // nothing was written yet
+		oldest = s.pending.at(0).since
+	}
 	return s.proxy.started.Add(time.Duration(oldest)).Add(s.proxy.cfg.GiveUp), true
 }
 

@@ -75,9 +75,14 @@ func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*logR
 
 // offsetSince is like Cluster.offsetSince, but asks through r.
 func (r *logReader) offsetSince(ctx context.Context, since time.Time) (int64, error) {
+	// The end comes first: a batch may be stored between the two questions.
+	end, err := r.offset(ctx, aConsumer, newest)
+	if err != nil {
+		return 0, err
+	}
 	offset, err := r.offset(ctx, aConsumer, max(0, since.UnixMilli()))
 	if err == nil && offset < 0 {
-		offset, err = r.offset(ctx, aConsumer, newest)
+		offset = end
 	}
 	return offset, err
 }

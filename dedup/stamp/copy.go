@@ -129,7 +129,7 @@ type Claim struct {
 
 // Offset returns the offset of the claimed record, −1 if it is not known.
 func (c Claim) Offset() int64 {
-	if c.Copy.Offset < 0 {
+	if c.Copy.State != Stored || c.Copy.Offset < 0 {
 		return -1
 	}
 	if c.Copy.rank != nil {
