@@ -302,7 +302,8 @@ func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 	expect(t, "warnings", r.logs.FilterMessage(text).FilterLevelExact(zap.WarnLevel).Len(), 1)
 }
 
-// If the broker stays silent for too long, the client gets a retriable error, never a success.
+// If the broker stays silent for too long, an idempotent client only sees its connection end.
+// TestLeaderDiesBeforeItAnswers says why.
 func TestSilentUpstreamIsGivenUp(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) }) // once the broker is closed
@@ -314,7 +315,8 @@ func TestSilentUpstreamIsGivenUp(t *testing.T) {
 		r.broker.SleepControl(func() { <-release })
 		return nil, nil, false
 	})
-	expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1})), []answerOf{{0, 7, -1}})
+	c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
+	c.sendQuietly(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})) // it waits for the first
 	c.mustBeClosed()
 }
 

@@ -166,7 +166,7 @@ func (s *answers) resume(up net.Conn, cause error) bool {
 				return false
 			}
 			s.proxy.stats.GaveUp.Add(1)
-			s.log().Warn("gave up on unanswered requests; the client gets a retriable error", zap.Duration("after", s.proxy.cfg.GiveUp))
+			s.log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", s.proxy.cfg.GiveUp))
 			s.answerAll(codeRequestTimedOut)
 			return false
 		}
@@ -334,7 +334,7 @@ func (s *answers) leaderMoved() bool {
 // answerAll answers the unanswered Produce requests at the head of the queue with a retriable
 // error. Nobody knows whether their batches are stored.
 //
-// An idempotent client could take NOT_LEADER_OR_FOLLOWER for "not stored", and use the sequences
+// An idempotent client could take any error for "not stored", and use the sequences
 // for other records. So it only sees its connection end, as without Oncegate.
 func (s *answers) answerAll(code int16) {
 	for {
@@ -348,7 +348,7 @@ func (s *answers) answerAll(code int16) {
 		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
 			break
 		}
-		if code == codeNotLeader && p.hasOwnSequences() {
+		if p.hasOwnSequences() {
 			break
 		}
 		s.lose(p)

@@ -8,7 +8,7 @@ import "time"
 type Config struct {
 	UpstreamBrokers     Addresses     `env:"UPSTREAM_BROKERS" doc:"bootstrap addresses of the Kafka cluster; required"`
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
-	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"if a broker stops answering: how long Oncegate tries again before the client gets a retriable error; keep it below the clients' request timeout"`
+	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"if a broker stops answering: how long Oncegate tries again before the client has to send again itself; keep it below the clients' request timeout"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
 	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"who checks the sequences of producers: broker: Kafka; none: Kafka can't, so Oncegate does it, see docs/emulate.md; auto: Oncegate finds out at its first connection"`
 	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"for Kafka without idempotence: what to do with a batch if nobody can tell whether it is stored: resend: write it again, perhaps twice; fail: the client gets an error that it doesn't retry"`

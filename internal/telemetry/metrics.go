@@ -215,7 +215,7 @@ var metrics = []metric{
 	},
 	{
 		name: "upstream_gave_up_total", kind: counter,
-		help:   "Times that Oncegate gave up sending again, and the client got a retriable error.",
+		help:   "Times that Oncegate gave up sending again, and closed the client's connection.",
 		values: one(func(r *reading) uint64 { return r.stats.GaveUp.Load() }),
 	},
 	{

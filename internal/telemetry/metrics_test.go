@@ -124,7 +124,7 @@ func broken(r *rig) {
 	r.produce(c, batch(pid, 2, "c"))
 	r.produce(c, batch(pid, 2, "c"))
 	r.hangUp(1000)
-	r.produce(c, batch(pid, 3, "d"))
+	r.produce(c, batch(-1, 0, "d")) // with a producer id, it would get no answer
 	r.want("oncegate_upstream_gave_up_total", 1)
 	r.want(`oncegate_errors_total{client_id="ledger",code="REQUEST_TIMED_OUT"}`, 1)
 }
