@@ -103,7 +103,7 @@ func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
 				leader.silent.Store(true)
 				c.send(r.byID(produceRequest(version, -1, testBatch{pid: pid, count: 1})))
 				eventually(t, "Oncegate waits for the broker", func() bool {
-					return way == "direct" || r.sum(func(s *session) int { return s.pending.size - s.renewal.unwritten }) > 0
+					return way == "direct" || r.unanswered() > 0
 				})
 				expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
 				leader.die()

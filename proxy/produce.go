@@ -132,8 +132,8 @@ func sequenced(part *wire.ProducePartition) bool {
 	return part.Problem == wire.BatchOK && part.Batch.ProducerID >= 0 && part.Batch.BaseSequence >= 0 && !part.Batch.Control()
 }
 
-// track gets a verdict on every batch that came with a sequence. A batch that has to wait for
-// its producer's first one does not hold up the others of the request.
+// track gets a verdict on every batch that came with a sequence. If one of them has to wait for
+// its producer's first batch of that partition, the whole request waits.
 func (s *requests) track(p *pending) error {
 	leader := s.endpoint.leader.Load()
 	var topic topicHandle

@@ -154,20 +154,32 @@ func TestFirstBatchIsTooLarge(t *testing.T) {
 	}
 }
 
-// A batch that waits for its producer's first one does not block the others of its request.
-func TestWaitingBatchDoesNotBlockOthers(t *testing.T) {
-	r := newRig(t)
+// A request waits as a whole behind its producer's first batch for one of its partitions. Once
+// the first batches are answered, nothing waits.
+func TestOnlyFirstBatchesAreWaitedFor(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	c := r.dial(t)
-	known, fresh := c.producerID(), c.producerID()
-	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: known, count: 1}))
+	both := func(first int32) *kmsg.ProduceRequest {
+		return produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}, testBatch{partition: 1, pid: 7, first: first, count: 1})
+	}
+	c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))
 	release := make(chan struct{})
 	r.holdProduce(release)
-	first := produceRequest(9, -1, testBatch{partition: 1, pid: fresh, count: 1})
-	both := produceRequest(9, -1, testBatch{partition: 0, pid: known, first: 1, count: 1}, testBatch{partition: 1, pid: fresh, first: 1, count: 1})
-	ids := []int32{c.send(first), c.send(both)}
+	first := produceRequest(9, -1, testBatch{partition: 1, pid: 7, count: 1})
+	ids := []int32{c.send(first), c.send(both(1))}
+	eventually(t, "the request waits", func() bool { return r.Stats().Waits.Load() > 0 })
+	expect(t, "requests in flight", r.unanswered(), 1)
 	close(release)
-	expect(t, "first", answersOf(c.receive(first, ids[0])), []answerOf{{1, 0, 0}})
-	expect(t, "both", answersOf(c.receive(both, ids[1])), []answerOf{{0, 0, 1}, {1, 0, 1}})
+	c.receive(first, ids[0])
+	expect(t, "both", answersOf(c.receive(both(1), ids[1])), []answerOf{{0, 0, 1}, {1, 0, 1}})
+
+	release = make(chan struct{})
+	defer close(release)
+	r.holdProduce(release)
+	for i := range int32(5) {
+		c.send(both(2 + i))
+	}
+	eventually(t, "five requests are in flight at once", func() bool { return r.unanswered() == 5 })
 }
 
 // Oncegate's own answers keep the order of the requests.

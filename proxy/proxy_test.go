@@ -137,6 +137,11 @@ func (r *rig) sum(of func(*session) int) (n int) {
 	return n
 }
 
+// unanswered returns how many requests were written upstream and have no answer.
+func (r *rig) unanswered() int {
+	return r.sum(func(s *session) int { return s.pending.size - s.renewal.unwritten })
+}
+
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for range 2000 {
