@@ -183,16 +183,17 @@ func (l *lane) produce(ctx context.Context, topic string, stop <-chan struct{}) 
 }
 
 // figures counts what happened to the records of some lanes. copies have the same producer
-// epoch as the first ones. Copies with new numbers are the client's own: renumbered says how
-// often a client has changed its numbers.
+// epoch as the first ones. renumbered says how often a client has changed its numbers, and
+// renumberedCopies how many copies it has made that way. These are only printed: by chance the
+// control often has none (see ownRenumbered), and one change can copy all records in flight.
 //
 // skipped are the records that Kafka has passed over. A broker that doesn't know a producer
 // accepts any sequence. So after the refusal of its first batch, the second one can be stored
 // first (KAFKA-15591), and librdkafka then takes both for stored. Oncegate prevents this.
-type figures struct{ sent, acked, failed, unanswered, copies, renumbered, skipped, lost, reordered int64 }
+type figures struct{ sent, acked, failed, unanswered, copies, renumbered, renumberedCopies, skipped, lost, reordered int64 }
 
 func (f figures) String() string {
-	return fmt.Sprintf("%d sent, %d failed, %d unanswered, %d duplicates, renumbered %d times, %d skipped by Kafka, %d lost otherwise, %d out of order", f.sent, f.failed, f.unanswered, f.copies, f.renumbered, f.skipped, f.lost, f.reordered)
+	return fmt.Sprintf("%d sent, %d failed, %d unanswered, %d duplicates, renumbered %d times with %d more duplicates, %d skipped by Kafka, %d lost otherwise, %d out of order", f.sent, f.failed, f.unanswered, f.copies, f.renumbered, f.renumberedCopies, f.skipped, f.lost, f.reordered)
 }
 
 // worseThan reports whether more went wrong than in the control, or whether less than half as
@@ -244,6 +245,7 @@ func sum(t *testing.T, log []audit.Entry, lanes []*lane, prefix string) (f figur
 			t.Fatal(err)
 		}
 		stored := make(map[numbers]map[string]bool)
+		seen := make(map[string]bool)                    // with any numbers
 		skipped, begun := int64(0), make(map[int32]bool) // partitions
 		for _, e := range log {
 			checker.Add(e)
@@ -260,7 +262,10 @@ func sum(t *testing.T, log []audit.Entry, lanes []*lane, prefix string) (f figur
 			}
 			if stored[n][string(e.Value)] {
 				f.copies++
+			} else if seen[string(e.Value)] {
+				f.renumberedCopies++
 			}
+			seen[string(e.Value)] = true
 			stored[n][string(e.Value)] = true
 		}
 		f.renumbered += int64(max(0, len(stored)-1))
