@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -44,6 +45,53 @@ func TestSecondBatchComesFirst(t *testing.T) {
 			expect(t, "the second batch", send(1), codeRequestTimedOut)
 			expect(t, "the first batch", send(0), 0)
 			expect(t, "the second batch again", send(1), 0)
+		})
+	}
+}
+
+// One partition of a request has moved away, so the broker can't tell anything about it. The
+// batches of the other partition are stored all the same, in their order.
+func TestOnePartitionCannotBeVerified(t *testing.T) {
+	for name, before := range map[string]func(*rig, *testing.T) *testClient{"unknown producer": (*rig).direct, "known producer": (*rig).dial} {
+		t.Run(name, func(t *testing.T) {
+			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(2, testTopic))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(broker.Close)
+			move := func(partition, to int32) { expect(t, "move", broker.MoveTopicPartition(testTopic, partition, to), nil) }
+			batch := func(partition, first int32) testBatch {
+				return testBatch{partition: partition, pid: 7, first: first, count: 1}
+			}
+			move(0, 0)
+			move(1, 0)
+			r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.BrokerCount = 2 })
+			c := before(r, t)
+			c.produce(produceRequest(9, -1, batch(0, 0), batch(1, 0)))
+			c.produce(produceRequest(9, -1, batch(0, 1)))
+			c.conn.Close()
+			eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+			move(0, 1)
+			broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				broker.KeepControl() // kfake itself would not list the producer
+				resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
+				resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{
+					{ErrorCode: codeNotLeader},
+					{Partition: 1, ActiveProducers: []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{{ProducerID: 7}}},
+				}}}
+				return resp, nil, true
+			})
+			c = r.dial(t)
+			for i := range int32(2) { // the first one is a retry for partition 0
+				got := c.produce(produceRequest(9, -1, batch(0, i+1), batch(1, i+1)))
+				expect(t, "the client may try again", kerr.IsRetriable(kerr.ErrorForCode(got[0].code)), true)
+				expect(t, "the other partition", got[1], answerOf{1, 0, int64(i + 1)})
+			}
+			move(0, 0)
+			for i := range int32(2) {
+				got := c.produce(produceRequest(9, -1, batch(0, i+1), batch(1, i+3)))
+				expect(t, "it is back", got, []answerOf{{0, 0, int64(i + 1)}, {1, 0, int64(i + 3)}})
+			}
 		})
 	}
 }

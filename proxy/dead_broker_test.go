@@ -14,9 +14,10 @@ import (
 // mortal is the listener of a broker that can lose its answers, and die.
 type mortal struct {
 	net.Listener
-	silent atomic.Bool
-	dead   atomic.Bool
-	conns  sync.Map
+	silent   atomic.Bool
+	dead     atomic.Bool
+	conns    sync.Map
+	accepted atomic.Int32
 }
 
 type mortalConn struct {
@@ -29,6 +30,7 @@ func (m *mortal) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.accepted.Add(1)
 	if m.conns.Store(conn, nil); m.dead.Load() {
 		conn.Close()
 	}
@@ -132,4 +134,50 @@ func TestSecondCopyIsRefused(t *testing.T) {
 	s.up.mu.Unlock()
 	c.mustBeClosed()
 	expect(t, "a batch that is sent once", r.dial(t).produce(req)[0].code, codeNotLeader)
+}
+
+// Oncegate has given up on five batches without a producer id. Their retries go over the client's
+// next connection, each one once. New messages are all in flight at once, whether the retries have
+// come or not.
+func TestClientGoesOnAfterGiveUp(t *testing.T) {
+	for name, retries := range map[string]string{"with retries": "abcde", "without": ""} {
+		t.Run(name, func(t *testing.T) {
+			r, leader := newMortalRig(t)
+			c := r.dial(t)
+			message := func(letter rune) *kmsg.ProduceRequest { return produceRequest(9, 1, plain(0, string(letter), 7)) }
+			storeUnanswered := func(letters string, end int64) {
+				leader.silent.Store(true)
+				for _, letter := range letters {
+					c.send(message(letter))
+				}
+				eventually(t, letters+" are stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == end })
+			}
+			giveUp := func() { // as lookAfterSessions does
+				s := r.theSession(t)
+				s.gaveUp.Store(true)
+				s.upstream().Close()
+				for id := c.next - 4; id <= c.next; id++ {
+					expect(t, "answer", answersOf(c.receive(message('a'), id))[0].code, codeRequestTimedOut)
+				}
+				c.conn.Close()
+				eventually(t, "the session has ended", func() bool { return r.sum(func(*session) int { return 1 }) == 0 })
+				leader.silent.Store(false)
+			}
+			c.produce(message('x'))
+			storeUnanswered("abcde", 6)
+			seen, before := r.countProduces(), leader.accepted.Load()
+			giveUp()
+			c = r.dial(t)
+			for i, letter := range retries {
+				expect(t, "retry", c.produce(message(letter)), []answerOf{{0, 0, int64(1 + i)}})
+			}
+			expect(t, "a new message", c.produce(message('y')), []answerOf{{0, 0, 6}})
+			expect(t, "requests that reached the broker", seen(), len(retries)+1)
+			if n := leader.accepted.Load() - before; n >= 5 { // Oncegate may also connect to get metadata
+				t.Errorf("%d new connections", n)
+			}
+			storeUnanswered("fghij", 12)
+			giveUp()
+		})
+	}
 }

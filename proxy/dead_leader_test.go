@@ -7,13 +7,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // A leader dies while it has a client's batch, or the question that Oncegate asks before it.
-// The client has never asked for metadata. It must not have to wait until Oncegate gives up.
+// The client has never asked for metadata, or only in a version without topic ids. It waits for ten
+// seconds (see dial), and Oncegate would give up after a minute.
 func TestLeaderDies(t *testing.T) {
-	for _, at := range []kmsg.Key{kmsg.Produce, kmsg.Metadata} {
-		t.Run(at.Name(), func(t *testing.T) {
+	const old = "old metadata"
+	for name, at := range map[string]kmsg.Key{"batch": kmsg.Produce, "question": kmsg.Metadata, old: kmsg.Produce} {
+		t.Run(name, func(t *testing.T) {
 			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
 			if err != nil {
 				t.Fatal(err)
@@ -32,6 +36,9 @@ func TestLeaderDies(t *testing.T) {
 				return nil, errors.New("it is dead"), true
 			})
 			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
+			if name == old {
+				c.ask(upstream.AboutTopics(withTopicIDs-1, []string{testTopic}))
+			}
 			id := c.send(req)
 			<-held
 			expect(t, "broker 0 dies", broker.RemoveNode(0), nil)

@@ -185,7 +185,7 @@ func guarded(t *testing.T, who ...kfake.Opt) *kfake.Cluster {
 }
 
 // Clients log in to Kafka themselves, and Oncegate can't. If an answer from the broker is
-// lost, the retry is still recognised.
+// lost, the retry is still recognised, also after the broker has closed another connection.
 func TestRetryByClientsOfGuardedBrokers(t *testing.T) {
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
 	cut := newCutter(t, broker.ListenAddrs()[0])
@@ -193,14 +193,20 @@ func TestRetryByClientsOfGuardedBrokers(t *testing.T) {
 	r.addr = r.Addr().String()
 	c := r.dial(t).as("alice", "apple")
 	b := testBatch{pid: c.producerID(), count: 1}
-	c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: b.pid, count: 1}))
-	cut.nextAnswers(1)
+	old := produceRequest(9, -1, b)
+	c.produce(old)
+	other := r.dial(t).as("alice", "apple")
+	cut.nextAnswers(2)
+	other.send(produceRequest(9, -1, testBatch{partition: 1, pid: other.producerID(), count: 1}))
+	other.mustBeClosed()
+	b.first++
 	c.send(produceRequest(9, -1, b))
 	c.mustBeClosed() // only the client can log in again
 	c = r.dial(t).as("alice", "apple")
-	expect(t, "it is stored", c.end(0), 1)
-	expect(t, "retry", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 0}})
-	expect(t, "log end", c.end(0), 1)
+	expect(t, "it is stored", c.end(0), 2)
+	expect(t, "retry of a batch from before", c.produce(old), []answerOf{{0, 0, 0}})
+	expect(t, "retry", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 1}})
+	expect(t, "log end", c.end(0), 2)
 }
 
 // A client that has not logged in to the broker learns nothing about other clients' batches,
