@@ -37,8 +37,7 @@ func (s *start) is(b *Batch) bool {
 
 // over reports whether the first batch will not come again before b, so that b becomes the
 // first one. That is always so if b has another epoch or does not lie behind the first batch,
-// and after an error for which clients give a batch up. After any other error, the first batch
-// no longer matters if the broker knows the producer.
+// and after an error for which clients give a batch up.
 //
 // Otherwise it follows from what was held back. A client sends unanswered batches again in
 // their order, so the first batch is settled if the client sends a batch again that was held
@@ -47,7 +46,7 @@ func (s *start) is(b *Batch) bool {
 // second replica of Oncegate. The same holds if the client opens a new connection for each
 // attempt.
 func (s *start) over(b *Batch) bool {
-	if s.gone || b.Known == Yes && s.code != 0 && len(s.onTheWay) == 0 || b.Epoch != s.epoch || ahead(s.first, b.First) <= 0 || len(s.held) >= MaxInFlight {
+	if s.gone || b.Epoch != s.epoch || ahead(s.first, b.First) <= 0 || len(s.held) >= MaxInFlight {
 		return true
 	}
 	i := s.heldOn(b.Link)
@@ -79,10 +78,11 @@ func (s *start) hold(b *Batch) Verdict {
 	} else {
 		s.held = append(s.held, heldBack{b.Link, b.First, 1})
 	}
+	v := Verdict{Kind: Hold, Code: s.code, MayBeStale: b.Known == NotAsked}
 	if s.code == 0 || s.code == CodeCorruptMessage { // b is not damaged, and librdkafka would not send it again
-		return Verdict{Kind: Hold, Code: CodeRequestTimedOut}
+		v.Code = CodeRequestTimedOut
 	}
-	return Verdict{Kind: Hold, Code: s.code, MayBeStale: b.Known == NotAsked && len(s.onTheWay) == 0}
+	return v
 }
 
 // answered records that b is no longer on its way. It returns wake, with the links that waited

@@ -59,8 +59,8 @@ type Verdict struct {
 	Reused bool
 	// Retry reports that the batch was seen stored, perhaps under another leader.
 	Retry bool
-	// MayBeStale reports that a Hold repeats an earlier refusal. The producer may have gone on
-	// through another replica since. Ask the broker, and if it says Yes, submit the batch again.
+	// MayBeStale reports that a Hold may be needless: the broker may know the producer by now,
+	// for example through another replica. Ask it, and if it says Yes, submit the batch again.
 	MayBeStale bool
 }
 
