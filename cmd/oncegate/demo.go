@@ -36,8 +36,10 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	defer d.Close()
+	var page string
 	if *stay {
-		page, stop, err := d.ShowPage(thisBuild().version)
+		var stop func()
+		page, stop, err = d.ShowPage(thisBuild().version)
 		if err != nil {
 			fmt.Fprintf(stderr, "oncegate demo: the status page can't be shown: %v\n", err)
 			return 1
@@ -46,7 +48,7 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stdout, "Watch it here: %s\n\n", page)
 	}
 	fmt.Fprint(stdout, `A producer sends payments, a few in each batch. Kafka stores every batch, but
-the network before Kafka loses some of the acknowledgements.
+the network loses some of the acknowledgements.
 `)
 	const limit = 50 * time.Second
 	within, cancel := context.WithTimeout(ctx, limit)
@@ -67,14 +69,15 @@ the network before Kafka loses some of the acknowledgements.
 	if *stay {
 		fmt.Fprintf(stdout, `
 Now three producers keep writing, and acknowledgements are still lost.
-Try a producer of your own. Topics are created when you write to them. Each
-partition keeps its last 4 MB:
+Topics are created when you write to them. Each partition keeps its last 4 MB.
+Try a producer of your own (kcat needs -E, or it stops at the first error):
 
   %-16s through Oncegate: lost acknowledgements do no harm
   %-16s without Oncegate: the same network, and you get duplicates
 
+Status page: %[3]s   Metrics: %[3]smetrics
 Ctrl-C ends the demo.
-`, d.Oncegate(), d.Network())
+`, d.Oncegate(), d.Network(), page)
 		if err := d.KeepWriting(ctx); err != nil {
 			fmt.Fprintf(stderr, "oncegate demo: %v\n", err)
 			return 1
@@ -125,13 +128,13 @@ Without Oncegate, the producer sends the batch again and Kafka stores it again.
 Oncegate sends it again with the same sequence number, so Kafka stores it once.
 
 Then the producer is killed. It starts again, and sends its last payments once
-more, to another partition. Oncegate starts anew, too. Each payment has an id in
-a header, and Oncegate has been told so (IDEMPOTENCY_KEYS).
+more, to another partition. Oncegate restarts, too. Each payment has an id in
+a header, and Oncegate has a rule for it (IDEMPOTENCY_KEYS).
 
 `)
 	row("", "without Oncegate", "with Oncegate")
 	fmt.Fprintln(w)
 	row("payments sent again", r.Killed.SentAgain, r.KilledWithKeys.SentAgain)
-	row("copies too many in Kafka", r.Killed.Duplicates, r.KilledWithKeys.Duplicates)
+	row("duplicates in Kafka", r.Killed.Duplicates, r.KilledWithKeys.Duplicates)
 	row("payments lost", r.Killed.Lost, r.KilledWithKeys.Lost)
 }

@@ -94,6 +94,9 @@ func TestDemoStays(t *testing.T) {
 	if text := strings.Join(last, "\n"); !strings.Contains(text, "\n  "+state.Bootstrap+" ") {
 		t.Errorf("%s, the address for clients, is not in\n%s", state.Bootstrap, text)
 	}
+	if text := strings.Join(last, "\n"); !strings.Contains(text, page+"metrics") {
+		t.Errorf("the address of the metrics is not in\n%s", text)
+	}
 	// A Kafka client on the page's port is turned away at once.
 	c, err := net.Dial("tcp", strings.Trim(strings.TrimPrefix(page, "http:"), "/"))
 	if err != nil {
@@ -135,7 +138,7 @@ func TestDemoTable(t *testing.T) {
                             without Oncegate   with Oncegate
 
   payments sent again                     43              53
-  copies too many in Kafka                41              51
+  duplicates in Kafka                     41              51
   payments lost                           42              52
 `
 	const want = `

@@ -92,7 +92,7 @@ func TestKeyRules(t *testing.T) {
 	_, _, err = Load([]string{"LOG_LEVEL=loud", "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS=a key; b/c key enforce; d header: enforce; e key on; f content enforce; g* key enforce; g-1 key observe"})
 	for _, want := range []string{
 		"LOG_LEVEL=", "rule 1: a rule has three words", `rule 2: "b/c" can't be the name of a topic`, `rule 3: "header:" does not say what makes a record unique`,
-		`rule 4: "on" is neither observe nor enforce`, "rule 5: by content", "rule 7: it is never used, since rule 6 names g* before",
+		`rule 4: "on" is neither observe nor enforce`, "rule 5: content needs IDEMPOTENCY_WINDOW", "rule 7: it is never used, since rule 6 names g* before",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("missing: %s\nin %v", want, err)

@@ -119,7 +119,7 @@ func (all KeyRules) faults(setting string, values map[string]string) (faults Fau
 		case r.fault != "":
 			faults = append(faults, at+r.fault)
 		case r.By == "content" && values["IDEMPOTENCY_WINDOW"] == "":
-			faults = append(faults, at+"by content, a message that is sent again on purpose is left out: set IDEMPOTENCY_WINDOW to the time after which it is a new one")
+			faults = append(faults, at+"content needs IDEMPOTENCY_WINDOW: set it to the time after which an equal message counts as a new one, such as 10m")
 		default:
 			for n, before := range all[:i] {
 				if covers, _ := path.Match(before.Topics, r.Topics); covers {

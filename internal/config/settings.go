@@ -104,7 +104,7 @@ func (s *setting) accepted() string {
 	case Switch:
 		return "on or off"
 	case time.Duration:
-		return "a duration above zero such as 500ms, 30s or 5m"
+		return "a duration above zero such as 500ms, 30s, 5m or 48h"
 	case Bytes:
 		return fmt.Sprintf("a size from %d to %d bytes, also as KiB, MiB or GiB", low, high)
 	case Port:

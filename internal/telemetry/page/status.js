@@ -138,7 +138,7 @@ function show(state) {
   get('keys').hidden = !k;
   if (k) put(get('keys-detail'), k.rebuilding ? 'Being read from their topics. Until then, producers of these topics have to wait.'
     : k.store_down ? 'The shared store can’t be used. The log says why.'
-    : `${plural(k.left_out, 'message', 'messages')} left out. ${plural(k.stored, 'key', 'keys')} of the last ${span(k.window_seconds)} known.`
+    : `${plural(k.left_out, 'message', 'messages')} left out. Oncegate knows ${plural(k.stored, 'key', 'keys')} from the last ${span(k.window_seconds)}.`
       + (k.repeated ? ` With enforce, ${plural(k.repeated, 'more message', 'more messages')} would have been left out.` : ''));
   list(get('brokers'), 'broker', state.brokers, fillBroker);
   get('no-brokers').hidden = state.brokers.length > 0;
