@@ -46,7 +46,7 @@ var build = sync.OnceValues(func() (binary string, err error) {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	const once, twice, payments = "payments-oncegate", "payments-direct", "payments"
+	const once, twice, payments = "payments-stamped", "payments-direct", "payments"
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, once, twice, payments, "orders"))
 	if err != nil {
 		t.Fatal(err)
