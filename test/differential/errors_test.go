@@ -165,7 +165,8 @@ const noAnswer = 7
 func (m *match) judge(p *writer, r row, want, got []answer) (fault string, held bool) {
 	unknown := p.unknown
 	var first batch
-	var code int16 // what the first batch was refused with last
+	var code int16    // what the first batch was refused with last
+	var codes []int16 // and before: over two connections, either refusal may have arrived last
 	for i, b := range r.batches {
 		offset, stored := p.stored[b.first]
 		behind := unknown && code != 0 && code != tooLarge && b != first
@@ -183,7 +184,7 @@ func (m *match) judge(p *writer, r row, want, got []answer) (fault string, held 
 		case stored && offset < 0 && got[i].code == 0: // Oncegate has searched the log
 			m.found = append(m.found, fmt.Sprintf("%d/%d@%d", r.producer, b.first, got[i].offset))
 			m.differ++
-		case behind && got[i].code == code, apart && got[i].code == noAnswer:
+		case behind && slices.Contains(codes, got[i].code), apart && got[i].code == noAnswer:
 			m.differ++
 			held = true
 		default:
@@ -193,7 +194,7 @@ func (m *match) judge(p *writer, r row, want, got []answer) (fault string, held 
 		case got[i].code == 0:
 			unknown = false
 		case code == 0 || b == first:
-			first, code = b, got[i].code
+			first, code, codes = b, got[i].code, append(codes, got[i].code)
 			// After UNKNOWN_TOPIC_OR_PARTITION, Oncegate forgets the producer's batches. Those
 			// on the second connection may come after that.
 			unknown = unknown || code == 3 && r.apart > 0
