@@ -49,8 +49,7 @@ func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprint(stdout, result)
 	}
 	for kind := range f.failOn {
-		// Equal content is no proof, so it counts only if the user asks for it.
-		if counts := kind != audit.DuplicateByContent || f.options.Content; counts && result.Found(kind) > 0 {
+		if result.Found(kind) > 0 {
 			return auditFound
 		}
 	}

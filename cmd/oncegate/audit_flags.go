@@ -22,7 +22,8 @@ const auditUsage = `oncegate audit reads a topic and reports duplicates, gaps an
   oncegate audit --topic orders --by sequence,content --since 24h --json
 
 Exit code 0: nothing found; 1: something found; 2: the audit could not run.
-Equal content counts only with --by content, because it can be intended.
+Records without a sequence number are compared by content. If equal records
+are intended, use --by sequence.
 
 `
 

@@ -72,11 +72,7 @@ func (r *Result) note(o Options) {
 	note(r.Aborted > 0 && (o.Content || o.KeyHeader != ""), "records of aborted transactions: %d; they were not checked by key and content, because applications write them again on purpose", r.Aborted)
 	note(r.Open > 0 && (o.Content || o.KeyHeader != ""), "records of open transactions: %d; they were not checked by key and content", r.Open)
 	note(o.KeyHeader != "" && r.Keyless > 0, "records without the header %q: %d", o.KeyHeader, r.Keyless)
-	ignored := ""
-	if !o.Content {
-		ignored = "; so the exit code ignores it, unless you add --by sequence,content"
-	}
-	note(r.Found(DuplicateByContent) > 0, "equal content is no proof: a sensor may send the same reading twice%s", ignored)
+	note(r.Found(DuplicateByContent) > 0, "equal content is no proof: a sensor may send the same reading twice; --by sequence ignores it")
 	note(r.Moved > 0, "offsets that retention removed before they were read: %d", r.Moved)
 	note(r.manyGaps, "a producer has more than %d gaps: a late batch that fills one of the oldest counts as a duplicate", maxUnseen)
 }
