@@ -343,7 +343,7 @@ func (s *requests) count(b *batch, part *wire.ProducePartition) {
 
 // countForwarded tells the counters which batches of p go upstream, and how.
 func (s *requests) countForwarded(p *pending) {
-	var asTheyCame, stamped, unprotected uint64
+	var asTheyCame, stamped, unprotected, protectedRecords uint64
 	var how *promised
 	for i := range p.batches {
 		switch p.batches[i].fate {
@@ -356,7 +356,11 @@ func (s *requests) countForwarded(p *pending) {
 			stamped++
 		case fateUntracked:
 			unprotected++
+			continue
+		default:
+			continue
 		}
+		protectedRecords += uint64(max(0, s.produce.Partitions[i].Batch.RecordCount))
 	}
 	if unprotected > 0 {
 		how = s.unstamped()
@@ -370,6 +374,9 @@ func (s *requests) countForwarded(p *pending) {
 	}
 	if stamped > 0 {
 		stats.Stamped.Add(stamped)
+	}
+	if protectedRecords > 0 {
+		stats.RecordsProtected.Add(protectedRecords)
 	}
 	if unprotected > 0 {
 		stats.Unprotected.Add(unprotected)

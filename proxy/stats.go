@@ -17,6 +17,7 @@ type Stats struct {
 	Unprotected        atomic.Uint64 // batches without any promise: acks=0, or no producer id available
 	Duplicates         atomic.Uint64 // retries that Oncegate answered with the original's result
 	Refused            atomic.Uint64 // batches answered by Oncegate with an error
+	RecordsProtected   atomic.Uint64 // records in the batches of Forwarded, Waited and Stamped
 	Waits              atomic.Uint64 // times that a request waited for another batch
 	Reused             atomic.Uint64 // batches with the sequences of a stored one but another CRC
 	AcksRaised         atomic.Uint64 // requests with a producer id whose acks were raised from 1 to all

@@ -21,7 +21,7 @@ type sample struct {
 
 func take(s *proxy.Stats) (now sample) {
 	now.stopped = s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Confirmed.Load() + s.Rescued.Load()
-	now.protected = s.Forwarded.Load() + s.Waited.Load() + s.Stamped.Load()
+	now.protected = s.RecordsProtected.Load()
 	now.timed, _, now.upTo = s.Added.Read()
 	return now
 }
@@ -45,11 +45,11 @@ func (h *history) add(s sample) {
 func (h *history) read(now sample) (History, *Latency) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	told := History{StepSeconds: int(sampleEach / time.Second), DuplicatesStopped: []uint64{}, BatchesProtected: []uint64{}, Latency: []*float64{}}
+	told := History{StepSeconds: int(sampleEach / time.Second), DuplicatesStopped: []uint64{}, RecordsProtected: []uint64{}, Latency: []*float64{}}
 	for i := 1; i < len(h.samples); i++ {
 		before, after := &h.samples[i-1], &h.samples[i]
 		told.DuplicatesStopped = append(told.DuplicatesStopped, after.stopped-before.stopped)
-		told.BatchesProtected = append(told.BatchesProtected, after.protected-before.protected)
+		told.RecordsProtected = append(told.RecordsProtected, after.protected-before.protected)
 		var median *float64
 		if after.timed > before.timed {
 			m := quantile(0.5, before, after)

@@ -129,6 +129,11 @@ var metrics = []metric{
 		values: one(func(r *reading) int { return r.openCopies }),
 	},
 	{
+		name: "records_protected_total", kind: counter,
+		help:   "Records in the batches that were sent to Kafka with protection: forwarded, waited or stamped.",
+		values: one(func(r *reading) uint64 { return r.stats.RecordsProtected.Load() }),
+	},
+	{
 		name: "records_left_out_total", kind: counter,
 		help:   "Records without a producer id that came again and were stored already.",
 		values: one(func(r *reading) uint64 { return r.stats.RecordsLeftOut.Load() }),

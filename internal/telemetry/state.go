@@ -50,7 +50,7 @@ type Totals struct {
 	DuplicatesStopped  uint64   `json:"duplicates_stopped"`  // both of oncegate_rescues_total
 	RetriesAnswered    uint64   `json:"retries_answered"`    // oncegate_rescues_total{how="retry"}
 	SentAgain          uint64   `json:"sent_again"`          // oncegate_rescues_total{how="sent_again"}
-	BatchesProtected   uint64   `json:"batches_protected"`   // oncegate_batches_total: forwarded, waited, stamped
+	RecordsProtected   uint64   `json:"records_protected"`   // oncegate_records_protected_total
 	BatchesUnprotected uint64   `json:"batches_unprotected"` // oncegate_batches_total: unprotected
 	Latency            *Latency `json:"latency"`             // of the time that History covers; null without requests
 }
@@ -66,7 +66,7 @@ type Latency struct {
 type History struct {
 	StepSeconds       int        `json:"step_seconds"`
 	DuplicatesStopped []uint64   `json:"duplicates_stopped"`
-	BatchesProtected  []uint64   `json:"batches_protected"`
+	RecordsProtected  []uint64   `json:"records_protected"`
 	Latency           []*float64 `json:"latency"` // median in seconds; null without requests
 }
 

@@ -102,7 +102,7 @@ func (s *status) state(q question) *State {
 	t := &State{
 		Version: s.version, Started: s.started, Now: time.Now(), NotReady: s.notReady(), Bootstrap: s.proxy.Bootstrap(), Known: len(all), Partial: more,
 		Totals: Totals{
-			DuplicatesStopped: now.stopped, SentAgain: stats.Rescued.Load(), BatchesProtected: now.protected, BatchesUnprotected: stats.Unprotected.Load(),
+			DuplicatesStopped: now.stopped, SentAgain: stats.Rescued.Load(), RecordsProtected: now.protected, BatchesUnprotected: stats.Unprotected.Load(),
 		},
 		Stopped: []Stopped{}, Brokers: []Broker{},
 	}

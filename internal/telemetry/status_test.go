@@ -47,7 +47,9 @@ func TestState(t *testing.T) {
 		r.produce(ledger, batch(pid, first, "a"))
 	}
 	r.produce(ledger, batch(pid, 1, "a")) // a retry
-	r.produce(mail, batch(-1, 0, "a"))
+	three := batch(-1, 0, "a")
+	three.Values = append(three.Values, []byte("b"), []byte("c"))
+	r.produce(mail, three)
 	unheard := raw.Request(batch(-1, 0, "a"))
 	unheard.Acks = 0
 	if _, err := clicks.Send(unheard); err != nil {
@@ -94,12 +96,13 @@ func TestState(t *testing.T) {
 		`oncegate_rescues_total{how="retry"}`:          s.Totals.RetriesAnswered,
 		`oncegate_rescues_total{how="sent_again"}`:     s.Totals.SentAgain,
 		`oncegate_batches_total{result="unprotected"}`: s.Totals.BatchesUnprotected,
+		`oncegate_records_protected_total`:             s.Totals.RecordsProtected,
 	} {
 		if v := r.value(series); v != float64(told) {
 			t.Errorf("%s is %v, and the page tells %d", series, v, told)
 		}
 	}
-	if s.Totals.DuplicatesStopped != 1 || s.Totals.BatchesProtected != 5 || s.Totals.Latency == nil {
+	if s.Totals.DuplicatesStopped != 1 || s.Totals.RecordsProtected != 7 || s.Totals.Latency == nil {
 		t.Errorf("totals: %+v", s.Totals)
 	}
 
@@ -197,8 +200,8 @@ func TestHistory(t *testing.T) {
 	if n := time.Duration(len(told.DuplicatesStopped)) * sampleEach; n != 15*time.Minute {
 		t.Errorf("it covers %v", n)
 	}
-	if told.DuplicatesStopped[0] != 1 || told.BatchesProtected[0] != 10 || *told.Latency[0] != 10e-6 {
-		t.Errorf("the first step: %d, %d, %v", told.DuplicatesStopped[0], told.BatchesProtected[0], *told.Latency[0])
+	if told.DuplicatesStopped[0] != 1 || told.RecordsProtected[0] != 10 || *told.Latency[0] != 10e-6 {
+		t.Errorf("the first step: %d, %d, %v", told.DuplicatesStopped[0], told.RecordsProtected[0], *told.Latency[0])
 	}
 	if latency.Median != 10e-6 || latency.P99 != 49.5e-6 {
 		t.Errorf("latency: %+v", latency)

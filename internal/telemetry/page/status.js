@@ -115,12 +115,12 @@ function show(state) {
 
   put(get('stopped'), number(t.duplicates_stopped));
   put(get('stopped-detail'), `${plural(t.retries_answered, 'retry', 'retries')} answered, ${plural(t.sent_again, 'lost answer', 'lost answers')} repaired`);
-  put(get('protected'), number(t.batches_protected));
-  put(get('protected-detail'), t.batches_unprotected ? `${number(t.batches_unprotected)} not protected` : 'all that were sent');
+  put(get('protected'), number(t.records_protected));
+  put(get('protected-detail'), t.batches_unprotected ? `${plural(t.batches_unprotected, 'batch', 'batches')} not protected` : 'all that were sent');
   put(get('latency'), t.latency ? latency(t.latency.median) : '–');
   put(get('latency-detail'), t.latency ? `99 % of requests: up to ${latency(t.latency.p99)}` : 'no request yet');
   plot(get('stopped-plot'), h.duplicates_stopped, 'Duplicates stopped', number);
-  plot(get('protected-plot'), h.batches_protected, 'Batches protected', number);
+  plot(get('protected-plot'), h.records_protected, 'Records protected', number);
   plot(get('latency-plot'), h.latency, 'Latency added', latency);
   const minutes = Math.round(Math.max(12, h.latency.length) * h.step_seconds / 60);
   put(get('span'), `Plots: the last ${minutes === 1 ? 'minute' : `${minutes} minutes`}`);
