@@ -22,6 +22,7 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncegate/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -227,6 +228,17 @@ func TestStatusPage(t *testing.T) {
 			t.Errorf("light and dark look the same: %s", backs[0])
 		}
 	})
+	t.Run("thousands of producers", func(t *testing.T) {
+		crowd(t, d.Oncegate(), 2000)
+		b.do(chromedp.Navigate(address + "?q=crowd"))
+		b.until("all are counted, and 50 are listed", `document.getElementById('count').innerText.startsWith('2,000 of') && rows().length === 50`+helpers)
+		b.do(chromedp.Focus(chromedp.ID("more")), chromedp.KeyEvent("\r"))
+		b.until("more are listed", `rows().length === 150`+helpers)
+		b.do(chromedp.Navigate(address + "?q=crowd&sort=-client"))
+		b.until("all are sorted, not only the listed ones", `rows().length === 50 && rows()[0].includes('crowd-1999')`+helpers)
+		b.do(chromedp.Navigate(address), chromedp.SendKeys(chromedp.ID("search"), "crowd-12"))
+		b.until("all are searched", `document.getElementById('count').innerText.startsWith('100 of') && rows().every(r => r.includes('crowd-12'))`+helpers)
+	})
 
 	if all := b.complaints(); len(all) > 0 {
 		t.Errorf("the console says\n%s", strings.Join(all, "\n"))
@@ -252,5 +264,27 @@ func (b *tab) scheme(name string) {
 	})
 	if err != nil {
 		b.t.Fatal(err)
+	}
+}
+
+// crowd has count clients write one message each. Their ids are crowd-0000, crowd-0001 and so on.
+func crowd(t *testing.T, address string, count int) {
+	t.Helper()
+	var clients errgroup.Group
+	clients.SetLimit(20)
+	for n := range count {
+		clients.Go(func() error {
+			c, err := raw.Dial(address, time.Minute)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			c.ClientID = fmt.Sprintf("crowd-%04d", n)
+			_, err = c.Ask(raw.Request(&raw.Batch{Topic: "orders", PID: -1, Epoch: -1, First: -1, Values: [][]byte{{1}}}))
+			return err
+		})
+	}
+	if err := clients.Wait(); err != nil {
+		t.Fatal(err)
 	}
 }
