@@ -137,4 +137,10 @@ a header, and Oncegate has a rule for it (IDEMPOTENCY_KEYS).
 	row("payments sent again", r.Killed.SentAgain, r.KilledWithKeys.SentAgain)
 	row("duplicates in Kafka", r.Killed.Duplicates, r.KilledWithKeys.Duplicates)
 	row("payments lost", r.Killed.Lost, r.KilledWithKeys.Lost)
+	if unsent := r.Killed.SentAgain - r.Killed.Duplicates; unsent > 0 {
+		fmt.Fprintf(w, `
+Without Oncegate, there are fewer duplicates than payments sent again:
+%d had not reached Kafka when the producer was killed.
+`, unsent)
+	}
 }

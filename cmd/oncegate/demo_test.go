@@ -140,6 +140,9 @@ func TestDemoTable(t *testing.T) {
   payments sent again                     43              53
   duplicates in Kafka                     41              51
   payments lost                           42              52
+
+Without Oncegate, there are fewer duplicates than payments sent again:
+2 had not reached Kafka when the producer was killed.
 `
 	const want = `
                             without Oncegate   with Oncegate   with Oncegate
