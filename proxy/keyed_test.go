@@ -299,3 +299,16 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 	expect(t, "the last try", c.produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{{0, 0, 0}})
 	expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 1)
 }
+
+// An idempotent producer sends a message without a key to every partition. Each partition has its
+// own sequences, so equal ones don't make it a retry.
+func TestKeylessMessageToEveryPartition(t *testing.T) {
+	c := newRig(t, byHeader).dial(t)
+	pid := c.producerID()
+	for _, partition := range []int32{0, 1, 2, 1} { // the last one is a retry
+		b := plain(partition, "a", recent)
+		b.pid, b.epoch, b.first = pid, 0, 0
+		expect(t, "answer", c.produce(produceRequest(9, -1, b))[0].code, 0)
+	}
+	expect(t, "log ends", c.ends(3), []int64{1, 1, 1})
+}

@@ -18,6 +18,7 @@ type Identity struct {
 	// Sequences gives records without a key another one if their client has a producer id: the
 	// client's id and sequence.
 	Sequences bool
+	Partition int32 // for Sequences: each partition has its own
 }
 
 // By is what a record is recognised by.
@@ -46,10 +47,11 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 		}
 		all[i].Mark = d.sum(ofContent, r.content)[0]
 		if id.Sequences && b.header.ProducerID >= 0 {
-			var stamp [8 + 2 + 4]byte
+			var stamp [8 + 2 + 4 + 4]byte
 			binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
 			binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
 			binary.BigEndian.PutUint32(stamp[10:], (uint32(b.header.BaseSequence)+uint32(i))&(1<<31-1))
+			binary.BigEndian.PutUint32(stamp[14:], uint32(id.Partition))
 			all[i].Key = d.sum(ofSequence, stamp[:], r.content)
 		}
 	}
