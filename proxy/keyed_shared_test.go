@@ -121,3 +121,23 @@ func TestKeyedProducerComesBack(t *testing.T) {
 	expect(t, "back, with retries", send(one, 3, 4, 3, 4, 5), []int16{19, 19, 0, 0, 0})
 	expect(t, "log end", a.direct(t).end(0), 6)
 }
+
+// A client gave up a connection, and sent its two batches again. Oncegate handles both connections
+// side by side, and the first batch fails on both. The second batch then comes twice in a row, but
+// must not overtake the first.
+func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
+	r := newRig(t, sharing(t, redis.Start(t)))
+	old, next := r.dial(t), r.dial(t)
+	pid := old.producerID()
+	send := func(c *testClient, first int32) int16 {
+		b := withIDs(0, string('a'+first))
+		b.pid, b.epoch, b.first = pid, 0, first
+		return c.produce(produceRequest(9, -1, b))[0].code
+	}
+	for _, c := range []*testClient{old, next} {
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
+		expect(t, "the first batch", send(c, 0), 7)
+	}
+	expect(t, "the second batch", []int16{send(old, 1), send(next, 1)}, []int16{19, 19})
+	expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
+}

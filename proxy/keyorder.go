@@ -25,7 +25,7 @@ func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
 	// The missing batches may have gone through another Oncegate. The client's retry will tell.
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.order.Resumes(kb.producer, kb.epoch, kb.first) {
+	if k.order.Resumes(kb.producer, kb.epoch, kb.first, uint64(s.link)) {
 		return codeNone, nil
 	}
 	return codeNotEnoughReplicas, nil

@@ -19,8 +19,9 @@ type position struct {
 	next  int32  // sequence of the next record
 	used  uint32 // on the caller's clock
 
-	gap   bool  // the last batch was Early (see Resumes)
-	early int32 // its first sequence
+	gap   bool   // the last batch was Early (see Resumes)
+	early int32  // its first sequence
+	link  uint64 // and its connection
 }
 
 // NewOrder returns an Order that knows no producers.
@@ -57,16 +58,17 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 // Resumes reports whether an Early batch is in order after all, since the missing ones took
 // another way. It must be called once for each such batch. After an error, a client goes back to
 // the oldest batch that it still has. If that one is Early, too, the missing ones will never come.
-func (o *Order) Resumes(p Producer, epoch int16, first int32) bool {
+// That holds only within one connection: an old one may still deliver the same batches.
+func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool {
 	at, known := o.next[p]
 	if !known || at.epoch != epoch || !ahead(first, at.next) {
 		return false
 	}
-	wentBack := at.gap && !ahead(first, at.early)
+	wentBack := at.gap && at.link == link && !ahead(first, at.early)
 	if wentBack {
 		at.next = first
 	}
-	at.gap, at.early = !wentBack, first
+	at.gap, at.early, at.link = !wentBack, first, link
 	o.next[p] = at
 	return wentBack
 }
