@@ -117,7 +117,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 	case "told": // the client may have the success for the batch
 		d.table.End(s.Claims)
-		d.table.Acknowledge(s.Place, s.records, s.Offset)
+		d.table.Acknowledge(s.Place, s.records, s.Offset, s.Claims...)
 	case "filled": // the records that were written into the batch's slot again are stored
 		d.table.Learn(s.Copy, Stored, offset)
 	case "taken": // the broker says that the slot can't be filled any more

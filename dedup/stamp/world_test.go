@@ -388,7 +388,7 @@ func (w *world) end(r *request, told bool) {
 			} else {
 				w.table.End(r.Claims)
 			}
-			w.table.Acknowledge(r.Place, r.records, r.Offset)
+			w.table.Acknowledge(r.Place, r.records, r.Offset, r.Claims...)
 		} else if w.table.Miss(&r.Batch, 0) {
 			var sent []Record
 			for _, i := range r.sent {
