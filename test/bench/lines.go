@@ -10,7 +10,7 @@ import (
 )
 
 // reported lists the workloads in docs/performance.md.
-var reported = []string{"sizes", "connections", "partitions", "retries", "producers", "keys", "real"}
+var reported = []string{"sizes", "connections", "partitions", "edges", "retries", "producers", "keys", "real"}
 
 // resultsOf returns the path of a workload's result files, without their extension.
 func resultsOf(root, what string) string { return filepath.Join(root, "docs", "results", what) }

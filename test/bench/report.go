@@ -51,7 +51,7 @@ func readAll(root string) (map[string]*lines, error) {
 // blocks write the generated parts of the document. In the document, each stands between
 // marks with its name.
 var blocks = map[string]func(io.Writer, map[string]*lines) error{
-	"goals": writeGoals, "sizes": writeSizes, "open": writeOpen, "cost": writeCost, "sizing": writeSizing, "none": writeNone,
+	"goals": writeGoals, "edges": writeEdges, "cost": writeCost, "sizing": writeSizing, "none": writeNone,
 	"connections": writeConnections, "partitions": writePartitions, "retries": writeRetries, "producers": writeProducers, "keys": writeKeys, "runs": writeRuns,
 }
 
@@ -174,53 +174,6 @@ func (g *goal) met(t *table, size int) string {
 		return text
 	}
 	return text + ", " + verdict(g.least && got >= g.limit || !g.least && got <= g.limit)
-}
-
-// writeSizes writes the tables of the closed loop. writeOpen writes those of the open loop.
-func writeSizes(out io.Writer, all map[string]*lines) error {
-	l := all["sizes"]
-	for _, size := range l.sizes() {
-		fmt.Fprintf(out, "\n%s, at full load:\n\n", sizeName(size))
-		fmt.Fprint(out, "| | requests/s | throughput vs direct | CPU µs per request | CPU s per GB | p50 µs | p99 µs | peak MiB |\n|---|---|---|---|---|---|---|---|\n")
-		t := l.closed(size)
-		for i, s := range t.subjects {
-			fmt.Fprintf(out, "| %s | %.0f | %s | %s | %.0f | %.0f | %s |\n", s.name, t.median(i, (*measurement).requestsPerSecond),
-				t.ratio(i, t.index("direct"), (*measurement).bytesPerSecond), t.processor(i), t.median(i, (*measurement).p50), t.median(i, (*measurement).p99), t.peak(i))
-		}
-	}
-	return nil
-}
-
-// processor returns the two columns with a subject's CPU time. They are empty if it has no
-// process.
-func (t *table) processor(i int) string {
-	if t.median(i, (*measurement).cpuPerRequest) == 0 {
-		return "– | –"
-	}
-	return fmt.Sprintf("%.2f | %.2f", t.median(i, (*measurement).cpuPerRequest), t.median(i, (*measurement).cpuPerGB))
-}
-
-func (t *table) peak(i int) string {
-	peak := t.median(i, func(m *measurement) float64 { return float64(m.PeakRSS) / (1 << 20) })
-	if peak == 0 {
-		return "–"
-	}
-	return fmt.Sprintf("%.0f", peak)
-}
-
-func writeOpen(out io.Writer, all map[string]*lines) error {
-	l := all["sizes"]
-	for _, size := range l.sizes() {
-		t := l.open(size)
-		if len(t.rows) == 0 {
-			continue
-		}
-		fmt.Fprintf(out, "\n%s, %.0f requests/s:\n\n| | answered/s | CPU µs per request | CPU s per GB | p50 µs | p99 µs |\n|---|---|---|---|---|---|\n", sizeName(size), t.rows[0][0].Rate)
-		for i, s := range t.subjects {
-			fmt.Fprintf(out, "| %s | %.0f | %s | %.0f | %.0f |\n", s.name, t.median(i, (*measurement).requestsPerSecond), t.processor(i), t.median(i, (*measurement).p50), t.median(i, (*measurement).p99))
-		}
-	}
-	return nil
 }
 
 func writeCost(out io.Writer, all map[string]*lines) error {
