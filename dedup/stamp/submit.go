@@ -268,8 +268,7 @@ func (t *Table) fill(c *Copy, claims []Claim) Verdict {
 	case len(again) < len(c.Records):
 		c.again, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
-	case c.State == Unknown && t.orderMatters(c): // its offset must be known before anything is answered
-	case c.follows != nil: // the same, though another attempt is in flight
+	case t.orderMatters(c): // its offset must be known before anything is answered
 		c.refilled = true
 	case len(again) == len(claims):
 		spend(picked)
