@@ -52,7 +52,7 @@ unit:
 suites: ## the simulation, attacks, logins, the documentation, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
 	@$(RACE) -skip '$(LONG)' $(SUITES)
-	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite|TestKilled' ./proxy/... # what the race detector changes
+	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
 	@$(NOT_RUN)
 
 long: ## the long cases

@@ -64,27 +64,6 @@ func TestManyConnectionsWithOneClientID(t *testing.T) {
 	expect(t, "different offsets", len(offsets), count)
 }
 
-// A batch is too large to look into. Its retry is stored, whatever became of the original.
-func TestRetryOfAVeryLargeBatch(t *testing.T) {
-	small, large := produceValue(1, "1", -1, 1), produceValue(1, "1", -1, 33<<20)
-	for name, c := range map[string]struct {
-		req    *kmsg.ProduceRequest
-		stored bool
-		offset int64
-	}{
-		"not stored":           {large, false, 0},
-		"stored":               {large, true, 2},
-		"control: a small one": {small, true, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			client := errorRig(t, 7, c.stored).dial(t)
-			expect(t, "answer", client.produce(c.req), []answerOf{{0, 7, -1}})
-			expect(t, "retry", client.produce(c.req), []answerOf{{0, 0, c.offset}})
-			expect(t, "log end", client.end(0), c.offset+2)
-		})
-	}
-}
-
 // "localhost" may lead to ::1 first, and to 127.0.0.1 for the retry.
 func TestRetryOverAnotherLoopbackAddress(t *testing.T) {
 	l, err := net.Listen("tcp", "[::1]:0")
