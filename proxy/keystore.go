@@ -79,6 +79,7 @@ func newKeyStore(cfg KeyConfig) (k *keyStore, err error) {
 		if k.log, err = journal.OpenKeys(cfg.Journal, k.table, k.known); err != nil {
 			return nil, err
 		}
+		k.sweep(0, 0) // the files also hold keys whose window is over
 	}
 	k.rebuilding.Store(cfg.Rebuild && (k.log == nil || k.log.Empty()))
 	return k, nil

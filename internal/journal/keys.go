@@ -388,11 +388,12 @@ func (r *keyReader) apply(item []byte) error {
 			r.table.Found(c, nil, -1)
 			delete(r.claims, slot)
 		}
+		if at/1000 > r.at/1000 { // the window notes times; one for each second is enough
+			r.stored.Sweep(r.at, 0) // the keys so far must not get the new time
+			r.stored.Sweep(at, 0)
+		}
 		for _, stored := range records {
 			r.stored.Add(stored.Key, keys.Place{Partition: slot.Partition, Offset: int64(stored.Mark)})
-		}
-		if at/1000 > r.at/1000 { // the window notes times; one for each second is enough
-			r.stored.Sweep(at, 0)
 		}
 		r.at = at
 	}
