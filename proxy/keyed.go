@@ -258,7 +258,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 			return nil, nil
 		}
 	}
-	kb.identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.id[:]), Sequences: true, Partition: part.Index}
+	kb.identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.id[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
 	var err error
 	if kb.batch, err = records.Decode(s.produce.Records(p.request[frame.LengthPrefix:], i)); err != nil {
 		if part.Batch.ProducerID < 0 {

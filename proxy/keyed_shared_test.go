@@ -141,3 +141,21 @@ func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
 	expect(t, "the second batch", []int16{send(old, 1), send(next, 1)}, []int16{19, 19})
 	expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
 }
+
+// A batch of equal messages without a key is too large. The Java client then splits it, and keeps
+// the sequences. The second half must not be taken for the first one.
+func TestSplitBatchOfEqualMessages(t *testing.T) {
+	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
+		r := newRig(t, store)
+		pid := r.dial(t).producerID()
+		send := func(first int32, values string) int16 {
+			b := plain(0, values, recent)
+			b.pid, b.epoch, b.first = pid, 0, first
+			return r.insist(t, b).code
+		}
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
+		expect(t, name+": whole", send(0, "aaaa"), codeMessageTooLarge)
+		expect(t, name+": the halves, and a retry", []int16{send(0, "aa"), send(2, "aa"), send(2, "aa")}, []int16{0, 0, 0})
+		expect(t, name+": log end", r.direct(t).end(0), 4)
+	}
+}

@@ -19,6 +19,10 @@ type Identity struct {
 	// client's id and sequence.
 	Sequences bool
 	Partition int32 // for Sequences: each partition has its own
+	// Shared says that others share the keys. Then nobody knows all the keys of a slot, and the log
+	// can't tell which of several equal records it holds. So Sequences recognises such records only
+	// in a batch with the same bounds, as a broker does.
+	Shared bool
 }
 
 // By is what a record is recognised by.
@@ -34,6 +38,7 @@ const (
 func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	d := digester{scope: sha256.Sum256(append(binary.AppendUvarint([]byte{byte(id.By)}, uint64(len(id.Header))), id.Header+id.Scope...))}
 	all = make([]keys.Record, len(b.records))
+	var keyless []int
 	for i := range b.records {
 		r := &b.records[i]
 		if what, ok := r.identity(id); ok {
@@ -47,13 +52,26 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 		}
 		all[i].Mark = d.sum(ofContent, r.content)[0]
 		if id.Sequences && b.header.ProducerID >= 0 {
-			var stamp [8 + 2 + 4 + 4]byte
-			binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
-			binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
-			binary.BigEndian.PutUint32(stamp[10:], (uint32(b.header.BaseSequence)+uint32(i))&(1<<31-1))
-			binary.BigEndian.PutUint32(stamp[14:], uint32(id.Partition))
-			all[i].Key = d.sum(ofSequence, stamp[:], r.content)
+			keyless = append(keyless, i)
 		}
+	}
+	equal := make(map[uint64]int)
+	if id.Shared {
+		for _, i := range keyless {
+			equal[all[i].Mark]++
+		}
+	}
+	for _, i := range keyless {
+		var stamp [8 + 2 + 4 + 4 + 4 + 4]byte
+		binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
+		binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
+		binary.BigEndian.PutUint32(stamp[10:], (uint32(b.header.BaseSequence)+uint32(i))&(1<<31-1))
+		binary.BigEndian.PutUint32(stamp[14:], uint32(id.Partition))
+		if equal[all[i].Mark] > 1 {
+			binary.BigEndian.PutUint32(stamp[18:], uint32(b.header.BaseSequence))
+			binary.BigEndian.PutUint32(stamp[22:], uint32(len(all)))
+		}
+		all[i].Key = d.sum(ofSequence, stamp[:], b.records[i].content)
 	}
 	return all, declared
 }
