@@ -55,6 +55,7 @@ func (s *requests) storeByKey(p *pending) error {
 		}
 		if code := s.learnName(part); code != codeNone {
 			p.batches[i].answerLocally(failure(code))
+			s.checkOrder(i, &keyed{}) // the topic may have a rule; then those behind it must fail as well
 			continue
 		}
 		rule := s.ruleAtStart(part, s.keyRule(part.Topic, part.TopicID))

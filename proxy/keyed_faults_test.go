@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,4 +156,30 @@ func TestKeysOfANewTopic(t *testing.T) {
 	if n := r.logs.FilterMessageSnippet("the keys of a topic's records are not used").Len(); n > 0 {
 		t.Error("the log says that keys are not used")
 	}
+}
+
+// Oncegate can't learn the name of a topic for a producer's first batch. The batch behind it must
+// fail as well.
+func TestKeyedBatchesFailBehindAnUnknownID(t *testing.T) {
+	r := newKeyedRig(t)
+	ask, name := kmsg.NewPtrMetadataRequest(), testTopic
+	ask.Version, ask.Topics = 12, []kmsg.MetadataRequestTopic{{Topic: &name}}
+	id := r.direct(t).ask(ask).(*kmsg.MetadataResponse).Topics[0].TopicID
+	var known atomic.Bool
+	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		return req.ResponseKind(), nil, !known.Load() && len(req.(*kmsg.MetadataRequest).Topics) > 0
+	})
+	c := r.dial(t)
+	pid := c.producerID()
+	send := func(first int32) int16 {
+		b := plain(0, string('a'+first), recent)
+		b.pid, b.epoch, b.first = pid, 0, first
+		req := produceRequest(13, -1, b)
+		req.Topics[0].Topic, req.Topics[0].TopicID = "", id
+		return c.produce(req)[0].code
+	}
+	expect(t, "the first batch", send(0), 100)
+	known.Store(true)
+	expect(t, "the second one, then both again", []int16{send(1), send(0), send(1)}, []int16{45, 0, 0})
 }
