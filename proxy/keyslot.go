@@ -183,7 +183,7 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 		k.stored(kb)
 		k.passed(laneKey{kb.producer.Topic, b.partition}, told.BaseOffset)
 		st.free(true)
-		if offset := kb.verdict.Offset(b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
+		if offset := k.offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
 			b.reword(codeNone)
 			b.answer.BaseOffset = offset
 		}
@@ -200,6 +200,13 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	if s.lanesWanted.CompareAndSwap(true, false) {
 		s.wakeUp()
 	}
+}
+
+// offset is Verdict.Offset under the lock. Others may write into the same slot meanwhile.
+func (k *keyStore) offset(kb *keyed, partition int32, written int64) int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.verdict.Offset(partition, written)
 }
 
 // countRepeats counts the records that KeyRule.Observe is about: those whose keys were stored
