@@ -181,7 +181,8 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	v := Verdict{Claim: c, Last: true, places: make([]place, len(batch))}
 	written := make(map[Key]int32, len(c.records))
 	for i, r := range batch {
-		if r.Key != (Key{}) {
+		// A pending key may be stored, too: a restart with a longer window brings back old keys.
+		if r.Key != (Key{}) && t.pending[r.Key] != c {
 			if at, ok := t.stored.Find(r.Key); ok {
 				v.known(i, at, r.Sum)
 				continue

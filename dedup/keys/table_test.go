@@ -18,3 +18,20 @@ func TestManyKeysComeTwice(t *testing.T) {
 		t.Errorf("Submit took %v, and %d records are written", took, len(v.Write))
 	}
 }
+
+// A key was forgotten and claimed again. After a restart with a longer window, or with more room,
+// it is both stored and pending. Its claim must still come to an end.
+func TestKeyThatIsStoredAndPending(t *testing.T) {
+	stored, batch := NewWindow(4, 0), []Record{{Key: Key{1}}}
+	stored.Add(Key{1}, Place{})
+	table := NewTable(stored)
+	c := table.Restore(Slot{ProducerID: 1}, 1, batch)
+	v := table.Submit(batch, Slot{ProducerID: 2})
+	if v.Claim != c || len(v.Write) != 1 || !v.Last {
+		t.Fatalf("the record is not written into its slot: %+v", v)
+	}
+	table.Acknowledged(&v, batch, 7)
+	if v = table.Submit(batch, Slot{ProducerID: 2}); v.Claim != nil || v.Offset(0, -1) != 7 {
+		t.Fatalf("the record does not count as stored at 7: %+v", v)
+	}
+}
