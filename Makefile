@@ -30,7 +30,8 @@ docs-test: tools ## the documentation: runs its commands and examples, and check
 	$(GO) test ./test/docs -count=1 -v
 
 # Tests that take long, and find what others rarely miss.
-LONG := ^(TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestKeysAtEachStep|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText)$$
+LONG_TESTS := TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestKeysAtEachStep|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText
+LONG := ^($(LONG_TESTS))$$
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
@@ -55,10 +56,11 @@ suites: ## the simulation, attacks, logins, the documentation, the status page a
 	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
 	@$(NOT_RUN)
 
+# One package at a time: on a busy machine, clients give up on answers that they have received.
 long: ## the long cases
 	@rm -f $(NOT_RUN_FILE)
 	@$(GO) test -count=1 -run '$(LONG)' $(CORES)
-	@$(RACE) -run '$(LONG)' ./test/chaos $(UNITS) $(SUITES)
+	@$(RACE) -p 1 -run '$(LONG)' $$(grep -rlE --include='*_test.go' --exclude-dir=dedup '^func ($(LONG_TESTS))\(' . | xargs -n 1 dirname | sort -u)
 	@$(NOT_RUN)
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
