@@ -178,7 +178,10 @@ func (p *Partition) of(b Batch, now int64) *producer {
 // Stored records that a broker has stored b at offset.
 func (p *Partition) Stored(b Batch, offset, now int64) {
 	p.end = offset + b.count()
-	p.of(b, now).store(b, offset)
+	w := p.of(b, now)
+	// Nothing lies behind a new batch. If it seems so, the topic was created again.
+	w.stored = slices.DeleteFunc(w.stored, func(old stored) bool { return old.offset >= offset })
+	w.store(b, offset)
 }
 
 func (w *producer) store(b Batch, offset int64) {
