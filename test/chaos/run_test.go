@@ -209,16 +209,11 @@ func (s *session) strikeAt(c cell, partition int32) {
 			a.oneOf = append(a.oneOf, l.name)
 		}
 	}
-	wait := 3 * time.Second
-	if c.at == beforeClientAnswer && c.kind == kill {
-		// If a client gave up on an answer that is held here, that would be another fault: see beyond.
-		wait = responseTimeout / 3
-	}
 	s.ambush.Store(a)
 	select {
 	case <-a.all:
 		time.Sleep(s.hold)
-	case <-time.After(wait):
+	case <-time.After(3 * time.Second):
 	}
 	s.ambush.Store(nil)
 	s.strikes++
