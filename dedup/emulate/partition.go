@@ -124,7 +124,8 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		w.elsewhere = true
 	}
 	w.used = now
-	if w.doubt == nil && w.elsewhere && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, func(old stored) bool { return old.Batch == b }) {
+	sameSlot := func(old stored) bool { return old.Epoch == b.Epoch && old.First == b.First }
+	if w.doubt == nil && w.elsewhere && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, sameSlot) {
 		w.doubt = &doubt{Batch: b, from: -1, proof: p.opened + Settle}
 		if n := len(w.stored); n > 0 && w.stored[n-1].follows(b.First) {
 			w.doubt.from = w.stored[n-1].offset
@@ -193,7 +194,11 @@ func (w *producer) store(b Batch, offset int64) {
 	}
 	w.stored = slices.Insert(w.stored, at, stored{b, offset})
 	if len(w.stored) > retained {
-		w.stored = slices.Delete(w.stored, 0, 1)
+		drop := 0
+		if at == 0 { // b has to stay, or it would be looked for again and again
+			drop = 1
+		}
+		w.stored = slices.Delete(w.stored, drop, drop+1)
 	}
 }
 

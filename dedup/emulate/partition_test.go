@@ -1,0 +1,32 @@
+package emulate
+
+import "testing"
+
+// After a restart, a batch is looked for in the log. Whatever is found, it is not looked for again.
+func TestSearchEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		newer int32 // batches behind it that were found before
+		last  int32 // of the batch in the log
+		code  int16
+	}{
+		"the same batch":         {0, 9, codeNone},
+		"only a part of it":      {0, 3, codeOutOfOrderSequence},
+		"behind five newer ones": {retained, 9, codeNone},
+	} {
+		var p Partition
+		p.Open(100, 0)
+		for i := range c.newer {
+			b := Batch{First: 10 + i, Last: 10 + i}
+			p.Submit(b, false, 0)
+			p.Found(b, int64(b.First), 0)
+		}
+		retry := Batch{Last: 9}
+		if v := p.Submit(retry, false, 0); v.Kind != Search {
+			t.Errorf("%s: %+v, want a search", name, v)
+		}
+		p.Found(Batch{Last: c.last}, 0, 0)
+		if v := p.Submit(retry, false, 0); v.Kind != Answer || v.Code != c.code {
+			t.Errorf("%s: %+v, want the answer %d", name, v, c.code)
+		}
+	}
+}
