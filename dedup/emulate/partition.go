@@ -83,6 +83,7 @@ type producer struct {
 	epoch  int16
 	stored []stored // the newest batches of this epoch, oldest first; if there are none, any sequence may be next
 	doubt  *doubt
+	putOff *doubt // given up while another batch was submitted; it waits for its own retry
 	// elsewhere is set while the log may hold batches that another process has written.
 	elsewhere bool
 	used      int64
@@ -98,6 +99,7 @@ type doubt struct {
 	Batch
 	from     int64 // there or behind; −1 if that isn't known
 	searched bool
+	retried  bool // it is the batch that was submitted last
 	// If a search begins at this time or later and finds nothing, the batch is not stored. −1 if no
 	// broker has answered since.
 	proof int64
@@ -124,6 +126,9 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		w.elsewhere = true
 	}
 	w.used = now
+	if w.doubt == nil && w.putOff != nil && w.putOff.Batch == b {
+		w.doubt, w.putOff = w.putOff, nil
+	}
 	sameSlot := func(old stored) bool { return old.Epoch == b.Epoch && old.First == b.First }
 	if w.doubt == nil && w.elsewhere && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, sameSlot) {
 		w.doubt = &doubt{Batch: b, from: -1, proof: p.opened + Settle}
@@ -132,6 +137,7 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		}
 	}
 	if d := w.doubt; d != nil {
+		d.retried = d.Batch == b
 		v := Verdict{Kind: Search, Batch: d.Batch, Offset: d.from}
 		if d.searched {
 			v.At = d.proof
@@ -186,7 +192,7 @@ func (p *Partition) Stored(b Batch, offset, now int64) {
 }
 
 func (w *producer) store(b Batch, offset int64) {
-	w.doubt = nil
+	w.doubt, w.putOff = nil, nil
 	// Retries may come in another order than the batches were stored in.
 	at := len(w.stored)
 	for at > 0 && w.stored[at-1].offset > offset {
@@ -241,8 +247,12 @@ func (p *Partition) Interrupted(b Batch, from int64) {
 }
 
 // GiveUp ends the search for the batch of a Search verdict. The batch counts as not stored.
+// If another batch was submitted, b's retry gets a Search verdict, too: the caller may want to refuse it.
 func (p *Partition) GiveUp(b Batch, now int64) {
 	w := p.of(b, now)
+	if d := w.doubt; d != nil && !d.retried {
+		w.putOff = d
+	}
 	w.doubt, w.elsewhere = nil, false
 }
 

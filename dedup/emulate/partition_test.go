@@ -30,3 +30,31 @@ func TestSearchEnds(t *testing.T) {
 		}
 	}
 }
+
+// Nobody can tell whether a batch is stored. The caller has to learn that at the batch's retry, so
+// that it can refuse it. The batches behind it may come before the retry.
+func TestRetryAfterGivingUp(t *testing.T) {
+	for behind := range int32(3) {
+		var p Partition
+		p.Open(100, 0)
+		p.Stored(Batch{}, 100, 0)
+		lost := Batch{First: 1, Last: 1}
+		p.Lost(lost, true, 0)
+		for i := range behind {
+			b := Batch{First: 2 + i, Last: 2 + i}
+			if v := p.Submit(b, true, 0); v.Kind == Search {
+				p.GiveUp(v.Batch, 0)
+			}
+			if v := p.Submit(b, true, 0); v.Code != codeOutOfOrderSequence {
+				t.Errorf("%d behind it: %+v, want a refusal", behind, v)
+			}
+		}
+		if v := p.Submit(lost, true, 0); v.Kind != Search || v.Batch != lost {
+			t.Errorf("%d behind it: %+v, want a search", behind, v)
+		}
+		p.GiveUp(lost, 0)
+		if v := p.Submit(lost, true, 0); v.Kind != Write {
+			t.Errorf("%d behind it: %+v, want the search to end", behind, v)
+		}
+	}
+}
