@@ -124,7 +124,7 @@ func (e *emulator) sweep(p *partition) {
 	if p.core.Len() > mostProducers {
 		idle = second
 	}
-	highest := p.core.Sweep(now - idle)
+	highest := min(p.core.Sweep(now-idle), e.lastID.Load()) // an earlier process may have given out higher ids
 	for known := e.forgotten.Load(); highest > known && !e.forgotten.CompareAndSwap(known, highest); known = e.forgotten.Load() {
 	}
 }
