@@ -127,7 +127,9 @@ func (s *requests) confirmTopics(p *pending) error {
 		return nil
 	}
 	s.flush()
-	switch err := s.askTopics(names...); err {
+	var err error
+	onOwnStack(func() { err = s.askTopics(names...) })
+	switch err {
 	case nil:
 	case errNoTopic, sarama.ErrTopicAuthorizationFailed, errUnstampable: // the broker will tell the client
 		return nil

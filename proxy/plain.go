@@ -205,12 +205,26 @@ func (s *session) leaveToClient(at stamp.Place) {
 func (s *requests) begins(p *pending) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.stamps {
-		if at := &p.stamps[i].Place; at.Client != "" {
-			n, a := s.writer.begins(s.link, laneKey{at.Topic, at.Partition}, s.proxy.windows.open)
-			newest, alone = newest && n, alone && a
+		at := &p.stamps[i].Place
+		now := solo{s.writer, laneKey{at.Topic, at.Partition}, s.writer.joined.Load()}
+		if at.Client == "" || now == s.solo {
+			continue
 		}
+		n, a := s.writer.begins(s.link, now.to, s.proxy.windows.open)
+		if n && a {
+			s.solo = now
+		}
+		newest, alone = newest && n, alone && a
 	}
 	return newest, alone
+}
+
+// solo is a partition that a client writes to over one connection only. That stays true until
+// another connection joins. It saves a lock that all connections of the client share.
+type solo struct {
+	writer *writer
+	to     laneKey
+	joined uint64
 }
 
 // stamp gives a batch its place in a lane.

@@ -37,6 +37,7 @@ type producer struct {
 
 	mu    sync.Mutex
 	lanes map[laneKey]*lane
+	last  *lane // the one of them that was looked up last; nil for none
 }
 
 type laneKey struct {
@@ -46,6 +47,7 @@ type laneKey struct {
 
 // lane numbers the records of one partition.
 type lane struct {
+	key     laneKey
 	next    int32 // sequence of the next record
 	busy    bool  // a batch is in flight
 	started bool  // a batch was stored
@@ -57,6 +59,23 @@ type lane struct {
 	used   uint32     // when it used the lane, on the proxy's coarse clock
 }
 
+// lane returns the lane of a partition, a new one if it has none; mu is held.
+func (p *producer) lane(key laneKey) *lane {
+	if p.last == nil || p.last.key != key {
+		if p.last = p.lanes[key]; p.last == nil {
+			p.last = &lane{key: key}
+			p.lanes[key] = p.last
+		}
+	}
+	return p.last
+}
+
+// remove removes a lane in which nothing was ever stored; mu is held.
+func (p *producer) remove(l *lane) {
+	delete(p.lanes, l.key)
+	p.last = nil
+}
+
 // take gives a batch its slot, unless another one of its partition is in flight. A lane of a
 // spoiled producer may come free: it is looked at under the lock.
 func (p *producer) take(st *stamped, by dedup.Link, now uint32, keyed bool) bool {
@@ -65,12 +84,7 @@ func (p *producer) take(st *stamped, by dedup.Link, now uint32, keyed bool) bool
 	if p.spoiled.Load() {
 		return false
 	}
-	key := laneKey{st.Place.Topic, st.Place.Partition}
-	l := p.lanes[key]
-	if l == nil {
-		l = new(lane)
-		p.lanes[key] = l
-	}
+	l := p.lane(laneKey{st.Place.Topic, st.Place.Partition})
 	if l.busy {
 		return false
 	}
@@ -102,7 +116,7 @@ func (st *stamped) free(stored bool) {
 		st.lane.next, st.lane.started = st.behind, true
 		st.lane.stored++
 	} else if !st.lane.started { // there may be no such partition
-		delete(st.producer.lanes, laneKey{st.Place.Topic, st.Place.Partition})
+		st.producer.remove(st.lane)
 	}
 }
 
@@ -144,7 +158,7 @@ func (p *producer) suits(s *requests) bool {
 			p.spoiled.Store(true)
 			return false
 		}
-		delete(p.lanes, key) // nothing was ever stored
+		p.remove(l)
 	}
 	p.at = at
 	return true

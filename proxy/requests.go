@@ -31,6 +31,7 @@ type requests struct {
 	producers []*producer // they stamp this session's batches; changed under its mu
 	inTurn    int         // the producer that had a free lane last; it is likely to have the next one, too
 	looked    look        // see isNewest
+	solo      solo        // the last one that begins has found
 	handlesAt uint64      // the version of the topics' handles at the last request
 
 	confirmed      map[uint32]struct{} // see confirmTopics; by handle

@@ -89,6 +89,14 @@ type turn chan struct{}
 func (t turn) Lock()   { t <- struct{}{} }
 func (t turn) Unlock() { <-t }
 
+// onOwnStack runs f in a new goroutine, and waits for it. It is for rare work that needs a deep
+// stack, which an idle connection would keep.
+func onOwnStack(f func()) {
+	var running sync.WaitGroup
+	running.Go(f)
+	running.Wait()
+}
+
 func (s *session) wakeUp() {
 	select {
 	case s.wake <- struct{}{}:

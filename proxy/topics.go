@@ -30,8 +30,8 @@ type topics struct {
 	byID   map[[16]byte]topicID
 	live   map[uint32]string // the handles in both, with the topic's name; "" while unknown
 	// changes counts how often a handle was taken away from a name or an id.
-	// Between two changes a name has one handle, and so has an id.
-	changes uint64
+	// Between two changes a name has one handle, and so has an id. It is read without mu.
+	changes atomic.Uint64
 	held    int // bytes that all of them take
 }
 
@@ -130,11 +130,7 @@ func (t *topics) find(name []byte, id [16]byte) uint32 {
 }
 
 // version returns a number that changes whenever a handle is taken away.
-func (t *topics) version() uint64 {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.changes
-}
+func (t *topics) version() uint64 { return t.changes.Load() }
 
 // learn records that the topic of this name now has this id.
 func (t *topics) learn(name string, id [16]byte) {
@@ -151,7 +147,7 @@ func (t *topics) learn(name string, id [16]byte) {
 	defer t.mu.Unlock()
 	if was := t.byID[id].name; was != "" && was != name { // topics can't be renamed, but answers may be wrong
 		delete(t.byName, was)
-		t.changes++
+		t.changes.Add(1)
 	}
 	old := t.byName[name]
 	h := t.byID[id].handle
@@ -190,7 +186,7 @@ func (t *topics) missing(name []byte, id [16]byte) {
 // drop takes a handle out of use; mu is held.
 func (t *topics) drop(handle uint32, name int) {
 	delete(t.live, handle)
-	t.changes++
+	t.changes.Add(1)
 	t.held -= topicBytes + name
 }
 
@@ -263,7 +259,7 @@ func (t *topics) newHandle(name int) uint32 {
 		clear(t.byID)
 		clear(t.live)
 		t.held = topicBytes + name
-		t.changes++
+		t.changes.Add(1)
 	}
 	h := handles.Add(1)
 	t.live[h] = ""

@@ -93,16 +93,10 @@ func (s *session) connect() error {
 	if s.ctx.Err() != nil {
 		return s.ctx.Err()
 	}
-	// Connecting needs a deep stack, which this goroutine would keep.
 	var up net.Conn
 	var ends time.Time
 	var err error
-	dialled := make(chan struct{})
-	go func() {
-		defer close(dialled)
-		up, ends, err = s.endpoint.dial(s.ctx)
-	}()
-	<-dialled
+	onOwnStack(func() { up, ends, err = s.endpoint.dial(s.ctx) })
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,16 +22,31 @@ func Received(conn net.Conn, written int64) int64 {
 	}
 	received := written
 	_ = control(inner(conn), func(fd int) error {
-		left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
-		received -= payload(conn, left)
-		// A reset empties the queue.
-		ends := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
-		if n, _ := unix.Poll(ends[:], 0); n != 0 {
+		received -= payload(conn, queued(fd))
+		if hasEnded(fd) { // a reset empties the queue
 			received = 0
 		}
-		return err
+		return nil
 	})
 	return received
+}
+
+// The next two calls come often and never wait. So they don't tell Go's scheduler, which would
+// wake a thread.
+
+// queued returns how many written bytes are not acknowledged yet, 0 if that is unknown.
+func queued(fd int) int {
+	var n int32
+	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCOUTQ, uintptr(unsafe.Pointer(&n)))
+	return int(n)
+}
+
+// hasEnded reports whether the other side may have closed the connection.
+func hasEnded(fd int) bool {
+	end := unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
+	var noWait unix.Timespec
+	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&end)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
+	return n != 0
 }
 
 // payload returns how many written bytes are in the bytes that wait in the kernel. With
