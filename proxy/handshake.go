@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -14,7 +15,8 @@ import (
 // handshakeFor limits a TLS handshake if FRAME_TIMEOUT sets no limit.
 const handshakeFor = 30 * time.Second
 
-// welcome serves a client connection. If the listener uses TLS, the handshake comes first.
+// welcome serves a client connection. It stays on the connection's stack, so it leaves the details
+// to other functions.
 func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 	defer p.writers.departs()
 	host := hostOf(conn)
@@ -25,37 +27,50 @@ func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 		}
 		host = loopback // the same client may come by IPv4 and by IPv6
 	}
-	of, ok := p.shares.join(host, (p.cfg.MaxConnections+1)/2)
+	of, ok := p.joinShare(host)
 	if !ok {
-		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))
 		conn.Close()
 		return
 	}
 	defer p.shares.leave(host, of)
-	if encrypted, ok := conn.(interface{ HandshakeContext(context.Context) error }); ok {
-		// Connections in their handshake don't count as sessions yet, so they need their own
-		// limit.
-		if n := p.handshakes.Add(1); p.cfg.MaxConnections > 0 && n > int64(p.cfg.MaxConnections) {
-			p.handshakes.Add(-1)
-			p.noteRefused(p.log, fmt.Sprintf("MAX_CONNECTIONS=%d are open", p.cfg.MaxConnections))
-			conn.Close()
-			return
-		}
-		limit := p.cfg.FrameTimeout
-		if limit == 0 {
-			limit = handshakeFor
-		}
-		ctx, cancel := context.WithTimeout(p.ctx, limit)
-		err := encrypted.HandshakeContext(ctx)
-		cancel()
-		p.handshakes.Add(-1)
-		if err != nil {
-			conn.Close()
-			p.stats.BadFrames.Add(1)
-			p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority",
-				zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err))
-			return
-		}
+	if !p.shakeHands(conn, e) {
+		conn.Close()
+		return
 	}
-	p.serve(conn, host, of, e, link)
+	if s := p.newSession(conn, host, of, e, link); s != nil {
+		defer p.leave(s)
+		s.run()
+	}
+}
+
+// joinShare counts a new connection of a machine, unless it has too many.
+func (p *Proxy) joinShare(host string) (*share, bool) {
+	of, ok := p.shares.join(host, (p.cfg.MaxConnections+1)/2)
+	if !ok {
+		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))
+	}
+	return of, ok
+}
+
+// shakeHands does the TLS handshake if the listener uses TLS. It reports whether conn can be served.
+func (p *Proxy) shakeHands(conn net.Conn, e *endpoint) bool {
+	encrypted, ok := conn.(interface{ HandshakeContext(context.Context) error })
+	if !ok {
+		return true
+	}
+	// Connections in their handshake don't count as sessions yet, so they need their own limit.
+	defer p.handshakes.Add(-1)
+	if n := p.handshakes.Add(1); p.cfg.MaxConnections > 0 && n > int64(p.cfg.MaxConnections) {
+		p.noteRefused(p.log, fmt.Sprintf("MAX_CONNECTIONS=%d are open", p.cfg.MaxConnections))
+		return false
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.cfg.FrameTimeout, handshakeFor))
+	defer cancel()
+	err := encrypted.HandshakeContext(ctx)
+	if err != nil {
+		p.stats.BadFrames.Add(1)
+		p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority",
+			zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err))
+	}
+	return err == nil
 }

@@ -308,16 +308,6 @@ func (s *session) holdsMemory(before int64) bool {
 // oldestFirst sorts sessions, so that their order does not depend on a map.
 func oldestFirst(a, b *session) int { return cmp.Compare(a.link, b.link) }
 
-// serve runs a session for a new client connection.
-func (p *Proxy) serve(client net.Conn, host string, of *share, e *endpoint, link dedup.Link) {
-	s := p.newSession(client, host, of, e, link)
-	if s == nil {
-		return
-	}
-	defer p.leave(s)
-	s.run()
-}
-
 // newSession creates a session, or returns nil if the connection is refused.
 func (p *Proxy) newSession(client net.Conn, host string, of *share, e *endpoint, link dedup.Link) *session {
 	ctx, cancel := context.WithCancel(p.ctx)
