@@ -34,8 +34,10 @@ func TestUnansweredAreStored(t *testing.T) {
 				for from := 0; from < records; from += each {
 					writeAndClose(t, addr, topic, from, each)
 				}
-				if n := settled(t, c, topic, records); n != records {
-					t.Errorf("%d of %d records are stored", n, records)
+				n := settled(t, c, topic, records)
+				t.Logf("%d of %d records are stored", n, records)
+				if n != records {
+					t.Fail()
 				}
 			})
 		}

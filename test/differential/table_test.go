@@ -87,6 +87,8 @@ func testEveryPlace(t *testing.T, a *arena, g *gate) {
 		if fault := m.play(t, s.turns); fault != "" {
 			wrong++
 			t.Errorf("%s: %s\n%s", s.name, fault, m.log.String())
+		} else if !s.refused { // the errors are Kafka's own
+			t.Logf("%s\n%s", s.name, m.log.String())
 		}
 		if s.refused && a.hops.strikes(ungated) == before {
 			t.Errorf("%s: nothing was refused\n%s", s.name, m.log.String())

@@ -26,16 +26,19 @@ func balance(t *testing.T, addr string, targets ...string) {
 			if err != nil {
 				return
 			}
-			work.Go(func() { join(client.(*net.TCPConn), targets[n%len(targets)]) })
+			work.Go(func() { join(client.(*net.TCPConn), targets[n%len(targets)], targets[(n+1)%len(targets)]) })
 		}
 	})
 }
 
 // join passes bytes between a client and a target until both have closed, or
-// one is gone.
-func join(client *net.TCPConn, target string) {
+// one is gone. If the target is down, it takes the next one.
+func join(client *net.TCPConn, target, next string) {
 	defer client.Close()
 	c, err := net.Dial("tcp", target)
+	if err != nil {
+		c, err = net.Dial("tcp", next)
+	}
 	if err != nil {
 		client.SetLinger(0) // a reset, since a normal close would look different to clients
 		return

@@ -56,12 +56,13 @@ func TestLeadersKeepMoving(t *testing.T) {
 	c := newest.Get(t)
 	ways := map[string][]string{direct: c.Bootstrap()}
 	ways[sidecar] = []string{startOncegate(t, c.Bootstrap(), "127.0.0.1").Bootstrap()}
-	ways[replicas] = []string{startReplicas(t, c.Bootstrap())}
+	balancer, both := startReplicas(t, c.Bootstrap())
+	ways[replicas] = []string{balancer}
 	if !*allClients {
 		// The broker is stopped normally. If it was killed, the old librdkafka itself would
 		// sometimes store records twice.
 		restart := func(b *kafka.Broker) { b.Stop() }
-		keepMoving(t, c, ways, restart, 15*time.Second,
+		keepMoving(t, mover{cluster: c, end: restart}, ways, 15*time.Second,
 			load{foreign.OldLibrdkafka, 1, []string{sidecar}},
 			load{foreign.Confluent, 2, []string{sidecar, replicas}}, // a new librdkafka
 			load{foreign.FranzGo, 1, []string{replicas}})
@@ -69,14 +70,14 @@ func TestLeadersKeepMoving(t *testing.T) {
 	}
 	for _, l := range []foreign.Library{foreign.OldLibrdkafka, foreign.Confluent, foreign.Java, foreign.FranzGo, foreign.Sarama, foreign.AIOKafka} {
 		t.Run(l.Name, func(t *testing.T) {
-			keepMoving(t, c, ways, (*kafka.Broker).Kill, 45*time.Second, load{l, 3, []string{sidecar, replicas}})
+			keepMoving(t, mover{cluster: c, end: (*kafka.Broker).Kill, rolled: both}, ways, 45*time.Second, load{l, 3, []string{sidecar, replicas}})
 		})
 	}
 }
 
-func keepMoving(t *testing.T, c *kafka.Cluster, ways map[string][]string, end func(*kafka.Broker), lasts time.Duration, loads ...load) {
+func keepMoving(t *testing.T, m mover, ways map[string][]string, lasts time.Duration, loads ...load) {
 	t.Helper()
-	topic := fmt.Sprintf("moving-%d", time.Now().UnixNano())
+	c, topic := m.cluster, fmt.Sprintf("moving-%d", time.Now().UnixNano())
 	c.CreateTopic(t, topic, movingPartitions, nil)
 	var lanes []*lane
 	for _, p := range loads {
@@ -87,7 +88,7 @@ func keepMoving(t *testing.T, c *kafka.Cluster, ways map[string][]string, end fu
 			}
 		}
 	}
-	m := mover{cluster: c, topic: topic, end: end}
+	m.topic = topic
 	produceAll(t, topic, lanes, func() { m.disturb(t, lasts) })
 	if m.moves < 5 {
 		t.Errorf("leaders moved only %d times", m.moves)
@@ -286,6 +287,7 @@ type mover struct {
 	cluster *kafka.Cluster
 	topic   string
 	end     func(*kafka.Broker) // stops a broker
+	rolled  []*oncegate         // are restarted, one after each of the first moves
 	moves   int
 }
 
@@ -307,6 +309,14 @@ func (m *mover) disturb(t *testing.T, lasts time.Duration) {
 			t.Logf("moving the leaders: %v", err)
 		} else {
 			m.moves++
+		}
+		if len(m.rolled) > 0 {
+			if !m.rolled[0].Terminate(30 * time.Second) {
+				t.Error("oncegate does not end after SIGTERM")
+				m.rolled[0].Kill()
+			}
+			m.rolled[0].Restart(t)
+			m.rolled = m.rolled[1:]
 		}
 		for waiting := true; waiting; {
 			select {
@@ -365,13 +375,13 @@ func (m *mover) move(ctx context.Context) error {
 const secondHost = "127.0.0.3"
 
 // startReplicas runs two Oncegates with a balancer in front of them. Both advertise the
-// balancer's address, which startReplicas returns.
-func startReplicas(t *testing.T, upstream []string) string {
+// balancer's address.
+func startReplicas(t *testing.T, upstream []string) (balancer string, both []*oncegate) {
 	t.Helper()
 	first := startOncegate(t, upstream, kafka.FaultyHost)
-	startOncegate(t, upstream, kafka.FaultyHost, fmt.Sprintf("LISTEN_ADDRESS=%s:%d", secondHost, first.Port), fmt.Sprintf("BROKER_LISTEN_BASE=%d", first.Port+1))
+	second := startOncegate(t, upstream, kafka.FaultyHost, fmt.Sprintf("LISTEN_ADDRESS=%s:%d", secondHost, first.Port), fmt.Sprintf("BROKER_LISTEN_BASE=%d", first.Port+1))
 	for port := first.Port; port <= first.Port+gate.BrokerPorts; port++ {
 		balance(t, fmt.Sprintf("%s:%d", kafka.FaultyHost, port), fmt.Sprintf("127.0.0.1:%d", port), fmt.Sprintf("%s:%d", secondHost, port))
 	}
-	return fmt.Sprintf("%s:%d", kafka.FaultyHost, first.Port)
+	return fmt.Sprintf("%s:%d", kafka.FaultyHost, first.Port), []*oncegate{first, second}
 }
