@@ -56,11 +56,14 @@ suites: ## the simulation, attacks, logins, the documentation, the status page a
 	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
 	@$(NOT_RUN)
 
-# One package at a time: on a busy machine, clients give up on answers that they have received.
+# These run one at a time: on a busy machine, clients give up on answers that they have received.
+ALONE := ./test/chaos ./test/clients ./test/e2e
+WITH_LONG = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir=dedup '^func ($(LONG_TESTS))\b' . | xargs -n 1 dirname))
 long: ## the long cases
 	@rm -f $(NOT_RUN_FILE)
 	@$(GO) test -count=1 -run '$(LONG)' $(CORES)
-	@$(RACE) -p 1 -run '$(LONG)' $$(grep -rlE --include='*_test.go' --exclude-dir=dedup '^func ($(LONG_TESTS))\(' . | xargs -n 1 dirname | sort -u)
+	@$(RACE) -p 2 -run '$(LONG)' $(filter-out $(ALONE),$(WITH_LONG))
+	@$(RACE) -p 1 -run '$(LONG)' $(ALONE)
 	@$(NOT_RUN)
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
@@ -101,7 +104,7 @@ stamp: ## producers without a producer id, of six client libraries, on real Kafk
 keys: ## programs that crash 50 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 10
 
-moving: ## idempotent producers of six client libraries while leaders move and a broker restarts, beside controls; 8 minutes
+moving: ## idempotent producers of six client libraries while leaders move, and a broker and two Oncegates restart, beside controls; 8 minutes
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestLeadersKeepMoving -clients
 
 chaos: ## breaks everything at every moment, with control runs; needs root
