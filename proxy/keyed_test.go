@@ -312,3 +312,23 @@ func TestKeylessMessageToEveryPartition(t *testing.T) {
 	}
 	expect(t, "log ends", c.ends(3), []int64{1, 1, 1})
 }
+
+// One request of a web service makes several messages, and all get its key. They come in one batch.
+// Those that are left out must be counted.
+func TestOtherContentInOneBatch(t *testing.T) {
+	r := newRig(t, byHeader)
+	var all []*kgo.Record
+	for _, value := range []string{"a", "a", "b", "c"} {
+		all = append(all, &kgo.Record{Key: []byte("k"), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "id", Value: []byte("1")}}})
+	}
+	client := r.client(t, kgo.ManualFlushing())
+	for _, record := range all {
+		client.Produce(t.Context(), record, nil)
+	}
+	if err := client.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "left out", r.Stats().KeysLeftOut.Load(), 3)
+	expect(t, "with other content", r.Stats().KeysChanged.Load(), 2)
+	r.logged(t, "a client sends new content under keys that are stored already")
+}

@@ -119,7 +119,8 @@ type Verdict struct {
 	// Last means that the broker's success proves that the whole batch is stored. Otherwise it
 	// must be submitted again.
 	Last bool
-	// Changed is how many records have the key of a stored record, and other content.
+	// Changed is how many records have the key of a stored record, or of an earlier one in the
+	// batch, and other content.
 	Changed int
 
 	places []place // of each record in the batch
@@ -142,6 +143,7 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 	}
 	v := Verdict{places: make([]place, len(batch)), Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch))}
+	var sums map[Key]uint16 // made only if a key comes twice
 	for i, r := range batch {
 		if r.Key != (Key{}) {
 			if at, ok := t.stored.Find(r.Key); ok {
@@ -149,7 +151,10 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 				continue
 			}
 			if t.pending[r.Key] != nil { // the key comes twice in this batch
-				v.places[i] = place{Place{Offset: -1}, before} // so the batch has no offset
+				if sums == nil {
+					sums = firstSums(batch)
+				}
+				v.known(i, Place{Offset: -1, Sum: sums[r.Key]}, r.Sum) // so the batch has no offset
 				continue
 			}
 			t.pending[r.Key] = mine
@@ -162,6 +167,15 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 		v.Claim = mine
 	}
 	return v
+}
+
+// firstSums returns the Sum of the first record with each key.
+func firstSums(batch []Record) map[Key]uint16 {
+	sums := make(map[Key]uint16, len(batch))
+	for i := len(batch) - 1; i >= 0; i-- {
+		sums[batch[i].Key] = batch[i].Sum
+	}
+	return sums
 }
 
 // known records that record i is stored already.
