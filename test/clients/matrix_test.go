@@ -52,13 +52,7 @@ const atOnce = 4
 // records through Oncegate.
 func TestMatrix(t *testing.T) {
 	kafka.Require(t)
-	libraries, versions, codecs := []Library{Librdkafka, FranzGo, KafkaGo}, []string{kafka.V44}, []string{"zstd"}
-	if *full {
-		among := func(list, name string) bool { return list == "" || slices.Contains(strings.Split(list, ","), name) }
-		libraries = slices.DeleteFunc(slices.Clone(All), func(l Library) bool { return !among(*only, l.Name) })
-		versions = slices.DeleteFunc([]string{kafka.V40, kafka.V44}, func(v string) bool { return !among(*onKafka, v) })
-		codecs = slices.DeleteFunc(slices.Clone(Codecs), func(c string) bool { return !among(*withCodec, c) })
-	}
+	libraries, versions, codecs := chosen()
 	book := openBook(t)
 	libraries = slices.DeleteFunc(slices.Clone(libraries), func(l Library) bool {
 		err := l.Missing()
@@ -93,6 +87,18 @@ func TestMatrix(t *testing.T) {
 		}
 	}
 	book.write(t)
+}
+
+// chosen returns what the flags ask for.
+func chosen() (libraries []Library, versions, codecs []string) {
+	libraries, versions, codecs = []Library{Librdkafka, FranzGo, KafkaGo}, []string{kafka.V44}, []string{"zstd"}
+	if *full {
+		among := func(list, name string) bool { return list == "" || slices.Contains(strings.Split(list, ","), name) }
+		libraries = slices.DeleteFunc(slices.Clone(All), func(l Library) bool { return !among(*only, l.Name) })
+		versions = slices.DeleteFunc([]string{kafka.V40, kafka.V44}, func(v string) bool { return !among(*onKafka, v) })
+		codecs = slices.DeleteFunc(slices.Clone(Codecs), func(c string) bool { return !among(*withCodec, c) })
+	}
+	return libraries, versions, codecs
 }
 
 // loggedIn returns the libraries whose programs can log in, each with a user.
