@@ -26,12 +26,13 @@ type keyed struct {
 	identity  records.Identity
 	batch     *records.Batch // nil if it can't be decoded
 	records   []keys.Record
-	timestamp int64       // the newest of its records
-	looked    bool        // the next four are set
-	claimed   bool        // keys are pending in the slot mine, in the shared store
-	mine      keys.Slot   // a new slot for the batch
-	at        int64       // when its keys were looked up, in milliseconds
-	table     *keys.Table // knows what is known of them
+	values    []keys.Record // see countOtherValues; nil unless the rule is about record keys
+	timestamp int64         // the newest of its records
+	looked    bool          // the next four are set
+	claimed   bool          // keys are pending in the slot mine, in the shared store
+	mine      keys.Slot     // a new slot for the batch
+	at        int64         // when its keys were looked up, in milliseconds
+	table     *keys.Table   // knows what is known of them
 	verdict   keys.Verdict
 	// The client's own stamp. producer.ID is −1 if it has none.
 	producer    keys.Producer
@@ -272,6 +273,9 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
 		kb.records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
+	}
+	if rule.By == records.ByKey {
+		kb.values = kb.batch.Values(kb.identity.Scope)
 	}
 	declared := 0
 	kb.records, declared = kb.batch.Keys(&kb.identity)

@@ -209,6 +209,10 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 			}
 		}
 		expect(t, policy, r.direct(t).end(0), want)
+		if policy == "delete" {
+			expect(t, "other values", r.Stats().OtherValues.Load(), 1)
+			r.logged(t, "a client sends other values under record keys")
+		}
 	}
 }
 

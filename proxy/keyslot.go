@@ -181,6 +181,7 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	case code == codeNone:
 		k.acknowledged(kb, told.BaseOffset)
 		k.stored(kb)
+		s.countOtherValues(kb)
 		k.passed(laneKey{kb.producer.Topic, b.partition}, told.BaseOffset)
 		st.free(true)
 		if offset := k.offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {

@@ -48,6 +48,7 @@ type keyStore struct {
 	without map[keys.Producer]struct{} // those that began before there was a rule
 	swept   time.Time                  // when table was
 	seen    *keys.Window               // keys of topics that are only observed; nil if there were none
+	values  *keys.Window               // see otherValues; nil before it is needed
 	// compacted says which topics are compacted, by their ids.
 	compacted map[[16]byte]bool
 	vain      map[keys.Slot]int // failed searches, if the store is shared
@@ -392,8 +393,10 @@ func (k *keyStore) sweep(now, idle uint32) {
 		maps.DeleteFunc(k.began, func(p keys.Producer, _ *KeyRule) bool { return !k.order.Knows(p) })
 		k.table.Sweep(at.Add(-max(k.Window, longestUnderWay)).UnixMilli())
 	}
-	if k.seen != nil {
-		k.seen.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
+	for _, w := range []*keys.Window{k.seen, k.values} {
+		if w != nil {
+			w.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
+		}
 	}
 	if now > idle {
 		k.order.Sweep(now - idle)

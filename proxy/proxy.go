@@ -101,6 +101,7 @@ type Proxy struct {
 
 	reuseLogged     onceEach
 	changedLogged   onceEach // by a hash of the client id
+	valuesLogged    onceEach // the same
 	unstampedLogged atomic.Bool
 	keylessLogged   sync.Map    // by topic
 	repeatsLogged   sync.Map    // by topic

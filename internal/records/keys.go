@@ -76,6 +76,19 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	return all, declared
 }
 
+// Values returns a digest of each record's key, and as its Sum one of its value. They are good
+// enough for counting, but not for leaving a record out. scope is as in Identity.
+func (b *Batch) Values(scope string) []keys.Record {
+	all, topic := make([]keys.Record, len(b.records)), xxhash.Sum64String(scope)
+	for i := range b.records {
+		r := &b.records[i]
+		if both, ok := r.identity(&Identity{By: ByKey}); ok {
+			all[i] = keys.Record{Key: keys.Key{xxhash.Sum64(r.key()) ^ topic, topic}, Sum: uint16(xxhash.Sum64(both))}
+		}
+	}
+	return all
+}
+
 // identity returns the bytes that make a record unique. ok is false if it has no key.
 func (r *record) identity(id *Identity) (what []byte, ok bool) {
 	if id.By == ByHeader {
