@@ -74,6 +74,11 @@ func serveTokens(conn net.Conn, answers []string, got chan string) {
 // What follows them is read as requests again.
 func TestTokensPass(t *testing.T) {
 	produce := string([]byte{0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0}) // looks like a Produce request
+	t.Run("Kafka with idempotence", func(t *testing.T) { tokensPass(t, produce, func(*Config) {}) })
+	t.Run("Kafka without idempotence", func(t *testing.T) { tokensPass(t, "\x00A\x00password", withoutIdempotence) })
+}
+
+func tokensPass(t *testing.T, odd string, change func(*Config)) {
 	const oid = "\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02"
 	const ticket = "\x60\x82\x02\x3a" + oid + "\x01\x00ticket"
 	for _, c := range []struct {
@@ -82,9 +87,9 @@ func TestTokensPass(t *testing.T) {
 	}{
 		{"PLAIN", []string{"\x00alice\x00secret"}, []string{""}},
 		{"PLAIN", []string{"\x00a\x00b"}, []string{""}},
-		{"PLAIN", []string{produce}, []string{""}},
+		{"PLAIN", []string{odd}, []string{""}},
 		{"SCRAM-SHA-256", []string{"n,,n=alice,r=x", "c=biws,r=xy,p=z"}, []string{"r=xy,s=c2FsdA==,i=4096", "v=abc"}},
-		{"SCRAM-SHA-512", []string{produce, produce}, []string{produce, "v"}},
+		{"SCRAM-SHA-512", []string{odd, odd}, []string{odd, "v"}},
 		{"OAUTHBEARER", []string{"n,,\x01auth=Bearer x\x01\x01"}, []string{""}},
 		{"OAUTHBEARER", []string{"n,,\x01auth=Bearer x\x01\x01", "\x01"}, []string{`{"status":"invalid_token"}`, ""}},
 		{"GSSAPI", []string{ticket, "", "\x05\x04\x04choice"}, []string{"\x60\x82answer", "\x05\x04\x05layers", noAnswer}},
@@ -93,7 +98,7 @@ func TestTokensPass(t *testing.T) {
 	} {
 		t.Run(c.mechanism, func(t *testing.T) {
 			addr, got := tokenBroker(t, c.answers)
-			r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} })
+			r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} }, change)
 			r.addr = r.Addr().String()
 			client := r.dial(t)
 			req := kmsg.NewPtrSASLHandshakeRequest()
@@ -101,6 +106,7 @@ func TestTokensPass(t *testing.T) {
 			client.ask(req)
 			for i, token := range c.tokens {
 				writeFrame(client.conn, []byte(token))
+				eventually(t, "the broker has a token", func() bool { return len(got) > 0 })
 				expect(t, "the broker's token", <-got, token)
 				if c.answers[i] == noAnswer {
 					continue

@@ -131,10 +131,16 @@ func (s *standIn) finish() {
 	}
 }
 
+// send sends a request to the broker.
+func (s *standIn) send(request []byte) error {
+	s.finish()
+	_, err := s.broker.Write(request)
+	return err
+}
+
 // forward sends a request to the broker, and waits until its answer begins to arrive.
 func (s *standIn) forward(request []byte) error {
-	s.finish()
-	if _, err := s.broker.Write(request); err != nil {
+	if err := s.send(request); err != nil {
 		return err
 	}
 	if _, ok := <-s.arrived; !ok {
@@ -183,6 +189,9 @@ func (s *standIn) reply(answer []byte) error {
 func (s *standIn) handle(request []byte) error {
 	h, err := wire.ParseRequestHeader(request[prefix:])
 	if err != nil || h.Len < 0 {
+		if wire.IsWrapped(request[prefix:]) {
+			return s.send(request) // the last token of a Kerberos login gets no answer
+		}
 		return s.pass(request) // a SASL token, or something new
 	}
 	switch kmsg.Key(h.Key) {

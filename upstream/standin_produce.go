@@ -45,9 +45,7 @@ func (s *standIn) produce(request []byte) error {
 		for i := range batches {
 			batches[i].mark()
 		}
-		s.finish()
-		_, err := s.broker.Write(request)
-		return err
+		return s.send(request)
 	}
 	for {
 		wait, err := s.takeTurn(request, batches)
