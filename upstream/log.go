@@ -22,9 +22,14 @@ func (c *Cluster) offsetSince(topic string, index int32, since time.Time) (offse
 		if err != nil {
 			return 0, err
 		}
+		// The end comes first: a batch may be stored between the two questions.
+		end, err := client.GetOffset(topic, index, newest)
+		if err != nil {
+			return 0, err
+		}
 		offset, err := client.GetOffset(topic, index, max(0, since.UnixMilli())) // negative timestamps have special meanings
 		if err == nil && offset < 0 {
-			offset, err = client.GetOffset(topic, index, newest)
+			offset = end
 		}
 		return offset, err
 	})
