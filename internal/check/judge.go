@@ -48,9 +48,17 @@ func (c *checker) judgeBrokers(all []*visit) {
 	c.Cluster.Version = strings.Join(slices.Compact(versions), " and ")
 	c.Cluster.Idempotence = howMany(reached-len(lacking), reached)
 	c.Cluster.Transactions = howMany(transactions, reached)
+	// A closed connection is no proof for UPSTREAM_IDEMPOTENCE=auto.
+	if c.idempotence == upstream.AskBrokers && slices.ContainsFunc(lacking, func(v *visit) bool { return errors.Is(v.noID, errCloses) }) {
+		c.idempotence = upstream.ByBrokers
+	}
+	// Without a login, nothing was tried that could prove the setting wrong.
+	if c.emulates() && c.Cluster.Idempotence == Yes && c.Cluster.ProducerIDs == Unknown {
+		c.Cluster.Idempotence, c.Cluster.Transactions = Unknown, Unknown
+	}
 	switch {
 	case c.emulates() && c.Cluster.Idempotence == Yes:
-		c.Note("Kafka has idempotence, and Oncegate doesn't use it", "remove UPSTREAM_IDEMPOTENCE=none")
+		c.Note("Kafka seems to have idempotence, and Oncegate doesn't use it", "remove UPSTREAM_IDEMPOTENCE=none, unless Kafka refuses the batches of idempotent producers")
 	case c.emulates():
 		c.Note("Kafka has no idempotence, so Oncegate recognises retries alone: in rare cases, one is stored twice", "use sidecars, or a gateway with one replica (docs/emulate.md)")
 	case len(lacking) > 0:

@@ -24,7 +24,7 @@ type visit struct {
 	versions   *kversion.Versions // nil if the address does not lead to Kafka
 	mechanisms []string           // for SASL, if the broker asks for a login and Oncegate has none
 	metadata   *kmsg.MetadataResponse
-	noID       error // errNoIdempotence, or that Oncegate's user lacks rights; nil if it gets a producer id
+	noID       error // errNoIdempotence, errCloses, or that Oncegate's user lacks rights; nil if it gets a producer id
 	err        error // a *upstream.DialError if connecting failed
 }
 
@@ -48,6 +48,9 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 		// Before a login, brokers answer only greetings.
 		if v.mechanisms = c.dialer.Mechanisms(ctx, addr); v.mechanisms != nil {
 			v.err = nil
+			if !v.versions.HasKey(int16(kmsg.InitProducerID)) {
+				v.noID = errNoIdempotence
+			}
 		}
 	}
 	return v
@@ -67,7 +70,10 @@ func (c *checker) askMetadata(ctx context.Context, conn net.Conn, v *visit, topi
 	return answer.(*kmsg.MetadataResponse), nil
 }
 
-var errNoIdempotence = errors.New("the request InitProducerId is unknown")
+var (
+	errNoIdempotence = errors.New("the request InitProducerId is unknown")
+	errCloses        = errors.New("the connection ends at the request InitProducerId")
+)
 
 // askProducerID tries to get a producer id, as a producer with idempotence does. refusal says why
 // the broker will never give one. err is any other error.
@@ -85,8 +91,10 @@ func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (r
 			return nil, nil
 		case errors.Is(err, kerr.ClusterAuthorizationFailed):
 			return err, nil
-		case errors.Is(err, kerr.UnsupportedVersion), errors.Is(err, io.EOF): // brokers close the connection at an unknown request
+		case errors.Is(err, kerr.UnsupportedVersion):
 			return errNoIdempotence, nil
+		case errors.Is(err, io.EOF): // brokers close the connection at an unknown request
+			return errCloses, nil
 		case !kerr.IsRetriable(err) || wait > 2*time.Second:
 			return nil, fmt.Errorf("it gives no producer id now: %w", err)
 		}

@@ -1,0 +1,57 @@
+package check
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Kafka has no idempotence. The report must fit what Oncegate would do with the same settings.
+func TestKafkaWithoutIdempotence(t *testing.T) {
+	versions := kversion.V3_0_0()
+	versions.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
+	login := []kfake.Opt{kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "secret")}
+	for name, c := range map[string]struct {
+		broker  []kfake.Opt
+		setting upstream.Idempotence
+	}{
+		"closes the connection":       {nil, upstream.AskBrokers},
+		"closes the connection, none": {nil, upstream.ByOncegate},
+		"login, not offered":          {append(login, kfake.MaxVersions(versions)), upstream.AskBrokers},
+		"login, none":                 {login, upstream.ByOncegate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, err := kfake.NewCluster(append(c.broker, kfake.NumBrokers(1))...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer k.Close()
+			k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+				k.KeepControl()
+				return nil, net.ErrClosed, true
+			})
+			up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: c.setting, Log: zap.NewNop()}
+			dialer := upstream.NewDialer(up)
+			conn, err := dialer.Dial(t.Context(), up.Brokers[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.Close()
+			var r Report
+			r.Kafka(t.Context(), up, Plan{Stamp: true})
+			ready, alone := len(r.Problems) == 0, strings.Contains(fmt.Sprint(r.Warnings), "recognises retries alone")
+			if want := dialer.Emulates(); ready != want || alone != want || r.Cluster.Idempotence == Yes {
+				t.Errorf("Oncegate checks sequences: %v; the report has idempotence %v, %v, %v", want, r.Cluster.Idempotence, r.Problems, r.Warnings)
+			}
+		})
+	}
+}
