@@ -142,6 +142,9 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	if !c.part.open || s.now() > c.part.seen+staleEnd {
 		end, err := log.offset(context.Background(), aConsumer, newest)
 		if err != nil {
+			if c.part.open { // the core has to know of the batch, or the next one may overtake it
+				core.Submit(c.batch, s.isNew(c.batch.ProducerID), s.now())
+			}
 			return 0, err
 		}
 		if c.part.open {

@@ -17,6 +17,12 @@ const sequenceMask = 1<<31 - 1
 // follows reports whether a batch that begins with sequence first comes right behind b.
 func (b Batch) follows(first int32) bool { return int32(uint32(b.Last+1)&sequenceMask) == first }
 
+// isBehind reports whether b begins later than other, in the same epoch.
+func (b Batch) isBehind(other Batch) bool {
+	distance := uint32(b.First-other.First) & sequenceMask
+	return b.Epoch == other.Epoch && distance > 0 && distance < sequenceMask/2
+}
+
 // Mark returns what is left of the producer id in a stored batch: a number of 46 bits in the place
 // of epoch and sequence. Any process that knows the batch can compute it.
 func (b Batch) Mark() (epoch int16, sequence int32) {
@@ -81,7 +87,8 @@ type Partition struct {
 // producer is what is known of a producer on a partition.
 type producer struct {
 	epoch  int16
-	stored []stored // the newest batches of this epoch, oldest first; if there are none, any sequence may be next
+	stored []stored // the newest batches of this epoch, oldest first
+	next   *Batch   // if there are none, no batch may overtake this one; nil if any may be next
 	doubt  *doubt
 	putOff *doubt // given up while another batch was submitted; it waits for its own retry
 	// elsewhere is set while the log may hold batches that another process has written.
@@ -145,6 +152,9 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		return v
 	}
 	if len(w.stored) == 0 {
+		if w.next != nil && b.isBehind(*w.next) {
+			return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
+		}
 		return Verdict{Kind: Write}
 	}
 	newest := w.stored[len(w.stored)-1]
@@ -192,7 +202,7 @@ func (p *Partition) Stored(b Batch, offset, now int64) {
 }
 
 func (w *producer) store(b Batch, offset int64) {
-	w.doubt, w.putOff = nil, nil
+	w.doubt, w.putOff, w.next = nil, nil, nil
 	// Retries may come in another order than the batches were stored in.
 	at := len(w.stored)
 	for at > 0 && w.stored[at-1].offset > offset {
@@ -234,6 +244,9 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 	if d.from, d.searched = from, true; d.proof < 0 {
 		d.proof = now + Settle
 	} else if began >= d.proof {
+		if w.elsewhere {
+			w.next = &d.Batch
+		}
 		w.doubt, w.elsewhere = nil, false
 	}
 }

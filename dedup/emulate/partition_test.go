@@ -58,3 +58,24 @@ func TestRetryAfterGivingUp(t *testing.T) {
 		}
 	}
 }
+
+// A producer was forgotten, and comes back with two batches. The broker refuses the first. If the
+// second were stored, the first would never be.
+func TestNoGapAfterIdleTime(t *testing.T) {
+	var p Partition
+	p.Open(0, 0)
+	p.Stored(Batch{}, 0, 0)
+	p.Sweep(Settle)
+	first, second := Batch{First: 1, Last: 1}, Batch{First: 2, Last: 2}
+	p.Submit(first, false, Settle)
+	p.Absent(first, 1, Settle, Settle)
+	if v := p.Submit(second, false, Settle); v.Code != codeOutOfOrderSequence {
+		t.Errorf("%+v, want a refusal", v)
+	}
+	for _, b := range []Batch{first, second} {
+		if v := p.Submit(b, false, Settle); v.Kind != Write {
+			t.Errorf("%+v: %+v, want it to be written", b, v)
+		}
+		p.Stored(b, int64(b.First), Settle)
+	}
+}
