@@ -244,11 +244,16 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 	if d.from, d.searched = from, true; d.proof < 0 {
 		d.proof = now + Settle
 	} else if began >= d.proof {
-		if w.elsewhere {
-			w.next = &d.Batch
-		}
-		w.doubt, w.elsewhere = nil, false
+		w.notStored(b)
 	}
+}
+
+// notStored ends the doubt about b.
+func (w *producer) notStored(b Batch) {
+	if w.elsewhere {
+		w.next = &b
+	}
+	w.doubt, w.elsewhere = nil, false
 }
 
 // Interrupted records that the search for the batch of a Search verdict has ended early. It has found
@@ -266,7 +271,7 @@ func (p *Partition) GiveUp(b Batch, now int64) {
 	if d := w.doubt; d != nil && !d.retried {
 		w.putOff = d
 	}
-	w.doubt, w.elsewhere = nil, false
+	w.notStored(b)
 }
 
 // Forget forgets what is known of b's producer. Like a broker that knows nothing of it, p then

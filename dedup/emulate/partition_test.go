@@ -62,13 +62,18 @@ func TestRetryAfterGivingUp(t *testing.T) {
 // A producer was forgotten, and comes back with two batches. The broker refuses the first. If the
 // second were stored, the first would never be.
 func TestNoGapAfterIdleTime(t *testing.T) {
+	t.Run("absent", func(t *testing.T) { noGap(t, func(p *Partition, b Batch) { p.Absent(b, 1, Settle, Settle) }) })
+	t.Run("the log can't be read", func(t *testing.T) { noGap(t, func(p *Partition, b Batch) { p.GiveUp(b, Settle) }) })
+}
+
+func noGap(t *testing.T, search func(*Partition, Batch)) {
 	var p Partition
 	p.Open(0, 0)
 	p.Stored(Batch{}, 0, 0)
 	p.Sweep(Settle)
 	first, second := Batch{First: 1, Last: 1}, Batch{First: 2, Last: 2}
 	p.Submit(first, false, Settle)
-	p.Absent(first, 1, Settle, Settle)
+	search(&p, first)
 	if v := p.Submit(second, false, Settle); v.Code != codeOutOfOrderSequence {
 		t.Errorf("%+v, want a refusal", v)
 	}
