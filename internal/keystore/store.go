@@ -137,7 +137,7 @@ func (s *Store) meet(ctx context.Context, conn *redis.Conn) error {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		info[name] = value
 	}
-	if info["redis_mode"] == "sentinel" {
+	if info["redis_mode"] == "sentinel" || info["server_mode"] == "sentinel" { // the second is Valkey's
 		if s.cfg.Master == "" {
 			return errors.New("it is a Sentinel, which keeps no data; add ?master=NAME to IDEMPOTENCY_STORE")
 		}
