@@ -41,7 +41,7 @@ func TestErrorsNameSettings(t *testing.T) {
 
 func TestMechanismsAreTheSettings(t *testing.T) {
 	_, _, err := config.Load([]string{"UPSTREAM_SASL_MECHANISM=none"})
-	words := regexp.MustCompile(`UPSTREAM_SASL_MECHANISM="none" can't be used: accepted is (.*)`).FindStringSubmatch(err.Error())
+	words := regexp.MustCompile(`UPSTREAM_SASL_MECHANISM="none" can't be used: it must be (.*)`).FindStringSubmatch(err.Error())
 	if words == nil {
 		t.Fatal(err)
 	}

@@ -36,13 +36,13 @@ func TestAllFaultsAtOnce(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	for _, want := range []string{
-		`LISTEN_ADDRESS="9092" can't be used: accepted is host:port`,
-		`MAX_FRAME_BYTES="1TB" can't be used: accepted is a size from 1024 to 2147483647 bytes, also as KiB, MiB or GiB`,
-		`DEDUP_IDLE="-1s" can't be used: accepted is a duration above zero`,
-		`LOG_LEVEL="loud" can't be used: accepted is debug, info, warn or error`,
-		`RAISE_ACKS="yes" can't be used: accepted is on or off`,
-		`BROKER_LISTEN_BASE="70000" can't be used: accepted is a port from 1 to 65535`,
-		`MAX_CONNECTIONS="0" can't be used: accepted is a number from 1 to 1000000`,
+		`LISTEN_ADDRESS="9092" can't be used: it must be host:port`,
+		`MAX_FRAME_BYTES="1TB" can't be used: it must be a size from 1024 to 2147483647 bytes, also as KiB, MiB or GiB`,
+		`DEDUP_IDLE="-1s" can't be used: it must be a duration above zero`,
+		`LOG_LEVEL="loud" can't be used: it must be debug, info, warn or error`,
+		`RAISE_ACKS="yes" can't be used: it must be on or off`,
+		`BROKER_LISTEN_BASE="70000" can't be used: it must be a port from 1 to 65535`,
+		`MAX_CONNECTIONS="0" can't be used: it must be a number from 1 to 1000000`,
 		`UPSTREAM_BROKERS is not set`,
 	} {
 		if !strings.Contains(faults.Error(), want) {

@@ -46,7 +46,7 @@ func parseRule(words []string) KeyRule {
 	}):
 		r.fault = fmt.Sprintf("%q can't be the name of a topic; * stands for any characters", r.Topics)
 	case r.By != "key" && r.By != "content" && r.Header == "":
-		r.fault = fmt.Sprintf("%q does not say what makes a record unique: accepted is header:NAME, key or content", words[1])
+		r.fault = fmt.Sprintf("%q does not say what makes a record unique: use header:NAME, key or content", words[1])
 	case !r.Enforce && words[2] != "observe":
 		r.fault = fmt.Sprintf("%q is neither observe nor enforce", words[2])
 	}

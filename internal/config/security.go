@@ -64,7 +64,7 @@ func saslFaults(c *Config, values map[string]string) (faults Faults) {
 	mechanism := string(c.UpstreamSASLMechanism)
 	if mechanism == "" {
 		if values[prefix+"MECHANISM"] == "" && len(set) > 0 {
-			faults = append(faults, fmt.Sprintf("UPSTREAM_SASL_MECHANISM is not set, but %s is: accepted is %s", prefix+slices.Sorted(maps.Keys(set))[0], accepted("UPSTREAM_SASL_MECHANISM")))
+			faults = append(faults, fmt.Sprintf("UPSTREAM_SASL_MECHANISM is not set, but %s is: choose %s", prefix+slices.Sorted(maps.Keys(set))[0], accepted("UPSTREAM_SASL_MECHANISM")))
 		}
 		return faults
 	}
@@ -98,7 +98,7 @@ func saslFaults(c *Config, values map[string]string) (faults Faults) {
 	if mechanism == "OAUTHBEARER" && set["TOKEN_URL"] {
 		apply("UPSTREAM_SASL_TOKEN_URL", "TOKEN_URL")
 		if !safeURL(string(c.UpstreamSASLTokenURL)) {
-			faults = append(faults, "UPSTREAM_SASL_TOKEN_URL can't be used: accepted is an https URL without a user, or http to a loopback host")
+			faults = append(faults, "UPSTREAM_SASL_TOKEN_URL can't be used: it must be an https URL without a user, or an http URL of a loopback host")
 		}
 	}
 	if mechanism == "AWS_MSK_IAM" && c.UpstreamSASLAWSRegion == "" {

@@ -19,8 +19,8 @@ func TestUpstreamTLS(t *testing.T) {
 		{"UPSTREAM_TLS=on UPSTREAM_TLS_CA_FILE=" + file + " UPSTREAM_TLS_MIN_VERSION=1.3 UPSTREAM_TLS_SERVER_NAME=kafka.test", ""},
 		{"UPSTREAM_TLS=on UPSTREAM_TLS_CERT_FILE=" + file + " UPSTREAM_TLS_KEY_FILE=" + file, ""},
 		{"UPSTREAM_TLS=on UPSTREAM_TLS_CERT_FILE=" + file, "one is set without the other"},
-		{"UPSTREAM_TLS=on UPSTREAM_TLS_CA_FILE=/nowhere", `UPSTREAM_TLS_CA_FILE="/nowhere" can't be used: accepted is the path of a file that exists`},
-		{"UPSTREAM_TLS=on UPSTREAM_TLS_MIN_VERSION=1.0", "accepted is 1.2 or 1.3"},
+		{"UPSTREAM_TLS=on UPSTREAM_TLS_CA_FILE=/nowhere", `UPSTREAM_TLS_CA_FILE="/nowhere" can't be used: it must be the path of a file that exists`},
+		{"UPSTREAM_TLS=on UPSTREAM_TLS_MIN_VERSION=1.0", "it must be 1.2 or 1.3"},
 		{"UPSTREAM_TLS_CA_FILE=" + file, "UPSTREAM_TLS_CA_FILE is set, but UPSTREAM_TLS=off"},
 		{"UPSTREAM_TLS=off UPSTREAM_TLS_SERVER_NAME=kafka.test", "UPSTREAM_TLS_SERVER_NAME is set, but UPSTREAM_TLS=off"},
 		{"UPSTREAM_TLS=on UPSTREAM_TLS_SERVER_NAME=kafka.test:9093", "without a port"},
@@ -52,7 +52,7 @@ func TestUpstreamSASL(t *testing.T) {
 		{"MECHANISM=GSSAPI USER=u KERBEROS_REALM=R KERBEROS_KEYTAB_FILE=" + file + " KERBEROS_CONFIG_FILE=" + file, ""},
 		{"MECHANISM=GSSAPI USER=u KERBEROS_REALM=R PASSWORD=p KERBEROS_SERVICE=broker", ""},
 
-		{"MECHANISM=DIGEST", "accepted is PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, AWS_MSK_IAM or GSSAPI"},
+		{"MECHANISM=DIGEST", "it must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, AWS_MSK_IAM or GSSAPI"},
 		{"USER=u", "UPSTREAM_SASL_MECHANISM is not set, but UPSTREAM_SASL_USER is"},
 		{"MECHANISM=PLAIN", "UPSTREAM_SASL_MECHANISM=PLAIN needs UPSTREAM_SASL_USER\n"},
 		{"MECHANISM=PLAIN USER=u", "needs UPSTREAM_SASL_PASSWORD or UPSTREAM_SASL_PASSWORD_FILE"},
@@ -125,7 +125,7 @@ func TestListenersBeyondLoopback(t *testing.T) {
 		}
 	}
 	_, _, err := Load([]string{"UPSTREAM_BROKERS=a:1", "LISTEN_SASL_FILE=/nowhere"})
-	if err == nil || !strings.Contains(err.Error(), `LISTEN_SASL_FILE="/nowhere" can't be used: accepted is the path of a file that exists`) {
+	if err == nil || !strings.Contains(err.Error(), `LISTEN_SASL_FILE="/nowhere" can't be used: it must be the path of a file that exists`) {
 		t.Error(err)
 	}
 }

@@ -153,9 +153,9 @@ func (s *setting) mayBeSecret(value string) bool {
 
 func (s *setting) fault(value string) string {
 	if s.mayBeSecret(value) {
-		return fmt.Sprintf("%s can't be used: accepted is %s", s.name, s.accepted())
+		return fmt.Sprintf("%s can't be used: it must be %s", s.name, s.accepted())
 	}
-	return fmt.Sprintf("%s=%q can't be used: accepted is %s", s.name, value, s.accepted())
+	return fmt.Sprintf("%s=%q can't be used: it must be %s", s.name, value, s.accepted())
 }
 
 func find(name string) *setting {
