@@ -16,7 +16,7 @@ import (
 )
 
 // Kafka has no idempotence. The report must fit what Oncegate would do with the same settings.
-func TestKafkaWithoutIdempotence(t *testing.T) {
+func TestReportWithoutIdempotence(t *testing.T) {
 	versions := kversion.V3_0_0()
 	versions.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
 	login := []kfake.Opt{kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "secret")}
