@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/dedup/stamp"
 )
 
 // A client writes to a partition over several connections. As long as another one may be open,
@@ -30,5 +31,35 @@ func TestWritersOfAPartition(t *testing.T) {
 		if newest != step.newest || alone != step.alone {
 			t.Fatalf("%+v: newest %v, alone %v", step, newest, alone)
 		}
+	}
+}
+
+// A connection that was alone must notice a newer one, even if its partition was forgotten meanwhile.
+func TestSoloEnds(t *testing.T) {
+	for name, others := range map[string]int32{"remembered": 0, "forgotten": mostPartitions} {
+		t.Run(name, func(t *testing.T) {
+			proxy, w := &Proxy{windows: new(windows)}, &writer{writes: make(map[laneKey]writing)}
+			connect := func(link dedup.Link) *requests {
+				s := &requests{session: &session{proxy: proxy, link: link}}
+				s.writer = w
+				proxy.windows.links.Store(link, s.session)
+				return s
+			}
+			isSolo := func(s *requests, partition int32) bool {
+				p := &pending{stamps: make([]stamped, 1)}
+				p.stamps[0].Place = stamp.Place{Client: "a", Partition: partition}
+				newest, alone := s.begins(p)
+				return newest && alone
+			}
+			older, newer := connect(1), connect(2)
+			expect(t, "at first", isSolo(older, 0), true)
+			for i := range others {
+				isSolo(newer, 1+i)
+			}
+			isSolo(newer, 0)
+			for range 2 {
+				expect(t, "beside a newer connection", isSolo(older, 0), false)
+			}
+		})
 	}
 }
