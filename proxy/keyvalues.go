@@ -9,11 +9,11 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// mostValues is of how many record keys the value is remembered. That is only for a counter.
+// mostValues is how many record keys otherValues remembers.
 const mostValues = 100_000
 
 // countOtherValues counts the records of a stored batch whose record key had another value before.
-// They are new messages. But the record key is then no id, and the user should know.
+// They are new messages. But then the record key is not an id, and the user should know.
 func (s *session) countOtherValues(kb *keyed) {
 	if kb.values == nil {
 		return
@@ -25,7 +25,7 @@ func (s *session) countOtherValues(kb *keyed) {
 	}
 }
 
-// otherValues remembers the values that were written of a batch. It returns how many of them differ
+// otherValues remembers the written values of a batch. It returns how many of them differ
 // from the first value of their record key.
 func (k *keyStore) otherValues(kb *keyed) (n int) {
 	k.mu.Lock()

@@ -220,11 +220,11 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 }
 
 // solo is a partition that a client writes to over one connection only. That stays true until
-// another connection joins. It saves a lock that all connections of the client share.
+// writer.joined changes. It saves a lock that all connections of the client share.
 type solo struct {
 	writer *writer
 	to     laneKey
-	joined uint64
+	joined uint64 // read before writer.begins, so that no join is missed
 }
 
 // stamp gives a batch its place in a lane.

@@ -37,7 +37,7 @@ type producer struct {
 
 	mu    sync.Mutex
 	lanes map[laneKey]*lane
-	last  *lane // the one of them that was looked up last; nil for none
+	last  *lane // the lane that was looked up last; nil for none
 }
 
 type laneKey struct {

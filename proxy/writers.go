@@ -115,7 +115,7 @@ func (w *writer) begins(link dedup.Link, to laneKey, open func(dedup.Link) bool)
 	case !known:
 		if len(w.writes) >= mostPartitions {
 			clear(w.writes)
-			w.joined.Add(1) // it may happen unnoticed now
+			w.joined.Add(1) // ends every solo: a join at a forgotten partition would not be counted
 		}
 	case at.newest != link && !slices.Contains(at.others, link):
 		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)

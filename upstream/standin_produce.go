@@ -142,7 +142,9 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	if !c.part.open || s.now() > c.part.seen+staleEnd {
 		end, err := log.offset(context.Background(), aConsumer, newest)
 		if err != nil {
-			if c.part.open { // the core has to know of the batch, or the next one may overtake it
+			// The core has to know of the batch, or the next one may overtake it. If the partition
+			// is not open yet, package dedup holds the next one back.
+			if c.part.open {
 				core.Submit(c.batch, s.isNew(c.batch.ProducerID), s.now())
 			}
 			return 0, err

@@ -88,7 +88,7 @@ type Partition struct {
 type producer struct {
 	epoch  int16
 	stored []stored // the newest batches of this epoch, oldest first
-	next   *Batch   // if there are none, no batch may overtake this one; nil if any may be next
+	next   *Batch   // while stored is empty, no batch may overtake this one; nil if any may be next
 	doubt  *doubt
 	putOff *doubt // given up while another batch was submitted; it waits for its own retry
 	// elsewhere is set while the log may hold batches that another process has written.

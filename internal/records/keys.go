@@ -76,7 +76,7 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	return all, declared
 }
 
-// Values returns a digest of each record's key, and as its Sum one of its value. They are good
+// Values returns two digests for each record: Key of its key, and Sum of its value. They are good
 // enough for counting, but not for leaving a record out. scope is as in Identity.
 func (b *Batch) Values(scope string) []keys.Record {
 	all, topic := make([]keys.Record, len(b.records)), xxhash.Sum64String(scope)
