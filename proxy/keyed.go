@@ -24,7 +24,6 @@ type keyed struct {
 	rule      *KeyRule
 	id        [16]byte // of the topic
 	identity  records.Identity
-	batch     *records.Batch // nil if it can't be decoded
 	records   []keys.Record
 	values    []keys.Record // see countOtherValues; nil unless the rule is about record keys
 	timestamp int64         // the newest of its records
@@ -222,7 +221,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 		if v.Last && v.Claim.Slot.Partition == part.Index {
 			return s.sendKeyed(p, kb)
 		}
-		switch code, err := s.fillSlot(ctx, kb); {
+		switch code, err := s.fillSlot(ctx, p, kb); {
 		case err != nil:
 			return nil, err
 		case code != codeNone && v.Claim.Slot.Partition == part.Index, isRefusedEverywhere(code):
@@ -261,8 +260,9 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 		}
 	}
 	kb.identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.id[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
-	var err error
-	if kb.batch, err = records.Decode(s.produce.Records(p.request[frame.LengthPrefix:], i)); err != nil {
+	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
+	decoded, err := records.Decode(raw)
+	if err != nil {
 		if part.Batch.ProducerID < 0 {
 			return nil, nil // the broker will refuse it
 		}
@@ -275,10 +275,10 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 		return kb, nil
 	}
 	if rule.By == records.ByKey {
-		kb.values = kb.batch.Values(kb.identity.Scope)
+		kb.values = decoded.Values(kb.identity.Scope)
 	}
 	declared := 0
-	kb.records, declared = kb.batch.Keys(&kb.identity)
+	kb.records, declared = decoded.Keys(&kb.identity)
 	s.proxy.stats.Keyless.Add(uint64(len(kb.records) - declared))
 	if declared == 0 && part.Batch.ProducerID < 0 {
 		return nil, nil // it is stamped like others without a producer id
@@ -292,7 +292,7 @@ func (s *requests) sendKeyed(p *pending, kb *keyed) (rest []byte, err error) {
 	v, st := &kb.verdict, &p.stamps[kb.i]
 	some := s.produce.Records(p.request[frame.LengthPrefix:], kb.i)
 	if left := len(kb.records) - len(v.Write); left > 0 {
-		if some, err = kb.toWrite(); err != nil {
+		if some, err = kb.toWrite(some); err != nil {
 			return nil, err
 		}
 		rest = some
@@ -316,10 +316,15 @@ func (s *requests) countLeftOut(kb *keyed, n int) {
 	}
 }
 
-// toWrite returns a batch of the records that the verdict says must be written.
-func (kb *keyed) toWrite() ([]byte, error) {
+// toWrite returns a batch of the records that the verdict says must be written. raw is the client's
+// batch. It is decoded again, since the memory budget has no room for decompressed records.
+func (kb *keyed) toWrite(raw []byte) ([]byte, error) {
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
 	write := kb.verdict.Write
-	return kb.batch.Subset(func(i int) bool {
+	return decoded.Subset(func(i int) bool {
 		if len(write) == 0 || write[0] != i {
 			return false
 		}

@@ -71,10 +71,10 @@ func (s *requests) look(p *pending, all ...*keyed) (err error) {
 // fillSlot writes records into the slot in which their keys are pending, and finds out what the
 // slot holds. The slot may be in another partition than the client's batch. If the leader of
 // that partition refuses the records, fillSlot returns its error code.
-func (s *requests) fillSlot(ctx context.Context, kb *keyed) (code int16, err error) {
+func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code int16, err error) {
 	k, v, cluster := s.proxy.keys, &kb.verdict, s.proxy.cfg.Cluster
 	slot := v.Claim.Slot
-	some, err := kb.toWrite()
+	some, err := kb.toWrite(s.produce.Records(p.request[frame.LengthPrefix:], kb.i))
 	if err != nil {
 		return codeNone, err
 	}

@@ -1,0 +1,56 @@
+package proxy
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// The memory budget counts requests as they came. So their records must not stay decompressed
+// while they wait for Kafka.
+func TestKeyedBatchesWaitCompressed(t *testing.T) {
+	const producers = 40 // each sends 0.9 MB
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	r := newRig(t, byHeader, func(c *Config) { c.GiveUp = time.Minute })
+	r.insist(t, withIDs(0, "first"))
+	goOn := make(chan struct{})
+	defer close(goOn)
+	arrived := make(chan struct{}, 10*producers)
+	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		arrived <- struct{}{}
+		r.broker.SleepControl(func() { <-goOn })
+		return nil, nil, false
+	})
+	value := []byte(strings.Repeat(`{"status":"paid"},`, 50_000))
+	before := heap()
+	for i := range producers {
+		record := kmsg.Record{Value: value, Headers: []kmsg.Header{{Key: "id", Value: fmt.Append(nil, i)}}}
+		record.Length = int32(len(record.AppendTo(nil)) - 1)
+		batch := kmsg.RecordBatch{Magic: 2, Attributes: 2, ProducerID: -1, NumRecords: 1, Records: s2.EncodeSnappy(nil, record.AppendTo(nil))}
+		batch.Length = int32(len(batch.AppendTo(nil)) - 12)
+		req, b := produceRequest(9, 1, plain(0, "a", recent)), batch.AppendTo(nil)
+		wire.SealBatch(b)
+		req.Topics[0].Partitions[0].Records = b
+		r.dial(t).send(req)
+		<-arrived
+	}
+	grown := heap() - before
+	t.Logf("memory grew by %d MiB", grown>>20)
+	if grown > int64(producers*len(value)/2) {
+		t.Error("the records are kept decompressed")
+	}
+}
