@@ -261,6 +261,10 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 	}
 	kb.identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.id[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
 	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
+	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
+		p.batches[i].answerLocally(failure(codeCorruptMessage))
+		return nil, nil
+	}
 	decoded, err := records.Decode(raw)
 	if err != nil {
 		if part.Batch.ProducerID < 0 {

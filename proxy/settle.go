@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	codeCorruptMessage       = 2
 	codeMessageTooLarge      = 10
 	codeNotEnoughReplicas    = dedup.CodeNotEnoughReplicas
 	codeTopicAuthorization   = 29
