@@ -251,6 +251,11 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 	if rule.By == records.ByKey {
 		s.flush()
 		compacted, err := s.proxy.keys.compacts(kb.id, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
+		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+			if _, logged := s.proxy.deniedLogged.LoadOrStore(topic, true); !logged {
+				s.log().Error("producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic", zap.String("topic", topic))
+			}
+		}
 		if err != nil {
 			return nil, err
 		}

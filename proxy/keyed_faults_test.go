@@ -183,3 +183,19 @@ func TestKeyedBatchesFailBehindAnUnknownID(t *testing.T) {
 	known.Store(true)
 	expect(t, "the second one, then both again", []int16{send(1), send(0), send(1)}, []int16{45, 0, 0})
 }
+
+// Oncegate's user may not ask whether a topic is compacted. Its producers have to wait, and the log
+// must say why.
+func TestRecordKeysWithoutDescribeConfigs(t *testing.T) {
+	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].By = records.ByKey })
+	r.broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		a.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: 29}}
+		return a, nil, true
+	})
+	for range 2 {
+		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, 7)
+	}
+	expect(t, "lines in the log", r.logs.FilterMessageSnippet("needs DESCRIBE_CONFIGS").Len(), 1)
+}

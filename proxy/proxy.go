@@ -104,6 +104,7 @@ type Proxy struct {
 	valuesLogged    onceEach // the same
 	unstampedLogged atomic.Bool
 	keylessLogged   sync.Map    // by topic
+	deniedLogged    sync.Map    // by topic
 	repeatsLogged   sync.Map    // by topic
 	needlessLogged  atomic.Bool // see routeSASL
 	producers       producers
