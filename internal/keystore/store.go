@@ -146,6 +146,9 @@ func (s *Store) meet(ctx context.Context, conn *redis.Conn) error {
 	if policy := info["maxmemory_policy"]; policy != "" && policy != "noeviction" {
 		return fmt.Errorf("its maxmemory-policy is %s, so it may drop keys at any time; set noeviction", policy)
 	}
+	if info["loading"] == "1" { // it would refuse the keys that it lacks
+		return errors.New("it is still loading its data")
+	}
 	s.meeting.Lock()
 	defer s.meeting.Unlock()
 	if name := info["run_id"] + info["master_replid"]; !s.met[name] {

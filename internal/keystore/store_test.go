@@ -431,3 +431,28 @@ func BenchmarkClaim(b *testing.B) {
 		})
 	}
 }
+
+// A server restarts without its newest keys, and needs a while to load the others. It refuses
+// commands meanwhile, so it must get the keys back after that.
+func TestRestartThatLoadsSlowly(t *testing.T) {
+	server := redis.Start(t, "--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024")
+	a := open(t, nil, server.Addr)
+	must := func(args ...any) {
+		t.Helper()
+		if err := a.client.Do(t.Context(), args...).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must("eval", "for i = 1, 4000 do redis.call('SET', i, 'an older key') end return 0", 0)
+	must("bgrewriteaof")
+	await(t, "the snapshot", func() bool {
+		return strings.Contains(a.client.Info(t.Context()).Val(), "aof_rewrite_in_progress:0")
+	})
+	must("config", "set", "appendonly", "no")
+	a.store(t, 1, "a", 7)
+	a.look(t.Context())
+	server.Kill()
+	server.Restart(t)
+	a.insist(t, 2, "b")
+	expect(t, "another process", open(t, nil, server.Addr).claim(t, 3, "a"), "@7")
+}
