@@ -52,6 +52,7 @@ type logReader struct {
 	topic string
 	index int32
 	end   int64 // where the part that all in-sync replicas have ended at the last read
+	fetch int16 // the version of Fetch; 0 before the first read
 }
 
 // readLog connects to the leader of a partition. The caller must call close.
@@ -156,6 +157,22 @@ func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int3
 // close closes the connection.
 func (r *logReader) close() { r.conn.Close() }
 
+// fetchVersion returns a version of Fetch that the broker offers. At another one, it would close the
+// connection.
+func (r *logReader) fetchVersion(ctx context.Context) (int16, error) {
+	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
+	answer, err := r.ask(ctx, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		return 0, err
+	}
+	for _, k := range answer.(*kmsg.ApiVersionsResponse).ApiKeys {
+		if k.ApiKey == int16(kmsg.Fetch) {
+			return min(max(best, k.MinVersion), k.MaxVersion), nil
+		}
+	}
+	return best, nil
+}
+
 // committed reads batches from an offset on, at most 1 MiB or one batch, and calls each for
 // every one (Fetch; needs READ on the topic). It reads only what all in-sync replicas have. It
 // returns the offset behind the last batch, or from if there is none. After an error that
@@ -164,8 +181,13 @@ func (r *logReader) committed(ctx context.Context, from int64, each func(*wire.B
 	fail := func(err error) (int64, error) {
 		return from, fmt.Errorf("can't read %s/%d at offset %d: %w", r.topic, r.index, from, err)
 	}
+	if r.fetch == 0 {
+		if r.fetch, err = r.fetchVersion(ctx); err != nil {
+			return fail(err)
+		}
+	}
 	req := kmsg.NewPtrFetchRequest()
-	req.Version = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
+	req.Version = r.fetch
 	req.MaxBytes, req.SessionEpoch = fetchBytes, -1
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.index, from, fetchBytes
