@@ -32,6 +32,8 @@ type standIn struct {
 	leave sync.Once
 	left  chan struct{} // closed when the client has closed the connection
 
+	awake int64 // when the broker first told the end of a log; 0 before that
+
 	request  wire.Produce
 	answer   wire.ProduceResponse
 	buffer   []byte // of the client's request

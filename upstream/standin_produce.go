@@ -131,6 +131,18 @@ func reword(refusal sarama.KError) int16 {
 // too, and a search for a lost batch can only read so much.
 const staleEnd = 5000
 
+// reached tells the core where a log ends. The wait for batches of an earlier process counts from the
+// broker's first answer, or each partition would add its own.
+func (s *standIn) reached(p *partition, end int64) {
+	s.awake = cmp.Or(s.awake, s.now())
+	if p.open {
+		p.core.Reached(end)
+	} else {
+		p.core.Open(end, s.awake)
+	}
+	p.open, p.seen = true, s.now()
+}
+
 // decide asks the core about a batch, until there is a verdict or the log has to be searched again
 // later. An error may be a sarama.KError, which the client gets.
 func (s *standIn) decide(c *checked) (later time.Duration, err error) {
@@ -149,12 +161,7 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 			}
 			return 0, err
 		}
-		if c.part.open {
-			core.Reached(end)
-		} else {
-			core.Open(end, s.now())
-		}
-		c.part.open, c.part.seen = true, s.now()
+		s.reached(c.part, end)
 	}
 	s.sweep(c.part)
 	for {

@@ -4,8 +4,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Some services offer only old versions of Fetch, or only new ones. A lost answer must not stop a
@@ -47,5 +52,61 @@ func TestEmulateWithOtherFetchVersions(t *testing.T) {
 				t.Errorf("stored %q, after %d requests in a version that isn't offered", got, refused.Load())
 			}
 		})
+	}
+}
+
+// byHand is a producer whose batches the test numbers.
+type byHand struct {
+	t    *testing.T
+	conn net.Conn
+	id   int64
+}
+
+// newByHand starts a broker with so many partitions, and connects through a standIn.
+func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
+	t.Helper()
+	k := startKafka(t, kfake.SeedTopics(partitions, "orders"))
+	d := NewDialer(lossy(k, new(atomic.Bool)))
+	conn, err := dial(t, d, k.ListenAddrs()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &byHand{t, conn, d.emulator.newID()}, k
+}
+
+// write sends one request with a record for each partition, and expects an error code for all.
+func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
+	p.t.Helper()
+	record, now := kmsg.Record{Length: 6}, time.Now().UnixMilli()
+	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: p.id, FirstSequence: sequence, NumRecords: 1, Records: record.AppendTo(nil)}
+	b.Length = int32(len(b.AppendTo(nil)) - 12)
+	b.CRC = int32(wire.SumBatch(b.AppendTo(nil)))
+	req := &kmsg.ProduceRequest{Version: 7, Acks: -1, Topics: []kmsg.ProduceRequestTopic{{Topic: "orders"}}}
+	for _, index := range partitions {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: index, Records: b.AppendTo(nil)})
+	}
+	answer, err := roundTrip(p.t.Context(), p.conn, "test", req)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	for _, told := range answer.(*kmsg.ProduceResponse).Topics[0].Partitions {
+		if told.ErrorCode != want {
+			p.t.Errorf("sequence %d, partition %d: code %d, want %d", sequence, told.Partition, told.ErrorCode, want)
+		}
+	}
+}
+
+// librdkafka sends a request for each partition. After a restart of Oncegate, only the first one has
+// to wait for what the earlier process has sent.
+func TestEmulateWaitsOnceAfterRestart(t *testing.T) {
+	const partitions, settle = 20, emulate.Settle * time.Millisecond
+	p, _ := newByHand(t, partitions)
+	p.id = 7 // from the earlier process
+	began := time.Now()
+	for index := range int32(partitions) {
+		p.write(1, 0, index)
+	}
+	if took := time.Since(began); took < settle*9/10 || took > partitions*settle*3/4 {
+		t.Errorf("it took %v, want about %v", took, settle)
 	}
 }
