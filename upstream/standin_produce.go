@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
@@ -68,6 +69,9 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (wait time.Duratio
 		case <-s.left:
 			return 0, net.ErrClosed
 		}
+	}
+	if err := s.askEnds(batches); err != nil {
+		return 0, err
 	}
 	for i := range batches {
 		c := &batches[i]
@@ -131,6 +135,44 @@ func reword(refusal sarama.KError) int16 {
 // too, and a search for a lost batch can only read so much.
 const staleEnd = 5000
 
+func (s *standIn) isStale(p *partition) bool { return !p.open || s.now() > p.seen+staleEnd }
+
+// askEnds asks for the ends of several logs in one request. It leaves refusals to decide.
+func (s *standIn) askEnds(batches []checked) error {
+	if len(batches) < 2 {
+		return nil
+	}
+	var topics []kmsg.ListOffsetsRequestTopic
+	asked := make(map[place]*partition)
+	for i := range batches {
+		c := &batches[i]
+		if !s.isStale(c.part) {
+			continue
+		}
+		if n := len(topics); n == 0 || topics[n-1].Topic != c.at.topic {
+			topics = append(topics, kmsg.ListOffsetsRequestTopic{Topic: c.at.topic})
+		}
+		last := &topics[len(topics)-1]
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: c.at.index, Timestamp: newest})
+		asked[c.at] = c.part
+	}
+	if len(asked) == 0 {
+		return nil
+	}
+	answer, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: aConsumer, Topics: topics})
+	if err != nil {
+		return err
+	}
+	for _, t := range answer.(*kmsg.ListOffsetsResponse).Topics {
+		for _, told := range t.Partitions {
+			if p := asked[place{t.Topic, told.Partition}]; p != nil && told.ErrorCode == 0 {
+				s.reached(p, told.Offset)
+			}
+		}
+	}
+	return nil
+}
+
 // reached tells the core where a log ends. The wait for batches of an earlier process counts from the
 // broker's first answer, or each partition would add its own.
 func (s *standIn) reached(p *partition, end int64) {
@@ -151,7 +193,7 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	if c.header.Transactional() {
 		return 0, sarama.ErrInvalidTxnState
 	}
-	if !c.part.open || s.now() > c.part.seen+staleEnd {
+	if s.isStale(c.part) {
 		end, err := log.offset(context.Background(), aConsumer, newest)
 		if err != nil {
 			// The core has to know of the batch, or the next one may overtake it. If the partition

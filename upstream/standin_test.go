@@ -110,3 +110,17 @@ func TestEmulateWaitsOnceAfterRestart(t *testing.T) {
 		t.Errorf("it took %v, want about %v", took, settle)
 	}
 }
+
+// A request for many quiet partitions must not cost a round trip for each.
+func TestEmulateAsksForAllEndsAtOnce(t *testing.T) {
+	p, k := newByHand(t, 5)
+	var asked atomic.Int32
+	k.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		asked.Add(1)
+		return nil, nil, false
+	})
+	if p.write(0, 0, 0, 1, 2, 3, 4); asked.Load() != 1 {
+		t.Errorf("%d questions, want 1", asked.Load())
+	}
+}
