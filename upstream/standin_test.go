@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -123,4 +124,19 @@ func TestEmulateAsksForAllEndsAtOnce(t *testing.T) {
 	if p.write(0, 0, 0, 1, 2, 3, 4); asked.Load() != 1 {
 		t.Errorf("%d questions, want 1", asked.Load())
 	}
+}
+
+// Kafka has deleted a producer's last batch, and has refused the next one. If the one behind that
+// were stored, the refused one would never be.
+func TestEmulateNoGapBehindDeletedRecords(t *testing.T) {
+	p, _ := newByHand(t, 1)
+	p.write(0, 0, 0)
+	remove := kmsg.NewPtrDeleteRecordsRequest()
+	remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}}}
+	if _, err := roundTrip(t.Context(), p.conn, "test", remove); err != nil {
+		t.Fatal(err)
+	}
+	p.write(2, kerr.OutOfOrderSequenceNumber.Code, 0)
+	p.write(1, 0, 0)
+	p.write(2, 0, 0)
 }
