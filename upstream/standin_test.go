@@ -140,3 +140,27 @@ func TestEmulateNoGapBehindDeletedRecords(t *testing.T) {
 	p.write(1, 0, 0)
 	p.write(2, 0, 0)
 }
+
+// refuseEnd makes the broker refuse the next question for an offset, as a new leader does.
+func refuseEnd(k *kfake.Cluster) {
+	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+		r.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.LeaderNotAvailable.Code}}}}
+		return r, nil, true
+	})
+}
+
+// A producer that isn't known sends two batches to a quiet partition. The first is refused, because
+// the broker doesn't tell the end of the log. If the second were stored, the first would never be.
+func TestEmulateNoGapWithoutTheEnd(t *testing.T) {
+	p, k := newByHand(t, 1)
+	p.write(0, 0, 0)
+	e := p.conn.(*emulated).standIn.emulator
+	e.started = e.started.Add(-2 * staleEnd * time.Millisecond)
+	p.id = 7 // forgotten, or from an earlier process
+	refuseEnd(k)
+	p.write(1, kerr.NotLeaderForPartition.Code, 0)
+	p.write(2, kerr.OutOfOrderSequenceNumber.Code, 0)
+	p.write(1, 0, 0)
+	p.write(2, 0, 0)
+}
