@@ -59,3 +59,48 @@ func TestNoBatchOvertakesARefusedOne(t *testing.T) {
 		})
 	}
 }
+
+// Clients begin a new epoch after a batch has timed out. The broker refuses the first batch of that
+// epoch. If the second were stored, the first would never be.
+func TestNoBatchOvertakesTheFirstOfAnEpoch(t *testing.T) {
+	for name, c := range map[string]struct {
+		emulate, deleted bool
+		code             int16
+	}{
+		"control":         {false, false, kerr.NotLeaderForPartition.Code},
+		"no leader":       {true, false, kerr.NotLeaderForPartition.Code},
+		"deleted records": {true, true, kerr.NotEnoughReplicas.Code},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var change []func(*Config)
+			if c.emulate {
+				change = append(change, withoutIdempotence)
+			}
+			r := newRig(t, change...)
+			client, now := r.dial(t), time.Now().UnixMilli()
+			pid := client.producerID()
+			batch := func(epoch int16, first int32, value string) *kmsg.ProduceRequest {
+				return produceRequest(9, -1, testBatch{pid: pid, epoch: epoch, first: first, values: value, timestamp: now})
+			}
+			client.produce(batch(0, 0, "a"))
+			client.produce(batch(0, 1, "b"))
+			if c.deleted {
+				remove := kmsg.NewPtrDeleteRecordsRequest()
+				remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: testTopic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
+				client.receive(remove, client.send(remove))
+			}
+			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				return refusal(req, c.code), nil, true
+			})
+			first, second := batch(1, 0, "c"), batch(1, 1, "d")
+			var got []answerOf
+			for range 3 {
+				got = nil
+				for _, id := range []int32{client.send(first), client.send(second)} {
+					got = append(got, answersOf(client.receive(first, id))...)
+				}
+			}
+			expect(t, "retries", got, []answerOf{{0, 0, 2}, {0, 0, 3}})
+		})
+	}
+}

@@ -17,8 +17,12 @@ const sequenceMask = 1<<31 - 1
 // follows reports whether a batch that begins with sequence first comes right behind b.
 func (b Batch) follows(first int32) bool { return int32(uint32(b.Last+1)&sequenceMask) == first }
 
-// isBehind reports whether b begins later than other, in the same epoch.
-func (b Batch) isBehind(other Batch) bool {
+// IsBehind reports whether b begins later than other. If b has a newer epoch, the first batch of
+// that epoch takes the place of other.
+func (b Batch) IsBehind(other Batch) bool {
+	if b.Epoch > other.Epoch {
+		return b.First > 0
+	}
 	distance := uint32(b.First-other.First) & sequenceMask
 	return b.Epoch == other.Epoch && distance > 0 && distance < sequenceMask/2
 }
@@ -152,7 +156,7 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		return v
 	}
 	if len(w.stored) == 0 {
-		if w.next != nil && b.isBehind(*w.next) {
+		if w.next != nil && b.IsBehind(*w.next) {
 			return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
 		}
 		return Verdict{Kind: Write}
@@ -249,12 +253,7 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 }
 
 // notStored ends the doubt about b.
-func (w *producer) notStored(b Batch) {
-	if w.elsewhere {
-		w.next = &b
-	}
-	w.doubt, w.elsewhere = nil, false
-}
+func (w *producer) notStored(b Batch) { w.next, w.doubt, w.elsewhere = &b, nil, false }
 
 // Interrupted records that the search for the batch of a Search verdict has ended early. It has found
 // nothing before from, so the next one begins there.
