@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -66,7 +67,7 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	if err := s.down.Load(); err != nil {
 		return *err
 	}
-	err := s.send(ctx, func(pipe redis.Pipeliner) {
+	err := s.send(ctx, s.takeNews(math.MaxInt), func(pipe redis.Pipeliner) {
 		claim, of := "", (*Batch)(nil)
 		for n := range asked {
 			q := &asked[n]
@@ -159,12 +160,39 @@ func (s *Store) tell(ctx context.Context, pipe redis.Pipeliner, n *news) {
 	}
 }
 
-// send tells the store what it does not know yet, and then asks more.
-func (s *Store) send(ctx context.Context, more func(redis.Pipeliner)) error {
+// takeNews takes the oldest news that the store does not know yet, until they have enough keys.
+func (s *Store) takeNews(enough int) (some []*news) {
 	s.mu.Lock()
-	unsent := s.unsent
-	s.unsent = nil
+	defer s.mu.Unlock()
+	n := 0
+	for ; n < len(s.unsent) && enough > 0; n++ {
+		enough -= len(s.unsent[n].names)
+	}
+	some, s.unsent = s.unsent[:n:n], append([]*news(nil), s.unsent[n:]...)
+	return some
+}
+
+// catchUp tells the store what it does not know yet. All at once might take longer than an answer
+// may, at every attempt.
+func (s *Store) catchUp(ctx context.Context) error {
+	s.mu.Lock()
+	left := len(s.unsent) // later news can wait
 	s.mu.Unlock()
+	for left > 0 {
+		some := s.takeNews(most)
+		if len(some) == 0 { // they went with a claim
+			break
+		}
+		if err := s.send(ctx, some, func(redis.Pipeliner) {}); err != nil {
+			return err
+		}
+		left -= len(some)
+	}
+	return nil
+}
+
+// send tells the store some news, and then asks more. If it fails, the news wait again.
+func (s *Store) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
 	pipe := s.client.Pipeline()
 	for _, n := range unsent {
 		s.tell(ctx, pipe, n)
@@ -202,7 +230,9 @@ const sinceName = prefix + "since"
 func (s *Store) look(ctx context.Context) {
 	now, lost := time.Now().UnixMilli(), s.lost.Load()
 	var since *redis.StringCmd
-	err := s.send(ctx, func(pipe redis.Pipeliner) {
+	// A write comes first. The library leaves a master that has become a replica only if that
+	// refuses the first command.
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		if lost {
 			pipe.Set(ctx, sinceName, now, 0)
 		} else {
@@ -210,7 +240,7 @@ func (s *Store) look(ctx context.Context) {
 		}
 		since = pipe.Get(ctx, sinceName)
 	})
-	if err != nil {
+	if err != nil || s.catchUp(ctx) != nil {
 		return
 	}
 	if lost {
