@@ -245,7 +245,6 @@ func (s *standIn) holds(c *checked, log *logReader, v emulate.Verdict) (bool, er
 	}
 	there, err := log.holds(v.Batch, v.Offset, c.contentOf(v.Batch))
 	switch {
-	case err == nil && !there && c.batch.IsBehind(v.Batch): // a gap stays one if Kafka deletes old records
 	case !errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		return there, err
 	case v.Code == 0:

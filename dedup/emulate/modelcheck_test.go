@@ -14,12 +14,15 @@ type small struct {
 	name                          string
 	batches                       []int // of each producer
 	faults, deaf, restarts, wipes int
+	pauses, bump                  int
 	bug                           bug
 }
 
 func (s small) start() *world {
 	w := newWorld(s.batches...)
 	w.faults, w.deaf, w.restarts, w.wipes, w.bug = s.faults, s.deaf, s.restarts, s.wipes, s.bug
+	w.pauses, w.producers[0].bump = s.pauses, s.bump
+	w.answers = s.wipes > 0
 	return w
 }
 
@@ -37,6 +40,8 @@ func TestModelCheck(t *testing.T) {
 		{name: "two producers", batches: []int{2, 1}, faults: 2},
 		{name: "restart", batches: []int{3}, faults: 2, deaf: 1, restarts: 1},
 		{name: "topic created again", batches: []int{3}, deaf: 2, wipes: 1},
+		{name: "refusals in a new topic", batches: []int{3}, faults: 1, deaf: 1, wipes: 1},
+		{name: "idle, and a new epoch", batches: []int{3}, faults: 2, pauses: 1, bump: 1},
 	}
 	most := 8000
 	if *full {
@@ -45,6 +50,8 @@ func TestModelCheck(t *testing.T) {
 			{name: "two producers", batches: []int{3, 2}, faults: 3},
 			{name: "restarts", batches: []int{3, 1}, faults: 2, deaf: 1, restarts: 2},
 			{name: "topic created again", batches: []int{3, 2}, deaf: 2, wipes: 2},
+			{name: "refusals in a new topic", batches: []int{4}, faults: 2, deaf: 1, wipes: 1},
+			{name: "idle, and a new epoch", batches: []int{5}, faults: 3, deaf: 1, restarts: 1, pauses: 1, bump: 2},
 		}
 		most = 300_000
 	}
@@ -67,11 +74,14 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"the search begins behind the batch":            endIsTooHigh,
 		"what the log shows is not remembered":          foundIsIgnored,
 		"only the first batch is looked for":            looksOnce,
+		"a batch overtakes a refused one":               overtakes,
 	} {
 		s := small{batches: []int{2}, faults: 2, restarts: 1, bug: b}
 		switch b {
 		case neverLooks:
 			s.faults, s.deaf, s.wipes = 0, 1, 1
+		case overtakes:
+			s.batches[0], s.restarts, s.pauses = 3, 0, 1
 		case looksOnce:
 			s.batches[0], s.faults, s.deaf = 3, 0, 1
 		}

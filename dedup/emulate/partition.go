@@ -17,9 +17,9 @@ const sequenceMask = 1<<31 - 1
 // follows reports whether a batch that begins with sequence first comes right behind b.
 func (b Batch) follows(first int32) bool { return int32(uint32(b.Last+1)&sequenceMask) == first }
 
-// IsBehind reports whether b begins later than other. If b has a newer epoch, the first batch of
+// isBehind reports whether b begins later than other. If b has a newer epoch, the first batch of
 // that epoch takes the place of other.
-func (b Batch) IsBehind(other Batch) bool {
+func (b Batch) isBehind(other Batch) bool {
 	if b.Epoch > other.Epoch {
 		return b.First > 0
 	}
@@ -156,30 +156,26 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		return v
 	}
 	if len(w.stored) == 0 {
-		if w.next != nil && b.IsBehind(*w.next) {
+		if w.next != nil && b.isBehind(*w.next) {
 			return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
 		}
 		return Verdict{Kind: Write}
-	}
-	newest := w.stored[len(w.stored)-1]
-	refuse := Verdict{Kind: Answer, Batch: newest.Batch, Offset: newest.offset, Code: codeOutOfOrderSequence}
-	if b.Epoch != w.epoch {
-		if b.Epoch < w.epoch {
-			refuse.Code = codeInvalidProducerEpoch
-		} else if b.First == 0 {
-			return Verdict{Kind: Write}
-		}
-		return refuse
 	}
 	for _, old := range w.stored {
 		if old.Batch == b {
 			return Verdict{Kind: Answer, Batch: b, Offset: old.offset, Code: codeNone}
 		}
 	}
-	if newest.follows(b.First) {
+	switch newest := w.stored[len(w.stored)-1]; {
+	case b.Epoch == w.epoch && newest.follows(b.First), b.Epoch > w.epoch && b.First == 0:
 		return Verdict{Kind: Write}
+	case b.isBehind(newest.Batch): // a gap stays one, whatever has become of the log
+		return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
+	case b.Epoch < w.epoch:
+		return Verdict{Kind: Answer, Batch: newest.Batch, Offset: newest.offset, Code: codeInvalidProducerEpoch}
+	default:
+		return Verdict{Kind: Answer, Batch: newest.Batch, Offset: newest.offset, Code: codeOutOfOrderSequence}
 	}
-	return refuse
 }
 
 // of returns what is known of a batch's producer. If the batch has a new epoch, that is nothing.
@@ -273,11 +269,10 @@ func (p *Partition) GiveUp(b Batch, now int64) {
 	w.notStored(b)
 }
 
-// Forget forgets what is known of b's producer. Like a broker that knows nothing of it, p then
-// accepts any sequence.
+// Forget forgets what is known of b's producer. p then accepts b, or any earlier batch.
 func (p *Partition) Forget(b Batch, now int64) {
 	delete(p.producers, b.ProducerID)
-	p.of(b, now)
+	p.of(b, now).next = &b
 }
 
 // Len returns how many producers are known.

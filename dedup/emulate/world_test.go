@@ -20,6 +20,8 @@ type world struct {
 	deaf      int       // left: connections on which a client reads no more answers
 	restarts  int       // of Oncegate left
 	wipes     int       // left: times that the topic is deleted and created again
+	pauses    int       // left: times that all producers are idle for so long that they are forgotten
+	answers   bool      // no answer gets lost
 	bug       bug
 	wrong     string // the first fault
 }
@@ -35,6 +37,7 @@ type entry struct {
 type client struct {
 	id      int64
 	batches int
+	bump    int  // this batch begins a new epoch; 0 for none
 	acked   int  // so many have a success
 	next    int  // the next one to send
 	queue   int  // so many are sent and not decided on; they are the last before next
@@ -61,6 +64,7 @@ const (
 	endIsTooHigh       // the search begins behind the batch
 	foundIsIgnored     // what the log shows is not remembered
 	looksOnce          // after a restart, only a producer's first batch is looked for
+	overtakes          // if no batch is known to be stored, any may be next
 )
 
 func newWorld(batches ...int) *world {
@@ -74,13 +78,20 @@ func newWorld(batches ...int) *world {
 
 // batch returns the client's batch number n. Each has two records.
 func (c *client) batch(n int) Batch {
-	return Batch{ProducerID: c.id, First: int32(2 * n), Last: int32(2*n + 1)}
+	epoch := int16(0)
+	if c.bump > 0 && n >= c.bump {
+		epoch, n = 1, n-c.bump
+	}
+	return Batch{ProducerID: c.id, Epoch: epoch, First: int32(2 * n), Last: int32(2*n + 1)}
 }
+
+// number is the reverse of batch.
+func (c *client) number(b Batch) int { return int(b.Epoch)*c.bump + int(b.First/2) }
 
 func (w *world) actions() (all []model.Action) {
 	add := func(name string, do func()) { all = append(all, model.Action{Name: name, Do: do}) }
 	for i, c := range w.producers {
-		if most := c.acked + 1; c.next < c.batches && (c.next < most || c.sure && c.next == most) {
+		if most := c.acked + 1; c.next < c.batches && (c.next < most || c.sure && c.next == most && c.next != c.bump) {
 			add(fmt.Sprintf("producer %d sends batch %d", i, c.next), func() { c.next++; c.queue++ })
 		}
 		if c.deaf {
@@ -93,7 +104,7 @@ func (w *world) actions() (all []model.Action) {
 		}
 	}
 	if r := w.sent; r != nil {
-		name := fmt.Sprintf("the broker gets batch %d of producer %d", r.First/2, r.from.id-1)
+		name := fmt.Sprintf("the broker gets batch %d of producer %d", r.from.number(r.Batch), r.from.id-1)
 		add(name, func() {
 			w.sent = nil
 			offset := w.store(r.Batch)
@@ -101,7 +112,10 @@ func (w *world) actions() (all []model.Action) {
 			w.succeed(r, offset)
 		})
 		if w.faults > 0 {
-			add(name+" and refuses it", func() { w.faults--; w.sent = nil; w.breaks(r.from) })
+			add(name+" and refuses it", func() { w.refuse(r) })
+			add(name+" and answers with a timeout", func() { w.refuse(r); w.partition.Lost(r.Batch, true, 0) })
+		}
+		if w.faults > 0 && !w.answers {
 			add(name+", stores it, and the answer gets lost", func() { w.faults--; w.sent = nil; w.store(r.Batch); w.lose(r) })
 			add(name+" late: the connection breaks", func() { w.faults--; w.sent = nil; w.strays = append(w.strays, *r); w.lose(r) })
 		}
@@ -112,6 +126,9 @@ func (w *world) actions() (all []model.Action) {
 	}
 	if w.restarts > 0 {
 		add("Oncegate restarts", w.restart)
+	}
+	if w.pauses > 0 && w.sent == nil && len(w.strays) == 0 && !slices.ContainsFunc(w.producers, func(c *client) bool { return c.next > c.acked }) {
+		add("idle producers are forgotten", w.pause)
 	}
 	if w.wipes > 0 && w.sent == nil && len(w.strays) == 0 && !slices.ContainsFunc(w.producers, func(c *client) bool { return c.deaf }) {
 		add("the topic is created again", func() { w.wipes--; w.log = nil })
@@ -124,6 +141,21 @@ func (w *world) breaks(c *client) {
 	c.next, c.queue, c.deaf = c.acked, 0, false
 	if w.sent != nil && w.sent.from == c {
 		w.sent.stale = true
+	}
+}
+
+// refuse gives a client an error. Its batches behind that one are still decided on.
+func (w *world) refuse(r *request) {
+	w.faults--
+	w.sent = nil
+	r.from.deaf = r.from.deaf || !r.stale
+}
+
+func (w *world) pause() {
+	w.pauses--
+	w.partition.Sweep(1)
+	for _, c := range w.producers {
+		c.known = false
 	}
 }
 
@@ -171,6 +203,9 @@ func (w *world) find(b Batch, from int64) int64 {
 func (w *world) decide(c *client) {
 	b := c.batch(c.next - c.queue)
 	for {
+		if p := w.partition.producers[c.id]; p != nil && w.bug == overtakes {
+			p.next = nil
+		}
 		v := w.partition.Submit(b, c.known, 0)
 		switch {
 		case v.Kind == Write:
@@ -197,7 +232,7 @@ func (w *world) decide(c *client) {
 		case v.Kind == Answer && w.bug != neverLooks && w.find(v.Batch, v.Offset) != v.Offset:
 			w.partition.Forget(b, 0)
 		case v.Code != codeNone:
-			if !c.deaf && c.acked == int(b.First/2) && w.wrong == "" {
+			if !c.deaf && c.acked == c.number(b) && w.wrong == "" {
 				w.wrong = fmt.Sprintf("error %d for the oldest batch of producer %d", v.Code, c.id-1)
 			}
 			w.breaks(c)
@@ -212,21 +247,22 @@ func (w *world) decide(c *client) {
 
 func (w *world) succeed(r *request, offset int64) {
 	if at := int(offset / 2); w.wrong == "" && (at >= len(w.log) || w.log[at].of != r.Batch) {
-		w.wrong = fmt.Sprintf("batch %d of producer %d is answered as stored, and isn't there", r.First/2, r.from.id-1)
+		w.wrong = fmt.Sprintf("batch %d of producer %d is answered as stored, and isn't there", r.from.number(r.Batch), r.from.id-1)
 	}
 	if r.from.sure = true; !r.from.deaf && !r.stale {
-		r.from.acked = max(r.from.acked, int(r.First/2)+1)
+		r.from.acked = max(r.from.acked, r.from.number(r.Batch)+1)
 	}
 }
 
 // fault returns what is wrong, "" if nothing is: each batch is stored once, and in order.
 func (w *world) fault() string {
-	last := make(map[int64]int32)
+	last := make(map[int64]int)
 	for _, e := range w.log {
-		if before, ok := last[e.of.ProducerID]; ok && before >= e.of.First {
-			return fmt.Sprintf("batch %d of producer %d is stored twice, or too late", e.of.First/2, e.of.ProducerID-1)
+		n := w.producers[e.of.ProducerID-1].number(e.of)
+		if before, ok := last[e.of.ProducerID]; ok && before >= n {
+			return fmt.Sprintf("batch %d of producer %d is stored twice, or too late", n, e.of.ProducerID-1)
 		}
-		last[e.of.ProducerID] = e.of.First
+		last[e.of.ProducerID] = n
 	}
 	return w.wrong
 }
@@ -234,7 +270,7 @@ func (w *world) fault() string {
 // key returns the state as text.
 func (w *world) key() string {
 	var b strings.Builder
-	fmt.Fprint(&b, w.log, w.sent != nil, w.strays == nil, w.faults, w.deaf, w.restarts, w.wipes, w.partition.end)
+	fmt.Fprint(&b, w.log, w.sent != nil, w.strays == nil, w.faults, w.deaf, w.restarts, w.wipes, w.pauses, w.partition.end)
 	if w.sent != nil {
 		fmt.Fprint(&b, w.sent.Batch, w.sent.stale)
 	}
@@ -244,7 +280,7 @@ func (w *world) key() string {
 	for _, c := range w.producers {
 		fmt.Fprint(&b, *c)
 		if p := w.partition.producers[c.id]; p != nil {
-			fmt.Fprint(&b, p.epoch, p.stored, p.elsewhere)
+			fmt.Fprint(&b, p.epoch, p.stored, p.next, p.elsewhere)
 			if p.doubt != nil {
 				fmt.Fprint(&b, *p.doubt)
 			}
