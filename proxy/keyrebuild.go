@@ -124,8 +124,12 @@ func (r *keyReader) readTopic(t *unreadTopic) error {
 	for ; len(t.partitions) > 0; t.partitions = t.partitions[1:] {
 		p := &t.partitions[0]
 		next, err := r.p.cfg.Cluster.ReadBack(r.p.ctx, t.name, p.index, p.next, r.since, func(h *wire.BatchHeader, batch []byte) {
-			p.at = max(p.at, min(h.MaxTimestamp, time.Now().UnixMilli())) // a later batch was not stored earlier, whatever it says
-			r.add(h, batch, &t.identity, p.index, p.at)
+			at := time.Now().UnixMilli()
+			if h.MaxTimestamp <= at { // a time in the future says nothing of later batches
+				p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
+				at = p.at
+			}
+			r.add(h, batch, &t.identity, p.index, at)
 		})
 		if p.next = next; err != nil {
 			return err

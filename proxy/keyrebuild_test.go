@@ -117,3 +117,15 @@ func aborted(t *testing.T, broker *kfake.Cluster, value string) {
 		t.Fatal(err)
 	}
 }
+
+// One producer's clock is ahead. The messages behind its own must not count as stored just now, or
+// equal new ones would be left out.
+func TestRebuildBehindAFutureTimestamp(t *testing.T) {
+	before, now := newRig(t), time.Now()
+	before.insist(t, plain(0, "a", now.Add(time.Hour).UnixMilli()))
+	before.insist(t, plain(0, "b", now.Add(-2*time.Hour).UnixMilli()))
+	r := newRigBefore(t, before.broker, before.broker.ListenAddrs(), byContent, func(c *Config) { c.Keys.Rebuild = true })
+	expect(t, "within its window", r.insist(t, plain(0, "a", now.UnixMilli())), answerOf{0, 0, 0})
+	eventually(t, "the old key is forgotten", func() bool { return r.KeyStats().Stored == 1 })
+	expect(t, "after its window", r.insist(t, plain(0, "b", now.UnixMilli())), answerOf{0, 0, 2})
+}
