@@ -180,6 +180,9 @@ func (l *link) answers() {
 			return
 		}
 		asked, ok := <-l.asked
+		if asked.produce && l.plan.Received != nil {
+			l.plan.Received(asked.frame[4:], frame[4:])
+		}
 		switch fate := asked.fate; fate {
 		case LoseAck, ResetAck:
 			l.plan.happened(fate)
@@ -238,6 +241,7 @@ func readFrame(in *bufio.Reader) ([]byte, error) {
 
 // request holds what a link must know about a request.
 type request struct {
+	frame        []byte
 	key, version int16
 	produce      bool
 	client       string // its id; Produce only
@@ -247,7 +251,7 @@ type request struct {
 
 func parseRequest(frame []byte) request {
 	r := kbin.Reader{Src: frame[4:]}
-	q := request{key: r.Int16(), version: r.Int16(), answered: true}
+	q := request{frame: frame, key: r.Int16(), version: r.Int16(), answered: true}
 	q.produce = q.key == int16(kmsg.Produce)
 	if !q.produce {
 		return q

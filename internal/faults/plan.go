@@ -23,6 +23,9 @@ type Plan struct {
 	// expects an answer. Until Watch returns, nothing is passed on in the same
 	// direction of the connection. Many goroutines call it.
 	Watch func(Passage)
+	// Received, if not nil, is called as soon as the answer to a Produce request has been read.
+	// Both frames come without their length prefix. Many goroutines call it.
+	Received func(request, answer []byte)
 
 	mu      sync.Mutex
 	random  *rand.Rand

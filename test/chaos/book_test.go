@@ -37,8 +37,8 @@ func (v verdict) String() string {
 	r := v.through
 	switch {
 	case !v.ok():
-		return fmt.Sprintf("FAILED: of %d lost %d, duplicated %d, reordered %d, wrong offset %d, answers out of order %d, unacknowledged %d",
-			r.Sent, r.Missing(), r.TooMany(), r.Reordered, r.WrongOffset, r.AnswersOutOfOrder, r.Sent-r.Acked)
+		return fmt.Sprintf("FAILED: of %d lost %d, duplicated %d, reordered %d, wrong offset %d, answers out of order %d, unacknowledged %d, successes unread %d",
+			r.Sent, r.Missing(), r.TooMany(), r.Reordered, r.WrongOffset, r.AnswersOutOfOrder, r.Sent-r.Acked, v.unread)
 	case !v.proves():
 		return "proves nothing"
 	}
@@ -72,7 +72,7 @@ func (b *book) add(c cell, o outcome) {
 	b.keep(o.line(func(v verdict) string {
 		switch {
 		case !v.ok() && beyond(c, v.mode) != "" && onlyDuplicated(v.through):
-			return fmt.Sprintf("not promised, %d twice", v.through.TooMany())
+			return fmt.Sprintf("not promised, %d twice, %d successes unread", v.through.TooMany(), v.unread)
 		case v.ok() && !v.proves() && harmless(c, v.mode) != "":
 			return "0 0 0 0, nothing to store twice"
 		}

@@ -26,6 +26,8 @@ type outcome struct {
 	Partial  int     `json:"partial"` // strikes for which not every lane had a request at the moment
 	Seconds  float64 `json:"seconds"`
 	Pairs    []names `json:"pairs"`
+	// Unread holds for each lane how many successes its side has received, and it has not read.
+	Unread map[string]int64 `json:"unread"`
 	// Losing is the time in which Kafka acknowledged records that it then lost, or nil.
 	Losing *span `json:"losing,omitempty"`
 
@@ -43,7 +45,8 @@ type names struct {
 type verdict struct {
 	mode             string
 	control, through *audit.Report
-	brokenOtherwise  int // broken acknowledgements that were given while Kafka was not losing records
+	unread           int64 // see outcome.Unread
+	brokenOtherwise  int   // broken acknowledgements that were given while Kafka was not losing records
 }
 
 // ok reports whether every record through Oncegate was acknowledged, and is stored once, in
@@ -96,7 +99,7 @@ func load(dir string) (o outcome, err error) {
 		return o, fmt.Errorf("%s: %w", dir, err)
 	}
 	for _, p := range o.Pairs {
-		v := verdict{mode: p.Mode}
+		v := verdict{mode: p.Mode, unread: o.Unread[p.Lane]}
 		if v.control, err = judge(dir, p.Control); err != nil {
 			return o, err
 		}
@@ -139,7 +142,7 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 		}
 	}
 	readLog(t, w.cluster, s.topic, dir)
-	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing}
+	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing, Unread: w.arrived.unread(s.lanes)}
 	for _, p := range pairs {
 		o.Pairs = append(o.Pairs, names{p.mode, p.control.name, p.lane.name})
 	}

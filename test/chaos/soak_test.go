@@ -72,11 +72,10 @@ func TestSoak(t *testing.T) {
 		close(stop)
 		sampling.Wait()
 	})
-	fmt.Println(o)
 	wrong := growing(all)
 	for _, v := range o.pairs {
-		mustBeClean(t, v)
-		if !v.ok() {
+		if !v.keepsPromise() {
+			mustBeClean(t, v)
 			wrong = append(wrong, v.mode+": "+v.String())
 		}
 		if !v.proves() {
@@ -170,10 +169,10 @@ func soakPage(o outcome, all []sample, wrong []string) string {
 	var p strings.Builder
 	fmt.Fprintf(&p, "# Soak\n\nWritten by `make soak MINUTES=%d` (seed %d): Apache Kafka %s, 3 brokers; franz-go %s with and without a producer id, a crowd of short-lived producers with equal messages, and Kafka's Java client through Oncegate %s, each beside a control without deduplication; %d faults, one every few seconds, drawn from the matrix of [chaos.md](chaos.md) (Oncegate's process is paused but never killed, since that would hide a leak); `IN_DOUBT_TTL=%v`, since memory and journal grow for as long as Oncegate remembers unacknowledged batches.\n\n%s\n\n![memory, goroutines, open files and journal over time](soak.png)\n\n",
 		*minutes, *seed, kafka.V44, franzVersion(), o.Revision, o.Strikes, soakTTL, soakVerdict(wrong))
-	p.WriteString("| client | records | control's duplicates | lost | duplicated | reordered | wrong offsets |\n|---|---|---|---|---|---|---|\n")
+	p.WriteString("| client | records | control's duplicates | lost | duplicated | unread successes | reordered | wrong offsets |\n|---|---|---|---|---|---|---|---|\n")
 	for _, v := range o.pairs {
 		r := v.through
-		fmt.Fprintf(&p, "| %s | %d, %d acknowledged | %d | %d | %d | %d | %d |\n", v.mode, r.Sent, r.Acked, v.control.TooMany(), r.Missing(), r.TooMany(), r.Reordered, r.WrongOffset)
+		fmt.Fprintf(&p, "| %s | %d, %d acknowledged | %d | %d | %d | %d | %d | %d |\n", v.mode, r.Sent, r.Acked, v.control.TooMany(), r.Missing(), r.TooMany(), v.unread, r.Reordered, r.WrongOffset)
 	}
 	p.WriteString("\n| Oncegate with deduplication | first tenth | tenths 5 to 7 | tenths 8 to 10 |\n|---|---|---|---|\n")
 	for _, f := range soakFigures {
@@ -187,7 +186,7 @@ func soakVerdict(wrong []string) string {
 	if len(wrong) > 0 {
 		return "**Failed:**\n\n- " + strings.Join(wrong, "\n- ")
 	}
-	return "**Passed:** every record was acknowledged, and is stored once, in order, at the acknowledged offset, while the controls stored records twice. No figure keeps growing: in the last three tenths, none is above 1.15 times the three tenths before."
+	return "**Passed:** every record was acknowledged, and is stored once, in order, at the acknowledged offset, while the controls stored records twice. The one [exception](../guarantees.md#exceptions) is for clients without a producer id: if a success has reached the client's side and the client gives up without reading it, the retry is stored again. The table counts these unread successes. No figure keeps growing: in the last three tenths, none is above 1.15 times the three tenths before."
 }
 
 func keepFigures(dir, page string, all []sample) error {
