@@ -348,7 +348,12 @@ func TestFailover(t *testing.T) {
 
 // The keys of a batch lie on several nodes of a cluster.
 func TestCluster(t *testing.T) {
-	server := redis.Start(t, "--cluster-enabled", "yes")
+	// By default, the port of the cluster's bus lies among those that outgoing connections get.
+	bus, err := kafka.FreePorts(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := redis.Start(t, "--cluster-enabled", "yes", "--cluster-port", fmt.Sprint(bus))
 	direct := open(t, nil, server.Addr)
 	if err := direct.client.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", 0, 16383).Err(); err != nil {
 		t.Fatal(err)
