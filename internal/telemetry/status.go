@@ -63,6 +63,7 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 			h(w, r)
 		})
 	}
+	p.history.add(take(s.proxy.Stats())) // the goroutine may start after the first requests
 	var sampling sync.WaitGroup
 	sampling.Go(p.sample)
 	return func() {
@@ -76,9 +77,9 @@ func (s *status) sample() {
 	ticker := time.NewTicker(sampleEach)
 	defer ticker.Stop()
 	for {
-		s.history.add(take(s.proxy.Stats()))
 		select {
 		case <-ticker.C:
+			s.history.add(take(s.proxy.Stats()))
 		case <-s.end:
 			return
 		}
