@@ -205,7 +205,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 				continue
 			}
 		}
-		kb.verdict = k.submit(kb)
+		kb.verdict = k.submit(kb, s.isForgotten)
 		v := &kb.verdict
 		if v.Claim == nil || v.Claim.Slot != kb.mine {
 			st.leave()

@@ -22,13 +22,13 @@ func keysIn(dir string) func(*Config) {
 
 // killed starts another proxy with a copy of what the first has noted, as if that had been
 // killed now.
-func killed(t *testing.T, broker *kfake.Cluster, dir string) (r *rig, copied string) {
+func killed(t *testing.T, broker *kfake.Cluster, dir string, change ...func(*Config)) (r *rig, copied string) {
 	t.Helper()
 	copied = t.TempDir()
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	return newRigBefore(t, broker, broker.ListenAddrs(), keysIn(copied)), copied
+	return newRigBefore(t, broker, broker.ListenAddrs(), append(change, keysIn(copied))...), copied
 }
 
 // Oncegate is killed several times. It still knows which keys are stored, and which may be.

@@ -80,7 +80,7 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 	}
 	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
 	s.flush()
-	if expired := k.isExpired(kb); expired || kb.isForgotten(v.Claim) {
+	if expired := k.isExpired(kb); expired || s.isForgotten(kb, v.Claim) {
 		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
 		case err != nil:
 			return codeNone, err
@@ -118,9 +118,9 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 
 // isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
 // They remember it for a day, counted from the timestamps of its records. After that they would
-// fill the slot again.
-func (kb *keyed) isForgotten(c *keys.Claim) bool {
-	return time.Since(time.UnixMilli(min(c.At, kb.timestamp))) > 12*time.Hour
+// fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
+func (s *requests) isForgotten(kb *keyed, c *keys.Claim) bool {
+	return time.Since(time.UnixMilli(min(c.At, kb.timestamp))) > 12*time.Hour || s.proxy.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
 // isExpired reports whether a batch has new messages that only equal those of its verdict's claim.

@@ -173,7 +173,7 @@ func (k *keyStore) searchedInVain(c *keys.Claim) bool {
 	return c.Searches >= outcome.MostSearches
 }
 
-func (k *keyStore) submit(kb *keyed) keys.Verdict {
+func (k *keyStore) submit(kb *keyed, isForgotten func(*keyed, *keys.Claim) bool) keys.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v := kb.table.Submit(kb.records, kb.mine)
@@ -187,7 +187,7 @@ func (k *keyStore) submit(kb *keyed) keys.Verdict {
 		if c.At = kb.at; k.notes() && len(c.Records()) > 0 {
 			k.log.Claimed(c)
 		}
-	case kb.isForgotten(c):
+	case isForgotten(kb, c):
 		kb.table.Taken(c) // so that the log is read
 		v = kb.table.Submit(kb.records, kb.mine)
 	}

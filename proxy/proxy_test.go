@@ -67,6 +67,7 @@ func newRigAs(t *testing.T, as upstream.SASL, broker *kfake.Cluster, addrs []str
 	for _, c := range change {
 		c(&cfg)
 	}
+	cluster = cfg.Cluster
 	p, err := Start(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -96,6 +96,12 @@ func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int
 	}
 }
 
+// SearchesByTime reports whether a retry of a producer's batch may be recognised only if it has
+// kept its timestamps. That is so if Oncegate checks the sequences, and does not know the producer.
+func (d *Dialer) SearchesByTime(producerID int64) bool {
+	return d.Emulates() && !d.emulator.isNew(producerID)
+}
+
 // since returns the earliest timestamp that a stored copy of a batch may have.
 func (e *emulator) since(c *checked) time.Time {
 	e.mu.Lock()
