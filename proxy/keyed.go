@@ -122,7 +122,7 @@ func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {
 		p.stamps[i].spoil() // keys may be pending in its slot
 		p.stamps[i] = stamped{}
 		code := int16(codeRequestTimedOut)
-		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) { // then clients ask for the topic again
+		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, errNoTopic) { // then clients ask for the topic again
 			code = dedup.CodeUnknownTopicOrPartition
 		}
 		p.batches[i].answerLocally(failure(code))

@@ -23,3 +23,13 @@ func TestRefusedKeyInAnotherPartition(t *testing.T) {
 		expect(t, "again", c.produce(produceRequest(9, 1, withIDs(1, "1")))[0].code, want)
 	}
 }
+
+// A known message comes again after its topic was deleted. Only the broker's error makes a client
+// ask for the topic, which may create it again.
+func TestKeysOfADeletedTopic(t *testing.T) {
+	r := newKeyedRig(t)
+	c, req := r.dial(t), produceRequest(9, 1, plain(0, "a", recent))
+	expect(t, "first", c.produce(req)[0].code, 0)
+	r.direct(t).ask(&kmsg.DeleteTopicsRequest{Version: 4, TopicNames: []string{testTopic}})
+	expect(t, "again", c.produce(req)[0].code, r.direct(t).produce(req)[0].code)
+}
