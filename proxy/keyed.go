@@ -237,7 +237,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 // be used.
 func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*keyed, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: part.Batch.MaxTimestamp, id: s.topics.id(part.Topic, part.TopicID)}
+	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), id: s.topics.id(part.Topic, part.TopicID)}
 	if kb.id == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -110,4 +111,22 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 		expect(t, "an equal message", r.insist(t, plain(0, "a", recent)).code, 0)
 		expect(t, "log end", c.end(0), want)
 	}
+}
+
+// Older versions of sarama leave the newest timestamp of a batch at −1. Its records are not old, so
+// a retry needs no search, which takes half a second for each partition.
+func TestKeysWithoutANewestTimestamp(t *testing.T) {
+	r := newKeyedRig(t)
+	c, req := r.dial(t), produceRequest(9, 1, plain(0, "a", recent))
+	const maxTimestampAt = 35
+	batch := req.Topics[0].Partitions[0].Records
+	binary.BigEndian.PutUint64(batch[maxTimestampAt:], 1<<64-1)
+	wire.SealBatch(batch)
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
+	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		t.Error("the log is searched")
+		return nil, nil, false
+	})
+	expect(t, "first", c.produce(req)[0].code, 6)
+	expect(t, "retry", c.produce(req)[0].code, 0)
 }
