@@ -53,6 +53,8 @@ type logReader struct {
 	index int32
 	end   int64 // where the part that all in-sync replicas have ended at the last read
 	fetch int16 // the version of Fetch; 0 before the first read
+
+	patience time.Duration // how long scan waits for the followers
 }
 
 // readLog connects to the leader of a partition. The caller must call close.
@@ -192,11 +194,11 @@ func (r *logReader) committed(ctx context.Context, from int64, each func(*wire.B
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.index, from, fetchBytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	answer, err := r.ask(ctx, req)
+	answer, err := r.withinQuota(ctx, req)
 	if err != nil {
 		return fail(err)
 	}
-	for _, t := range answer.(*kmsg.FetchResponse).Topics {
+	for _, t := range answer.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic != r.topic || p.Partition != r.index {
 				continue
@@ -209,6 +211,23 @@ func (r *logReader) committed(ctx context.Context, from int64, each func(*wire.B
 		}
 	}
 	return fail(sarama.ErrIncompleteResponse)
+}
+
+// quotaWindow is a little more than the time over which Kafka measures a quota by default.
+const quotaWindow = 12 * time.Second
+
+// withinQuota sends a Fetch request. A reader that is over its quota gets an answer without topics
+// (KIP-219), so it asks again. The broker itself delays that request.
+func (r *logReader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	for began := time.Now(); ; time.Sleep(searchPause) {
+		answer, err := r.ask(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		if told := answer.(*kmsg.FetchResponse); len(told.Topics) > 0 || told.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
+			return told, nil
+		}
+	}
 }
 
 // headers calls each for every complete batch, and returns the offset behind the last one.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
@@ -33,6 +34,8 @@ type standIn struct {
 	left  chan struct{} // closed when the client has closed the connection
 
 	awake int64 // when the broker first told the end of a log; 0 before that
+
+	waitedInVain time.Time // when a search last gave up waiting for the followers
 
 	request  wire.Produce
 	answer   wire.ProduceResponse

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -18,7 +19,20 @@ import (
 // log returns the log of a partition. It is read over the standIn's own connection, and so with the
 // rights of the client if that has logged in itself.
 func (s *standIn) log(at place) *logReader {
-	return &logReader{ask: s.ask, topic: at.topic, index: at.index}
+	return &logReader{ask: s.ask, topic: at.topic, index: at.index, patience: s.patience()}
+}
+
+// mostPatience is how long a search waits for the followers. With too few of them, it would wait for
+// ever, and so would all other partitions on the connection.
+const mostPatience = 5 * time.Second
+
+// patience returns how long a search may wait for the followers. If one has just waited in vain, the
+// next ones hardly wait.
+func (s *standIn) patience() time.Duration {
+	if time.Since(s.waitedInVain) < time.Minute {
+		return notYetCommitted
+	}
+	return mostPatience
 }
 
 // Sometimes a batch can't be read yet, because not all in-sync replicas have it. The log is then
@@ -32,15 +46,18 @@ var errTooMuch = errors.New("there are too many records to look through")
 const mostReads = 256
 
 // scan calls each for every batch from an offset on, until each returns false or the log ends. It
-// waits for batches that the leader has and that can't be read yet. It returns the offset behind what
-// was read.
+// waits for batches that the leader has and that can't be read yet. If that takes too long, the error
+// is sarama.ErrNotEnoughReplicas. It returns the offset behind what was read.
 func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) (behind int64, err error) {
 	ctx := context.Background() // the end of the connection ends it
+	end, patience := int64(math.MaxInt64), r.patience
 	for reads := 0; ; {
-		end, err := r.offset(ctx, aReplica, newest)
+		current, err := r.offset(ctx, aReplica, newest)
 		if err != nil {
 			return from, err
 		}
+		// Others may keep writing, and then the followers never reach the current end.
+		end = min(end, current)
 		if from > end { // the log was cut off, or the topic was created again
 			return from, sarama.ErrOffsetOutOfRange
 		}
@@ -50,6 +67,9 @@ func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) 
 				return behind, err
 			}
 			if behind == from {
+				if patience -= notYetCommitted; patience < 0 {
+					return behind, sarama.ErrNotEnoughReplicas
+				}
 				time.Sleep(notYetCommitted)
 				break // another leader may have a shorter log
 			}

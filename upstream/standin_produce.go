@@ -79,6 +79,9 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (wait time.Duratio
 			continue
 		}
 		later, err := s.decide(c)
+		if errors.Is(err, sarama.ErrNotEnoughReplicas) {
+			s.waitedInVain = time.Now()
+		}
 		var refusal sarama.KError
 		if errors.As(err, &refusal) {
 			c.refuse(reword(refusal))
