@@ -116,7 +116,7 @@ func (c *checker) judgeTopics(ctx context.Context, from *visit) {
 	case topics.MayWrite == 0:
 		c.Problem("Oncegate's user may not write to any topic", "give it WRITE and READ on the topics that clients write to")
 	case len(topics.WriteOnly) > 0:
-		c.Note(fmt.Sprintf("Oncegate's user may write to %s, but not read: after a broker's restart, a retry may be stored twice", some(topics.WriteOnly)),
+		c.Note(fmt.Sprintf("Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice", some(topics.WriteOnly)),
 			"give it READ on the topics that clients write to")
 	}
 }
