@@ -33,6 +33,7 @@ type keyed struct {
 	at        int64         // when its keys were looked up, in milliseconds
 	table     *keys.Table   // knows what is known of them
 	verdict   keys.Verdict
+	blind     bool // one of its slots could not be read
 	// The client's own stamp. producer.ID is −1 if it has none.
 	producer    keys.Producer
 	epoch       int16
@@ -172,7 +173,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 	k, part, b, st, topic := s.proxy.keys, &s.produce.Partitions[kb.i], &p.batches[kb.i], &p.stamps[kb.i], kb.topic
 	ctx, cancel := context.WithTimeout(s.ctx, s.proxy.cfg.GiveUp)
 	defer cancel()
-	for sure := false; ; kb.looked = false {
+	for sure := false; ; {
 		if !kb.looked {
 			err := s.look(p, kb)
 			if err == errUnstampable {
@@ -207,7 +208,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 		}
 		kb.verdict = k.submit(kb, s.isForgotten)
 		v := &kb.verdict
-		if v.Claim == nil || v.Claim.Slot != kb.mine {
+		if v.Claim == nil || v.Claim.Slot != kb.mine || !v.Last {
 			st.leave()
 		}
 		if v.Claim == nil {
@@ -230,7 +231,14 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 		case code != codeNone:
 			return nil, sarama.KError(code)
 		}
+		kb.looked = k.Store != nil && kb.continues()
 	}
+}
+
+// continues reports whether the batch's next turn needs no new claim in the shared store. If slots
+// can't be read, all old ones come first. Otherwise each turn would leave another one to be read.
+func (kb *keyed) continues() bool {
+	return kb.table.Continues(kb.records) || kb.blind && kb.table.Pending() > 0
 }
 
 // readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't

@@ -159,3 +159,31 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 		expect(t, name+": log end", r.direct(t).end(0), 4)
 	}
 }
+
+// Every second key of a batch is pending in an old slot, as after a node of the store has failed.
+// The messages keep their order. The number of writes does not grow with the batch, even if Oncegate
+// may not read what the slots hold.
+func TestBatchInTwoSlots(t *testing.T) {
+	for _, mayRead := range []bool{true, false} {
+		r := newRig(t, sharing(t, redis.Start(t)))
+		var writes atomic.Int32
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			return refusal(req, 7), nil, writes.Add(1) == 1
+		})
+		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			resp := req.ResponseKind().(*kmsg.FetchResponse)
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: codeTopicAuthorization}}}}
+			return resp, nil, !mayRead
+		})
+		some, all := withIDs(0, "2 4 6 8"), withIDs(0, "1 2 3 4 5 6 7 8 9")
+		some.values, all.values = "2468", "123456789"
+		expect(t, "some", r.dial(t).produce(produceRequest(9, 1, some))[0].code, 7)
+		expect(t, "all", r.dial(t).produce(produceRequest(9, 1, all))[0].code, 0)
+		if mayRead {
+			expect(t, "log", r.values(t), "123456789")
+		}
+		expect(t, "writes", writes.Load(), 4)
+	}
+}

@@ -108,6 +108,7 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 			zap.String("topic", kb.topic), zap.Int32("partition", slot.Partition), zap.Error(err))
 		s.proxy.stats.KeysUnchecked.Add(uint64(len(v.Write)))
 		k.found(kb, nil, unknownOffset)
+		kb.blind = true
 		return codeNone, nil
 	}
 	if err == nil && !found {

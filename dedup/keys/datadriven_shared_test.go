@@ -77,14 +77,17 @@ func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
 }
 
 func (d *sharedDialogue) submit(n int) string {
-	d.slots++
-	b, mine := d.said[n-1], Slot{ProducerID: d.slots}
+	b, mine := d.said[n-1], Slot{}
 	records := b.records()
-	var held []Held
-	for _, r := range records {
-		held = append(held, d.store.claim(r.Key, mine))
+	if b.table == nil || !b.table.Continues(records) {
+		d.slots++
+		mine.ProducerID = d.slots
+		var held []Held
+		for _, r := range records {
+			held = append(held, d.store.claim(r.Key, mine))
+		}
+		b.table, _ = Shared(records, held, mine)
 	}
-	b.table, _ = Shared(records, held, mine)
 	b.verdict = b.table.Submit(records, mine)
 	v := &b.verdict
 	if v.Claim == nil {

@@ -17,11 +17,13 @@ type small struct {
 	bug                       bug
 	shared                    bool // each client has an Oncegate of its own, which may stop at any step; they share a store
 	left                      bool // with a store: a and b are pending in a slot that holds only b
+	ordered                   bool // as in world
 }
 
 func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
+	w.ordered = s.ordered
 	if s.shared {
 		w.store = make(sharedStore)
 	}
@@ -48,6 +50,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "shared: one record, two clients", clients: []string{"a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "shared: two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1},
 		{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}},
+		{name: "shared: two equal jobs keep the order", clients: []string{"ab", "ab"}, ordered: true},
 	}
 	most := 20_000
 	if *full {
@@ -56,6 +59,8 @@ func TestModelCheck(t *testing.T) {
 			{name: "shared: two records, other orders", clients: []string{"ab", "ba"}, deaths: 1, refusals: 1, leaders: 1},
 			{name: "shared: two records, then a part", clients: []string{"ab", "b", "a"}, deaths: 1},
 			{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}, deaths: 1},
+			{name: "shared: two equal jobs keep the order", clients: []string{"abc", "abc"}, ordered: true},
+			{name: "shared: two records look the same", clients: []string{"abe", "abe"}, ordered: true},
 			{name: "shared: records with and without a key", clients: []string{"aX", "a"}, deaths: 1, refusals: 1},
 		}
 		worlds = []small{

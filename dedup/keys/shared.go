@@ -1,5 +1,7 @@
 package keys
 
+import "slices"
+
 // Held is what a store that several processes share holds for a key: the key is either stored, or
 // pending in a slot.
 type Held struct {
@@ -18,6 +20,9 @@ type Held struct {
 // written into it.
 func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 	t = NewTable(NewWindow(len(batch), 0))
+	// If keys are pending in other slots, the records have to be written in turns, to keep their
+	// order. Then the slot mine is one like the others.
+	alone := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != mine && h.Slot != Slot{} })
 	var others map[Slot]*Claim
 	for i, r := range batch {
 		h := &held[i]
@@ -32,7 +37,9 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 		}
 		if h.Slot == mine {
 			claimed = true
-			continue
+			if alone {
+				continue
+			}
 		}
 		c := others[h.Slot]
 		if c == nil {
@@ -49,6 +56,18 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 		t.pending[r.Key] = c
 	}
 	return t, claimed
+}
+
+// Continues reports whether the first record of a batch that is not stored is pending. Then the
+// batch can be submitted to the table from Shared once more, without a new claim. If each turn made a
+// claim, the records of a batch might never come together in one slot.
+func (t *Table) Continues(batch []Record) bool {
+	for _, r := range batch {
+		if _, stored := t.stored.Find(r.Key); !stored && r.Key != (Key{}) {
+			return t.pending[r.Key] != nil
+		}
+	}
+	return false
 }
 
 // Settled calls f for each key of a claim that is over. The shared store must learn where the

@@ -194,6 +194,8 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	c.shared = true
 	v := Verdict{Claim: c, Last: true, places: make([]place, len(batch))}
 	written := make(map[Key]int32, len(c.records))
+	marks := make(map[uint64]bool) // of the written records
+	gap := false                   // a record of another slot comes next
 	for i, r := range batch {
 		// A pending key may be stored, too: a restart with a longer window brings back old keys.
 		if r.Key != (Key{}) && t.pending[r.Key] != c {
@@ -204,8 +206,15 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		}
 		if r.Key == (Key{}) || t.pending[r.Key] != c {
 			v.Last = false
+			gap = gap || r.Key != (Key{}) && len(v.Write) > 0
 			continue
 		}
+		// If the log has to be read anyway, records behind a gap wait for their turn. But those with
+		// equal marks stay together: the log could not tell which of them it holds.
+		if c.taken && gap && !marks[r.Mark] {
+			continue
+		}
+		marks[r.Mark] = true
 		rank, twice := written[r.Key]
 		if !twice {
 			rank = int32(len(v.Write))

@@ -19,6 +19,7 @@ type world struct {
 	lane      lane  // the producer id that new batches use
 	ids       int64 // producer ids that were leased
 	bug       bug
+	ordered   bool // clients send their batches whole, and the log must keep their order
 
 	// If each client has an Oncegate of its own, these are the store that they share, and what
 	// is on its way there. store is nil if all use the same table.
@@ -180,11 +181,14 @@ func (w *world) arriveOnly(a attempt) int {
 // begins adds the ways to send what has no success: all, or a part.
 func (w *world) begins(i int, c *client, add adder) {
 	for n := range len(c.want) {
+		if w.ordered && n > 0 {
+			return
+		}
 		some := c.want[n:]
 		add(n == 0, say("client %d sends %s", i, some), func() {
 			c.batch, c.records = some, nil
 			for _, r := range some {
-				record := Record{Mark: uint64(r)}
+				record := Record{Mark: markOf(r)}
 				if r >= 'a' {
 					record.Key = Key{uint64(r), 1}
 				}
@@ -193,6 +197,16 @@ func (w *world) begins(i int, c *client, add adder) {
 			w.submit(c)
 		})
 	}
+}
+
+// twin is a record with a key of its own that looks like a in the log.
+const twin = 'e'
+
+func markOf(r rune) uint64 {
+	if r == twin {
+		return 'a'
+	}
+	return uint64(r)
 }
 
 // submit finds a new slot for a client's batch, and decides on the batch. With a shared store,
@@ -227,7 +241,7 @@ func (w *world) decide(c *client) {
 		c.batch, c.records, c.verdict.Write = c.batch[:n], c.records[:n], c.verdict.Write[:n]
 	}
 	a := c.attempt()
-	if c.own = a.slot == fresh; c.own {
+	if c.own = a.slot == fresh && c.verdict.Last; c.own {
 		w.lane.busy = true
 		if w.bug == twoInLane {
 			w.lane.next = a.last() + 1
@@ -321,10 +335,14 @@ func (w *world) answer(c *client, at int) {
 		}
 		var marks []uint64
 		for _, r := range readable[n].words {
-			marks = append(marks, uint64(r))
+			marks = append(marks, markOf(r))
 		}
 		c.table.Found(v.Claim, marks, int64(n))
 		w.learn(c)
+		if w.store != nil && c.table.Continues(c.records) {
+			w.decide(c)
+			return
+		}
 	}
 	w.submit(c)
 }
@@ -334,6 +352,9 @@ func (w *world) fault() string {
 	copies := make(map[rune]int)
 	for _, e := range w.log[:w.committed] {
 		for _, r := range e.words {
+			if w.ordered && r != 'a' && r != twin && copies[r-1] == 0 {
+				return fmt.Sprintf("%c is stored before %c", r, r-1)
+			}
 			copies[r]++
 		}
 	}

@@ -61,9 +61,12 @@ func (w *world) key() string {
 		} else if v := &c.verdict; c.batch != "" {
 			d.attempt(c.attempt())
 			d.flags(v.Sure, v.Last, c.own, v.Claim.over)
+			if w.store != nil {
+				d.table(c.table, c.records)
+			}
 		}
 	}
-	for r := 'a'; r <= 'd'; r++ {
+	for r := 'a'; r <= twin; r++ {
 		key := Key{uint64(r), 1}
 		d.held(w.store[key])
 		_, stored := w.table.stored.Find(key)
@@ -142,6 +145,18 @@ func (d *description) slot(s Slot) {
 func (d *description) attempt(a attempt) {
 	d.slot(a.slot)
 	d.words(a.words)
+}
+
+// table describes what a batch's own table knows of its records.
+func (d *description) table(t *Table, batch []Record) {
+	for _, r := range batch {
+		var h Held
+		_, h.Stored = t.stored.Find(r.Key)
+		if c := t.pending[r.Key]; c != nil {
+			h.Slot = c.Slot
+		}
+		d.held(h)
+	}
 }
 
 func (d *description) held(h Held) {
