@@ -214,9 +214,10 @@ func TestPlainProducersSurviveKills(t *testing.T) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			s := scenario{cluster: newest.Get(t), clients: []string{name}, records: 500 + 700**gateKills, pace: 20 * time.Millisecond, near: slowBrokers}
-			if name == "payments" {
-				s.responseTimeout = 30 * time.Second // its default; this also limits it to one request in flight, since it has keys
-			}
+			// This is the default of Java and sarama. With requestTimeout, a client would give up just
+			// when Kafka stops waiting for the killed broker. A success that arrives in that moment is
+			// never read, and counts as delivered.
+			s.responseTimeout = 30 * time.Second
 			times := func(n int, strike func(*testing.T, *run)) func(*testing.T, *run) {
 				return func(t *testing.T, r *run) {
 					for range n {
