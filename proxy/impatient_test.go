@@ -3,7 +3,6 @@ package proxy
 import (
 	"encoding/binary"
 	"net"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -143,15 +142,12 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 			// otherwise use the sequence of a refused batch for another one, and the copy would
 			// not know.
 			r.mu.Lock()
+			r.draining = true // a client may have connected that has no session yet
 			for s := range r.sessions {
 				s.kill()
 			}
 			r.mu.Unlock()
-			dir := t.TempDir()
-			if err := os.CopyFS(dir, os.DirFS(r.dir)); err != nil {
-				t.Error(err)
-			}
-			r, boot = start(dir), boot+1
+			r, boot = start(r.snapshot(t)), boot+1
 			world.Unlock()
 		}
 	})

@@ -1,7 +1,10 @@
 package proxy
 
 import (
+	"bytes"
+	"errors"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,11 +35,23 @@ func newJournaled(t *testing.T, broker *kfake.Cluster, dir string, change ...fun
 // kill starts another proxy with a copy of the journal, as if the process had been killed now.
 func (r *journaled) kill(t *testing.T) *journaled {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(r.dir)); err != nil {
-		t.Fatal(err)
+	return newJournaled(t, r.broker, r.snapshot(t), func(c *Config) { c.GiveUp = time.Minute })
+}
+
+// snapshot returns a directory with a copy of the journal. The proxy may still change the file, so it
+// is read until it is the same twice. A kill can't leave a mix of two moments.
+func (r *journaled) snapshot(t *testing.T) (dir string) {
+	t.Helper()
+	const name = "inflight"
+	dir = t.TempDir()
+	for before := []byte(nil); ; {
+		now, err := os.ReadFile(filepath.Join(r.dir, name))
+		if err != nil || bytes.Equal(now, before) {
+			expect(t, "copying the journal", errors.Join(err, os.WriteFile(filepath.Join(dir, name), now, 0o600)), nil)
+			return dir
+		}
+		before = now
 	}
-	return newJournaled(t, r.broker, dir, func(c *Config) { c.GiveUp = time.Minute })
 }
 
 // Oncegate is killed before it knows whether a batch is stored. The client sends the records

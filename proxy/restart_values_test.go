@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"net"
-	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -64,10 +63,7 @@ func newUnanswered(t *testing.T, stored []bool, change ...func(*Config)) (r *jou
 // killForLong is kill, but the next process comes too late to send anything again.
 func (r *journaled) killForLong(t *testing.T, change ...func(*Config)) *journaled {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(r.dir)); err != nil {
-		t.Fatal(err)
-	}
+	dir := r.snapshot(t)
 	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
