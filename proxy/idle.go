@@ -9,7 +9,7 @@ type quiet struct {
 // isIdle reports whether a client has been quiet for too long; mu is held. A connection that
 // has sent no request yet gets less time, since clients introduce themselves at once.
 func (s *session) isIdle(now int64) bool {
-	if s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
+	if s.reads == 0 || s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
 		s.quiet = quiet{s.reads, now}
 	}
 	limit := s.proxy.cfg.MaxIdle

@@ -39,3 +39,10 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	expect(t, "answer", answersOf(waiting.receive(req, id)), []answerOf{{0, 0, 0}})
 	busy.ask(versions)
 }
+
+// A session is counted before it begins to read. It is not idle in between, however long the proxy
+// has been running.
+func TestNewConnectionIsNotIdle(t *testing.T) {
+	s := &session{proxy: &Proxy{cfg: Config{MaxIdle: time.Minute}}}
+	expect(t, "idle", s.isIdle(int64(time.Hour)), false)
+}
