@@ -268,6 +268,7 @@ func (s *requests) addProducer() (err error) {
 			return err
 		}
 	}
+	s.hadProducer.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.producers = append(s.producers, p)

@@ -342,10 +342,7 @@ func (p *Proxy) newSession(client net.Conn, host string, of *share, e *endpoint,
 // must be known before its next request is decided on, over whatever connection that comes.
 func (p *Proxy) noteEnd(s *session) {
 	s.out.gone.Store(true)
-	client := s.who.Load().place
-	s.mu.Lock()
-	stamps := len(s.reader.producers) > 0
-	s.mu.Unlock()
+	client, stamps := s.who.Load().place, s.hadProducer.Load()
 	if stamps {
 		p.receipts.Ending(client)
 	}

@@ -62,6 +62,7 @@ type session struct {
 
 	producerID  atomic.Int64 // one more than the client's own that came last; 0 = none
 	saslSeen    atomic.Bool  // the client authenticated the upstream connection itself
+	hadProducer atomic.Bool  // it has had a producer id of Oncegate's own, so its end may open copies
 	unstampable atomic.Bool  // the broker has refused what stamps need; batches pass as they come
 	lanesWanted atomic.Bool  // a batch waits for one of its partition to be answered
 	gaveUp      atomic.Bool  // the upstream has been silent for too long

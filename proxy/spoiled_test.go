@@ -1,6 +1,10 @@
 package proxy
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // A batch is refused while the next one is being stamped. Its retry may have gone into its
 // slot. The next batch must not get the same slot, since the broker would drop it.
@@ -11,4 +15,31 @@ func TestSpoiledProducerStampsNothing(t *testing.T) {
 	first.spoil()
 	first.free(false)
 	expect(t, "next", p.take(&next, 0, 0, false), false)
+}
+
+// A client closes its connection while a batch is in flight and the next one waits for a new
+// producer id. A retry must wait until it is known what that connection leaves open.
+func TestEndBetweenTwoProducers(t *testing.T) {
+	r := newRig(t)
+	c := r.dial(t)
+	release := make(chan struct{})
+	defer close(release)
+	held := r.holdProduce(release)
+	c.send(produceRequest(9, 1, plain(0, "a", 7)))
+	<-held
+	r.broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.DropControl()
+		r.broker.SleepControl(func() { <-release })
+		return nil, nil, false
+	})
+	s := r.theSession(t)
+	r.contact.Add(1) // the producer id can't be used any more
+	c.send(produceRequest(9, 1, plain(1, "b", 7)))
+	eventually(t, "it has no producer", func() bool { return r.sum(func(s *session) int { return len(s.reader.producers) }) == 0 })
+	s.out.mu.Lock() // it takes a while to learn what has arrived
+	defer s.out.mu.Unlock()
+	c.conn.Close()
+	eventually(t, "the end is noticed", s.out.gone.Load)
+	r.ends.Look()
+	expect(t, "a retry counts as new", r.receipts.Empty(), false)
 }
