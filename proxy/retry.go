@@ -98,11 +98,13 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 			s.sureOf = -1 // this takes a while
 			write := func(some []byte) (*kmsg.ProduceResponseTopicPartition, error) { return s.ask(i, some) }
 			stored, code, err := receipts.Fill(v, b, write)
-			if err != nil || code != codeNone {
-				p.batches[i].answerLocally(failure(code))
+			switch {
+			case err != nil:
 				return nil, err
-			}
-			if stored {
+			case code != codeNone:
+				p.batches[i].answerLocally(failure(code))
+				return nil, nil
+			case stored:
 				found = append(found, v.Copy)
 			}
 		case stamp.Search:
