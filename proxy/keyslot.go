@@ -199,9 +199,7 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 		}
 		st.spoil()
 	}
-	if s.lanesWanted.CompareAndSwap(true, false) {
-		s.wakeUp()
-	}
+	s.wakeForLane()
 }
 
 // offset is Verdict.Offset under the lock. Others may write into the same slot meanwhile.

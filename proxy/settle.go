@@ -27,7 +27,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 	if code == codeDuplicateSequence {
 		code, offset = codeNone, unknownOffset
 	}
-	// A batch that was stored before and has been deleted since is none that a success can stand for.
+	// A copy that Kafka has deleted since can't pay for a success.
 	deleted := code == codeNone && st.Refilled() && offset >= 0 && offset < told.LogStartOffset
 	if code == codeNone && !deleted {
 		s.acknowledge(p, i, offset)
@@ -36,9 +36,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		b.fate = fateSettled
 		st.free(true)
 		receipts.Answered(&st.Batch, stamp.Stored, offset)
-		if s.lanesWanted.CompareAndSwap(true, false) {
-			s.wakeUp()
-		}
+		s.wakeForLane()
 		if told.ErrorCode != codeNone || st.isPartial() {
 			b.reword(codeNone)
 			if b.answer.BaseOffset = offset; st.isPartial() && offset >= 0 {
@@ -70,9 +68,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		st.free(false)
 		receipts.Refused(&st.Batch)
 	}
-	if s.lanesWanted.CompareAndSwap(true, false) {
-		s.wakeUp()
-	}
+	s.wakeForLane()
 	missed := s.missOne(p, i)
 	s.mu.Unlock()
 	s.readMissed(missed)
@@ -85,6 +81,13 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 	}
 	if outcome.AboutSequences(code) || deleted {
 		b.reword(codeNotEnoughReplicas)
+	}
+}
+
+// wakeForLane wakes the request goroutine if it waits for a batch to be answered.
+func (s *answers) wakeForLane() {
+	if s.lanesWanted.CompareAndSwap(true, false) {
+		s.wakeUp()
 	}
 }
 
