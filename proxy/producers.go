@@ -30,10 +30,9 @@ type producer struct {
 	// unknown which ids and names belong together.
 	byID bool
 	at   uint64 // the version of the topics' handles that its lanes use
-	// If a client's own login got the id, user is the client's user, and there is a topic that
-	// existed then. Otherwise there is 0.
-	user  string
-	there uint32
+	// These are set only if a client's own login got the id; see isFor.
+	user    string // the client's user
+	witness uint32 // the handle of a topic that existed at that time
 
 	mu    sync.Mutex
 	lanes map[laneKey]*lane
@@ -76,8 +75,8 @@ func (p *producer) remove(l *lane) {
 	p.last = nil
 }
 
-// take gives a batch its slot, unless another one of its partition is in flight. A lane of a
-// spoiled producer may come free: it is looked at under the lock.
+// take gives a batch its slot, unless another one of its partition is in flight. It checks
+// spoiled under the lock, since a batch spoils its producer before it frees its lane.
 func (p *producer) take(st *stamped, by dedup.Link, now uint32, keyed bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +99,7 @@ func (p *producer) take(st *stamped, by dedup.Link, now uint32, keyed bool) bool
 // seal writes the slot into a batch of so many records.
 func (st *stamped) seal(b []byte, count int32) {
 	wire.StampBatch(b, st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First)
-	st.behind = int32((uint32(st.Slot.First) + uint32(count)) & (1<<31 - 1))
+	st.next = int32((uint32(st.Slot.First) + uint32(count)) & (1<<31 - 1))
 }
 
 // free records that a stamped batch is no longer in flight. stored reports whether the broker
@@ -113,7 +112,7 @@ func (st *stamped) free(stored bool) {
 	defer st.producer.mu.Unlock()
 	st.lane.busy = false
 	if stored {
-		st.lane.next, st.lane.started = st.behind, true
+		st.lane.next, st.lane.started = st.next, true
 		st.lane.stored++
 	} else if !st.lane.started { // there may be no such partition
 		st.producer.remove(st.lane)
@@ -169,8 +168,8 @@ func (p *producer) gone(s *requests) bool {
 	switch {
 	case p.spoiled.Load(), p.topics != s.topics:
 		return true
-	case p.there != 0:
-		return !p.topics.inUse(p.there)
+	case p.witness != 0:
+		return !p.topics.inUse(p.witness)
 	}
 	return p.contact != s.proxy.contact.Load()
 }
@@ -182,11 +181,11 @@ func (p *producer) gone(s *requests) bool {
 // there before. If that is gone, the cluster may be a new one, which gives out the same ids
 // again.
 func (p *producer) isFor(s *requests) bool {
-	if p.there == 0 {
+	if p.witness == 0 {
 		return !s.saslSeen.Load()
 	}
-	_, there := s.confirmed[p.there]
-	return there && s.saslSeen.Load() && p.user == s.user
+	_, exists := s.confirmed[p.witness]
+	return exists && s.saslSeen.Load() && p.user == s.user
 }
 
 // idle reports whether every batch of the producer has been answered.
@@ -297,16 +296,16 @@ func (s *requests) newProducer() (*producer, error) {
 
 // newProducerOfClient returns a producer whose id the client's own login gets.
 func (s *requests) newProducerOfClient() (*producer, error) {
-	there := uint32(0)
+	witness := uint32(0)
 	for i := range s.produce.Partitions {
 		part := &s.produce.Partitions[i]
 		handle := s.topics.known(part.Topic, part.TopicID)
 		if _, ok := s.confirmed[handle]; ok {
-			there = handle
+			witness = handle
 			break
 		}
 	}
-	if there == 0 {
+	if witness == 0 {
 		return nil, errUnstampable // the broker doesn't know the topics, and will refuse the batches
 	}
 	id, epoch, err := s.askProducerID()
@@ -314,7 +313,7 @@ func (s *requests) newProducerOfClient() (*producer, error) {
 		return nil, err
 	}
 	return &producer{
-		id: id, epoch: epoch, topics: s.topics, user: s.user, there: there, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[laneKey]*lane),
+		id: id, epoch: epoch, topics: s.topics, user: s.user, witness: witness, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[laneKey]*lane),
 	}, nil
 }
 

@@ -281,11 +281,11 @@ func (p *Proxy) lookAfterSessions() {
 			s.kill()
 		}
 		switch {
-		case idle && s.stopped: // it was stopped before, but does not read its answers
+		case idle && s.idledOut: // it was stopped before, but does not read its answers
 			s.kill()
 		case idle:
 			s.log().Debug("closed an idle client connection")
-			s.stopped = true
+			s.idledOut = true
 			s.reader.in.Stop() // requests that have arrived are still handled
 		case s.isAstray():
 			s.reader.in.Stop()

@@ -124,7 +124,7 @@ type stamped struct {
 	outcome.Batch
 	producer *producer
 	lane     *lane
-	behind   int32  // the sequence that follows its last record
+	next     int32  // the sequence that follows its last record
 	keyed    *keyed // fateKeyed; receipts then know nothing of the batch
 }
 

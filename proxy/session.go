@@ -57,7 +57,7 @@ type session struct {
 	reads     int64 // how often the session has waited for the next request
 	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
 	quiet     quiet
-	stopped   bool // closed for being idle; used by the proxy's tick only
+	idledOut  bool // closed for being idle; used by the proxy's tick only
 	renewal   renewal
 
 	producerID  atomic.Int64 // one more than the client's own that came last; 0 = none

@@ -59,27 +59,27 @@ func (t *Table) Submit(q Question) Verdict {
 	case p.unread > 0:
 		return Verdict{Kind: Wait}
 	}
-	claims, copy, written := p.match(q.Records)
+	claims, c, written := p.match(q.Records)
 	switch {
-	case copy == nil:
+	case c == nil:
 		if !q.Gone {
 			t.supersede(p, written, nil)
 		}
 		return Verdict{Kind: New}
 	case q.Gone:
 		return Verdict{Kind: Drop}
-	case copy.State == OnTheWay && (copy.again != nil || !copy.isRetriedBy(q.Records)):
+	case c.State == OnTheWay && (c.again != nil || !c.isRetriedBy(q.Records)):
 		return Verdict{Kind: Wait}
 	case !q.Sure:
 		return Verdict{Kind: Confirm}
-	case copy.State == OnTheWay:
+	case c.State == OnTheWay:
 		// The copy's broker may hang. Either another broker leads by now, or this one drops
 		// the batch that comes second.
-		return t.fill(copy, claims)
-	case copy.State == Taken:
-		return Verdict{Kind: Search, Copy: copy}
-	case copy.State == Unknown:
-		return t.fill(copy, claims)
+		return t.fill(c, claims)
+	case c.State == Taken:
+		return Verdict{Kind: Search, Copy: c}
+	case c.State == Unknown:
+		return t.fill(c, claims)
 	}
 	t.supersede(p, written, claims)
 	spend(claims)

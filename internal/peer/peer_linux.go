@@ -80,7 +80,7 @@ func Last(conn net.Conn, written int64) int64 {
 			info, unknown := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 			switch {
 			case err != nil || unknown != nil:
-			case info.State != closed:
+			case info.State != tcpClose:
 				settled = left == 0
 			case !endedInOrder(fd):
 			case inner(conn) != conn:
@@ -101,7 +101,7 @@ func Last(conn net.Conn, written int64) int64 {
 // on its way. After that time, the data counts as received.
 const lastWithin = 5 * time.Second
 
-const closed = 7 // TCP_CLOSE
+const tcpClose = 7 // the state TCP_CLOSE
 
 // endedInOrder reports whether the other side closed the connection normally, even if it
 // has refused data since. The socket's error doesn't tell, since it is cleared once
@@ -132,8 +132,8 @@ func control(conn net.Conn, do func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	if closed := raw.Control(func(fd uintptr) { err = do(int(fd)) }); closed != nil {
-		return closed
+	if failed := raw.Control(func(fd uintptr) { err = do(int(fd)) }); failed != nil {
+		return failed
 	}
 	return err
 }

@@ -120,7 +120,7 @@ func awaitReset(t *testing.T, conn *net.TCPConn) {
 	eventually(t, func() (is bool) {
 		err := control(conn, func(fd int) error {
 			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-			is = info.State == closed
+			is = info.State == tcpClose
 			return err
 		})
 		return is && err == nil
