@@ -346,7 +346,7 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 // topicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been
 // deleted and created again.
 func (s *answers) topicUnknown(told *wire.ProduceResponsePartition) {
-	s.topics.missing(told.Topic, told.TopicID)
+	s.topics.missing(told.Topic)
 	s.proxy.cfg.Cluster.Refresh()
 }
 

@@ -52,7 +52,7 @@ func (s *session) emit(answer []byte) {
 	s.gather(p, answer)
 	s.mu.Unlock()
 	if silent {
-		s.letGoAll(p)
+		s.letGo(p)
 	}
 	s.gatherReady()
 	s.out.mu.Unlock()

@@ -165,13 +165,10 @@ func (s *session) awaitHandled(old net.Conn) {
 // awaitsWritten reports whether a request that was written upstream has no answer yet; mu is
 // held.
 func (s *session) awaitsWritten() bool {
-	upstream := 0
-	for i := range s.pending.size {
-		if s.pending.at(i).reply != replyLocal {
-			upstream++
-		}
+	for range s.written() {
+		return true
 	}
-	return upstream > s.renewal.unwritten
+	return false
 }
 
 // noteQuiet wakes a renewal that waits until everything is answered; mu is held.

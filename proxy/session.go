@@ -227,8 +227,7 @@ func (s *session) letGo(p *pending) {
 	if p.cost > 0 {
 		s.release(p.cost)
 	}
-	switch {
-	case len(p.batches) > keptPartitions || cap(p.split) > frame.ReadChunk:
+	if len(p.batches) > keptPartitions || cap(p.split) > frame.ReadChunk {
 		return // too much for an idle connection to hold
 	}
 	clear(p.stamps) // they point to copies and records

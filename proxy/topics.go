@@ -172,7 +172,7 @@ func (t *topics) learn(name string, id [16]byte) {
 // missing records that a broker does not know a topic. If the topic's id is known, a new topic
 // of the same name will be recognised by its id. Otherwise the name loses its handle, since
 // the next topic of this name may be another one.
-func (t *topics) missing(name []byte, id [16]byte) {
+func (t *topics) missing(name []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known, ok := t.byName[string(name)]

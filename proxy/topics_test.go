@@ -188,7 +188,7 @@ func TestTopicHandles(t *testing.T) {
 			case 0:
 				topics.learn(name, id)
 			case 1:
-				topics.missing([]byte(name), [16]byte{})
+				topics.missing([]byte(name))
 			}
 			if now := topics.version(); now != at {
 				clear(seen)

@@ -339,10 +339,7 @@ func (s *answers) answerAll(code int16) {
 		}
 		p := s.pending.at(0)
 		s.mu.Unlock()
-		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
-			break
-		}
-		if p.hasOwnSequences() {
+		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil || p.hasOwnSequences() {
 			break
 		}
 		s.lose(p)
