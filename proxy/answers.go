@@ -216,20 +216,19 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 			return nil, &protocolError{"the broker's answer names a partition that is not in the request"}
 		}
 		b := &p.batches[i]
-		code := told.ErrorCode
-		if p.resent && code == codeNone && b.fate != fateUntracked {
-			s.proxy.stats.Rescued.Add(1)
-			s.noteStopped(SentAgain, told.Topic, told.TopicID, told.Index, told.BaseOffset)
-		} else if b.retry && code == codeNone {
-			s.proxy.stats.Confirmed.Add(1)
-			s.proxy.stats.Clients.retried(s.name())
-			s.noteStopped(Answered, told.Topic, told.TopicID, told.Index, told.BaseOffset)
-		}
+		code, offset := told.ErrorCode, told.BaseOffset
 		if s.settleBatch(p, i, told); b.own {
-			reworded, code = true, b.answer.ErrorCode
+			reworded, code, offset = true, b.answer.ErrorCode, b.answer.BaseOffset
 		}
 		if code != codeNone {
 			s.proxy.stats.Clients.failed(s.name(), code)
+		} else if p.resent && b.fate != fateUntracked {
+			s.proxy.stats.Rescued.Add(1)
+			s.noteStopped(SentAgain, told.Topic, told.TopicID, told.Index, offset)
+		} else if b.retry {
+			s.proxy.stats.Confirmed.Add(1)
+			s.proxy.stats.Clients.retried(s.name())
+			s.noteStopped(Answered, told.Topic, told.TopicID, told.Index, offset)
 		}
 	}
 	for i := range p.batches {
@@ -289,7 +288,7 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 		// The broker has the batch, but no longer knows its offset. That is a success. kafkajs
 		// takes this code for a failure, so the client never sees it.
 		windows.stored(b, unknownOffset, now)
-		s.proxy.stats.Clients.retried(s.name())
+		b.retry = true
 		b.reword(codeNone)
 	case dedup.CodeUnknownTopicOrPartition, dedup.CodeUnknownTopicID:
 		if windows.isFirst(b) {
@@ -305,7 +304,7 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 			return
 		}
 		windows.stored(b, offset, now)
-		s.proxy.stats.Clients.retried(s.name())
+		b.retry = true
 		b.reword(codeNone)
 		b.answer.BaseOffset = offset
 	default:

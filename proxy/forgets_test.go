@@ -31,6 +31,8 @@ func TestRetryThatTheBrokerForgot(t *testing.T) {
 		expect(t, "retry", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1})), []answerOf{{0, 0, int64(i)}})
 	}
 	expect(t, "log end", c.end(0), 3)
+	expect(t, "retries that are counted", r.Stats().Confirmed.Load(), 3)
+	expect(t, "duplicates on the status page", len(r.Stopped()), 3)
 }
 
 // Much has been written to the partition within a minute. Oncegate knows where the batch is,
