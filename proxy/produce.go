@@ -235,9 +235,14 @@ func (s *requests) trackLater(p *pending) error {
 	p.waited = true
 	timer := time.NewTimer(s.proxy.cfg.GiveUp)
 	defer timer.Stop()
-	for {
+	for heard := s.answersHeard(); ; {
 		s.proxy.stats.Waits.Add(1)
 		err := s.await(nil, timer.C)
+		for err == errGaveUp && heard != s.answersHeard() { // the broker is slow, not silent
+			heard = s.answersHeard()
+			timer.Reset(s.proxy.cfg.GiveUp)
+			err = s.await(nil, timer.C)
+		}
 		if err != nil && err != errGaveUp {
 			return err
 		}
@@ -252,6 +257,13 @@ func (s *requests) trackLater(p *pending) error {
 			return nil
 		}
 	}
+}
+
+// answersHeard returns how many answers the broker has given in this session.
+func (s *session) answersHeard() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.heard
 }
 
 // dispatch sends p to the broker, answers it, or does both in two parts, as its batches' fates

@@ -351,6 +351,30 @@ func TestSlowBrokerIsWaitedFor(t *testing.T) {
 	}
 }
 
+// A producer's first batch is far back in a slow broker's queue. The batches behind it wait for
+// its answer, and get no error.
+func TestFirstBatchInASlowQueue(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.GiveUp = 700 * time.Millisecond })
+	c := r.dial(t)
+	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		time.Sleep(50 * time.Millisecond)
+		return nil, nil, false
+	})
+	const others = 16
+	for pid := range int64(others) {
+		c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1}))
+	}
+	for first := range int32(3) {
+		c.send(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))
+	}
+	var got []answerOf
+	for id := range c.next {
+		got = append(got, answersOf(c.receive(produceRequest(9, -1), id+1))...)
+	}
+	expect(t, "answers", got[others:], []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
+}
+
 // A batch must not wait for ever behind another request that a silent broker does not answer.
 func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 	release := make(chan struct{})
