@@ -77,13 +77,13 @@ func (s *requests) storeByKey(p *pending) error {
 			s.checkOrder(i, &keyed{rule: rule})
 			continue
 		}
-		s.replaceValues(p.request, i)
 		p.haveStamps()
 		kb, err := s.openBatch(p, i, topic, rule)
 		if err := s.decided(p, i, rule, err); err != nil {
 			return err
 		}
-		if kb != nil {
+		if kb != nil { // otherwise the batch may still be recognised as a retry
+			s.replaceValues(p.request, i)
 			all = append(all, kb)
 		}
 	}
