@@ -19,8 +19,13 @@ func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
 		}
 	}
 	k := s.proxy.keys
-	if code = s.checkOrder(i, kb); code != dedup.CodeOutOfOrderSequence || k.Store == nil {
-		return code, nil
+	switch standing := s.checkOrder(i, kb); {
+	case standing == keys.InOrder:
+		return codeNone, nil
+	case standing == keys.OldEpoch:
+		return dedup.CodeInvalidProducerEpoch, nil
+	case standing == keys.Stale, k.Store == nil:
+		return dedup.CodeOutOfOrderSequence, nil
 	}
 	// The missing batches may have gone through another Oncegate. The client's retry will tell.
 	k.mu.Lock()
@@ -31,19 +36,13 @@ func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
 	return codeNotEnoughReplicas, nil
 }
 
-// checkOrder returns the error that a broker would give to a batch out of order. It does not wait.
-func (s *requests) checkOrder(i int, kb *keyed) (code int16) {
+// checkOrder returns how a batch stands to those before it. It does not wait.
+func (s *requests) checkOrder(i int, kb *keyed) keys.Standing {
 	s.readStamp(i, kb)
 	if kb.producer.ID < 0 {
-		return codeNone
+		return keys.InOrder
 	}
-	switch s.proxy.keys.check(kb, s.proxy.seconds()) {
-	case keys.Early:
-		return dedup.CodeOutOfOrderSequence
-	case keys.OldEpoch:
-		return dedup.CodeInvalidProducerEpoch
-	}
-	return codeNone
+	return s.proxy.keys.check(kb, s.proxy.seconds())
 }
 
 // readStamp reads the client's own stamp from batch i.

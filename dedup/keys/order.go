@@ -19,6 +19,10 @@ type position struct {
 	next  int32  // sequence of the next record
 	used  uint32 // on the caller's clock
 
+	// firsts holds where the last stored batches began, oldest first. Brokers remember as many.
+	firsts [5]int32
+	stored uint8 // how many of them are set
+
 	gap   bool   // the last batch was Early (see Resumes)
 	early int32  // its first sequence
 	link  uint64 // and its connection
@@ -31,9 +35,10 @@ func NewOrder() *Order { return &Order{next: make(map[Producer]position)} }
 type Standing uint8
 
 const (
-	InOrder  Standing = iota // the next one, or a retry of an earlier one
+	InOrder  Standing = iota // the next one, or a retry of a recent one
 	Early                    // a batch before it is missing
 	OldEpoch                 // the producer has begun a new epoch since
+	Stale                    // too old for a retry: the producer uses its sequences again
 )
 
 // Check looks at a batch that has arrived. The first batch of a producer may have any
@@ -51,6 +56,9 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	o.next[p] = at
 	if ahead(first, at.next) {
 		return Early
+	}
+	if int(at.stored) == len(at.firsts) && ahead(at.firsts[0], first) {
+		return Stale
 	}
 	return InOrder
 }
@@ -77,7 +85,9 @@ func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool 
 func (o *Order) Stored(p Producer, epoch int16, last int32) {
 	next := int32((uint32(last) + 1) & (1<<31 - 1)) // after 2147483647 comes 0
 	if at, known := o.next[p]; known && at.epoch == epoch && ahead(next, at.next) {
-		at.next = next
+		copy(at.firsts[:], at.firsts[1:])
+		at.firsts[len(at.firsts)-1] = at.next
+		at.next, at.stored = next, min(at.stored+1, uint8(len(at.firsts)))
 		o.next[p] = at
 	}
 }
