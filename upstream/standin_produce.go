@@ -49,9 +49,12 @@ func (s *standIn) produce(request []byte) error {
 		return s.send(request)
 	}
 	for {
-		wait, err := s.takeTurn(request, batches)
-		if wait <= 0 || err != nil {
+		answer, wait, err := s.takeTurn(request, batches)
+		if err != nil {
 			return err
+		}
+		if wait <= 0 {
+			return s.reply(answer) // after the turn, since the client may not read
 		}
 		if err := s.pause(wait); err != nil {
 			return err
@@ -60,18 +63,18 @@ func (s *standIn) produce(request []byte) error {
 }
 
 // takeTurn decides on the batches and sends them to the broker, while nobody else writes to their
-// partitions. If a log has to be searched again later, it returns the time until then.
-func (s *standIn) takeTurn(request []byte, batches []checked) (wait time.Duration, err error) {
+// partitions. It returns the answer for the client, or the time until a log has to be searched again.
+func (s *standIn) takeTurn(request []byte, batches []checked) (answer []byte, wait time.Duration, err error) {
 	for i := range batches {
 		select {
 		case batches[i].part.turn <- struct{}{}:
 			defer func() { <-batches[i].part.turn }()
 		case <-s.left:
-			return 0, net.ErrClosed
+			return nil, 0, net.ErrClosed
 		}
 	}
 	if err := s.askEnds(batches); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	for i := range batches {
 		c := &batches[i]
@@ -86,14 +89,14 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (wait time.Duratio
 		if errors.As(err, &refusal) {
 			c.refuse(reword(refusal))
 		} else if err != nil {
-			return 0, err
+			return nil, 0, err
 		}
 		wait = max(wait, later)
 	}
-	if wait > 0 {
-		return wait, nil
+	if wait <= 0 {
+		answer, err = s.write(request, batches)
 	}
-	return 0, s.write(request, batches)
+	return answer, wait, err
 }
 
 // toCheck returns the batches with a producer id, by topic and partition. As everybody takes turns
@@ -328,9 +331,9 @@ func (s *standIn) pause(d time.Duration) error {
 // Error codes for batches.
 const codePolicyViolation = 44 // clients don't send the batch again
 
-// write sends the batches without an answer to the broker, and tells the core and the client what
-// became of them.
-func (s *standIn) write(request []byte, batches []checked) error {
+// write sends the broker the batches that Oncegate has not answered itself, and tells the core what
+// became of them. It returns the answer for the client.
+func (s *standIn) write(request []byte, batches []checked) ([]byte, error) {
 	req := &s.request
 	own := make([]*checked, len(req.Partitions))
 	local := 0
@@ -344,7 +347,7 @@ func (s *standIn) write(request []byte, batches []checked) error {
 	}
 	answered := func(i int) bool { return own[i] != nil && own[i].own != nil }
 	if local > 0 && local == len(req.Partitions) {
-		return s.reply(req.AppendResponse(nil, func(i int) wire.PartitionAnswer { return *own[i].own }))
+		return req.AppendResponse(nil, func(i int) wire.PartitionAnswer { return *own[i].own }), nil
 	}
 	sent := request
 	if local > 0 {
@@ -359,18 +362,15 @@ func (s *standIn) write(request []byte, batches []checked) error {
 		s.answer.Partitions = nil
 	}
 	s.learn(batches)
-	if err != nil {
-		return err
+	if err != nil || local == 0 {
+		return answer, err
 	}
-	if local == 0 {
-		return s.reply(answer)
-	}
-	return s.reply(req.AppendMerged(nil, &s.answer, answer, func(i int) (wire.PartitionAnswer, bool) {
+	return req.AppendMerged(nil, &s.answer, answer, func(i int) (wire.PartitionAnswer, bool) {
 		if !answered(i) {
 			return wire.PartitionAnswer{}, false
 		}
 		return *own[i].own, true
-	}))
+	}), nil
 }
 
 // learn tells the core what the broker has answered. Without an answer, nobody knows whether a batch

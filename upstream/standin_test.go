@@ -75,9 +75,8 @@ func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
 	return &byHand{t, conn, d.emulator.newID()}, k
 }
 
-// write sends one request with a record for each partition, and expects an error code for all.
-func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
-	p.t.Helper()
+// request returns a request with a record for each partition.
+func (p *byHand) request(sequence int32, partitions ...int32) *kmsg.ProduceRequest {
 	record, now := kmsg.Record{Length: 6}, time.Now().UnixMilli()
 	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: p.id, FirstSequence: sequence, NumRecords: 1, Records: record.AppendTo(nil)}
 	b.Length = int32(len(b.AppendTo(nil)) - 12)
@@ -86,7 +85,13 @@ func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
 	for _, index := range partitions {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: index, Records: b.AppendTo(nil)})
 	}
-	answer, err := roundTrip(p.t.Context(), p.conn, "test", req)
+	return req
+}
+
+// write sends such a request, and expects an error code for all partitions.
+func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
+	p.t.Helper()
+	answer, err := roundTrip(p.t.Context(), p.conn, "test", p.request(sequence, partitions...))
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -1,0 +1,32 @@
+package upstream
+
+import (
+	"encoding/binary"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// A client reads no answers. That must not stop others who write to the same partition.
+func TestEmulateClientThatDoesNotRead(t *testing.T) {
+	other, k := newByHand(t, 1)
+	e := other.conn.(*emulated).standIn.emulator
+	broker, err := net.Dial("tcp", k.ListenAddrs()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	deaf := &byHand{t, e.wrap(broker), e.newID()}
+	defer deaf.conn.Close()
+	for range 2 { // the first is being written, and the second waits
+		deaf.conn.(*emulated).standIn.client.Write(make([]byte, mostWaiting+1))
+	}
+	request := wire.AppendRequest(nil, 1, "test", deaf.request(0, 0))
+	deaf.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...))
+	defer time.AfterFunc(30*time.Second, func() { other.conn.Close() }).Stop() // or the test would hang
+	for deadline := time.Now().Add(30 * time.Second); k.PartitionInfo("orders", 0).HighWatermark == 0 && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
+	}
+	other.write(0, 0, 0)
+}
