@@ -44,6 +44,7 @@ type place struct {
 // partition connects the core with its users. Only one of them has the turn, from the decision on a
 // batch to the broker's answer.
 type partition struct {
+	users int // requests that name it; guarded by emulator.mu
 	turn  chan struct{}
 	core  emulate.Partition
 	open  bool  // the core knows the end of the log
@@ -69,6 +70,7 @@ func (e *emulator) newID() int64 { return e.lastID.Add(1) }
 // isNew reports whether a producer can't have written anything that isn't known.
 func (e *emulator) isNew(id int64) bool { return id > e.forgotten.Load() && id <= e.lastID.Load() }
 
+// partition returns what is known of a partition. The caller must call release.
 func (e *emulator) partition(at place) *partition {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -77,7 +79,21 @@ func (e *emulator) partition(at place) *partition {
 		p = &partition{turn: make(chan struct{}, 1)}
 		e.partitions[at] = p
 	}
+	p.users++
 	return p
+}
+
+// release ends the use of the batches' partitions. It forgets those that no broker has confirmed:
+// clients can name partitions that don't exist.
+func (e *emulator) release(batches []checked) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for i := range batches {
+		p := batches[i].part
+		if p.users--; p.users == 0 && !p.open {
+			delete(e.partitions, batches[i].at)
+		}
+	}
 }
 
 type leftSlot struct {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -29,4 +31,18 @@ func TestEmulateClientThatDoesNotRead(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	other.write(0, 0, 0)
+}
+
+// Clients can name partitions that don't exist. These must take no memory afterwards.
+func TestEmulateForgetsMissingPartitions(t *testing.T) {
+	p, _ := newByHand(t, 1)
+	p.write(0, 0, 0)
+	p.write(0, kerr.UnknownTopicOrPartition.Code, 1, 2, 3)
+	p.write(1, 0, 0)
+	e := p.conn.(*emulated).standIn.emulator
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(e.partitions) != 1 {
+		t.Errorf("%d partitions are known, want 1", len(e.partitions))
+	}
 }

@@ -42,6 +42,7 @@ func (s *standIn) produce(request []byte) error {
 		return err
 	}
 	batches := s.toCheck(request)
+	defer s.release(batches)
 	if req.Acks == 0 {
 		for i := range batches {
 			batches[i].mark()
