@@ -98,7 +98,10 @@ func (s *standIn) handleAll() {
 			return
 		}
 		if cap(s.buffer) > keptBytes {
-			s.buffer = nil
+			s.buffer, s.request = nil, wire.Produce{} // which refers to the buffer
+		}
+		if cap(s.received) > keptBytes {
+			s.received, s.answer = nil, wire.ProduceResponse{}
 		}
 	}
 }
@@ -158,9 +161,6 @@ func (s *standIn) forward(request []byte) error {
 // exchange sends a request to the broker, and returns the answer without its length. The answer is
 // valid until the next call.
 func (s *standIn) exchange(request []byte) ([]byte, error) {
-	if cap(s.received) > keptBytes {
-		s.received = nil
-	}
 	err := s.forward(request)
 	if err == nil {
 		s.received, err = readFrame(s.told, s.received)

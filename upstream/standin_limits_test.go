@@ -3,10 +3,12 @@ package upstream
 import (
 	"encoding/binary"
 	"net"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 )
@@ -44,5 +46,28 @@ func TestEmulateForgetsMissingPartitions(t *testing.T) {
 	defer e.mu.Unlock()
 	if len(e.partitions) != 1 {
 		t.Errorf("%d partitions are known, want 1", len(e.partitions))
+	}
+}
+
+// The memory budget does not count what an idle connection keeps. So it must not keep a large request.
+func TestEmulateIdleConnectionIsSmall(t *testing.T) {
+	const size = 16 << 20
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	p, _ := newByHand(t, 1)
+	before := heap()
+	req := p.request(0, 0)
+	req.Topics[0].Partitions[0].Records = make([]byte, size)
+	for _, req := range []kmsg.Request{req, kmsg.NewPtrApiVersionsRequest()} {
+		if _, err := roundTrip(t.Context(), p.conn, "test", req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if grown := heap() - before; grown > size/2 {
+		t.Errorf("memory grew by %d MiB", grown>>20)
 	}
 }
