@@ -130,3 +130,20 @@ func TestKeysWithoutANewestTimestamp(t *testing.T) {
 	expect(t, "first", c.produce(req)[0].code, 6)
 	expect(t, "retry", c.produce(req)[0].code, 0)
 }
+
+// Oncegate's user may not read the topic. A retry may then be stored twice, but it must not fail for
+// ever, whatever its timestamps are.
+func TestKeysWithoutRead(t *testing.T) {
+	for _, timestamp := range []int64{recent, 1000} {
+		r, doubt := newDoubtingRig(t)
+		doubt(plain(0, "ab", timestamp))
+		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			a := req.ResponseKind().(*kmsg.FetchResponse)
+			a.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: 29}}}}
+			return a, nil, true
+		})
+		expect(t, "retry", r.insist(t, plain(0, "a", timestamp)).code, 0)
+		expect(t, "lines in the log", r.logs.FilterMessageSnippet("needs READ").Len(), 1)
+	}
+}

@@ -82,6 +82,7 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 	s.flush()
 	if expired := k.isExpired(kb); expired || s.isForgotten(kb, v.Claim) {
 		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
+		case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // the second search reports it
 		case err != nil:
 			return codeNone, err
 		case known:
