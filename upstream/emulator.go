@@ -32,7 +32,7 @@ type emulator struct {
 
 	mu         sync.Mutex
 	partitions map[place]*partition
-	left       map[leftSlot]int64 // see Dialer.Left
+	earlier    map[leftSlot]int64 // see Dialer.Left
 }
 
 // place names a partition.
@@ -53,7 +53,7 @@ type partition struct {
 }
 
 func newEmulator(cfg *Config) *emulator {
-	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), left: make(map[leftSlot]int64)}
+	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), earlier: make(map[leftSlot]int64)}
 	// Other processes give out ids for the same cluster. Numbers of 52 bits are exact in every
 	// language.
 	first := 1<<40 + rand.Int64N(1<<52-1<<41)
@@ -107,8 +107,8 @@ func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int
 	e, slot := d.emulator, leftSlot{producerID, place{topic, index}}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if old, ok := e.left[slot]; !ok || timestamp < old {
-		e.left[slot] = timestamp
+	if old, ok := e.earlier[slot]; !ok || timestamp < old {
+		e.earlier[slot] = timestamp
 	}
 }
 
@@ -122,7 +122,7 @@ func (d *Dialer) SearchesByTime(producerID int64) bool {
 func (e *emulator) since(c *checked) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if old, ok := e.left[leftSlot{c.batch.ProducerID, c.at}]; ok && old < c.header.BaseTimestamp {
+	if old, ok := e.earlier[leftSlot{c.batch.ProducerID, c.at}]; ok && old < c.header.BaseTimestamp {
 		return time.UnixMilli(old)
 	}
 	return time.UnixMilli(c.header.BaseTimestamp)

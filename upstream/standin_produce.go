@@ -30,9 +30,11 @@ type checked struct {
 	own     *wire.PartitionAnswer // Oncegate's own answer; nil if the batch goes to the broker
 }
 
-func (c *checked) refuse(code int16) {
-	c.own = &wire.PartitionAnswer{ErrorCode: code, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+func (c *checked) answer(code int16, offset int64) {
+	c.own = &wire.PartitionAnswer{ErrorCode: code, BaseOffset: offset, LogAppendTime: -1, LogStartOffset: -1}
 }
+
+func (c *checked) refuse(code int16) { c.answer(code, -1) }
 
 // produce checks the batches of a Produce request. It forwards the new ones without their producer
 // id.
@@ -223,17 +225,18 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 			return 0, nil
 		case emulate.Answer:
 			there, err := s.holds(c, log, v)
-			if err != nil || c.own != nil {
+			switch {
+			case err != nil || c.own != nil:
 				return 0, err
-			}
-			if there {
+			case !there:
+				core.Forget(c.batch, s.now())
+				continue
+			case v.Code == 0:
+				c.answer(0, v.Offset)
+			default:
 				c.refuse(v.Code)
-				if v.Code == 0 {
-					c.own.BaseOffset = v.Offset
-				}
-				return 0, nil
 			}
-			core.Forget(c.batch, s.now())
+			return 0, nil
 		case emulate.Search:
 			if wait := v.At - s.now(); wait > 0 {
 				return time.Duration(wait) * time.Millisecond, nil
@@ -329,8 +332,8 @@ func (s *standIn) pause(d time.Duration) error {
 	}
 }
 
-// Error codes for batches.
-const codePolicyViolation = 44 // clients don't send the batch again
+// codePolicyViolation is an error after which clients don't send the batch again.
+const codePolicyViolation = 44
 
 // write sends the broker the batches that Oncegate has not answered itself, and tells the core what
 // became of them. It returns the answer for the client.
