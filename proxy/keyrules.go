@@ -71,7 +71,7 @@ func (r *keyRules) ofName(name []byte) *KeyRule {
 	return rule
 }
 
-// mostNamed is for how many topics keyRules remember the rule.
+// mostNamed limits maps whose entries may be lost, such as keyRules.named. A full one is cleared.
 const mostNamed = 10_000
 
 // SetKeyRules replaces KeyConfig.Rules, which must not have been nil. A client with a producer

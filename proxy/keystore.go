@@ -35,7 +35,7 @@ type keyStore struct {
 	KeyConfig
 
 	rules      atomic.Pointer[keyRules]
-	changed    atomic.Bool // the rules were
+	changed    atomic.Bool // SetKeyRules was called
 	rebuilding atomic.Bool // keys are being read from the topics
 
 	mu      sync.Mutex
@@ -44,9 +44,9 @@ type keyStore struct {
 	table   *keys.Table
 	known   *keys.Window
 	order   *keys.Order
-	began   map[keys.Producer]*KeyRule // under which rule those in order began
-	without map[keys.Producer]struct{} // those that began before there was a rule
-	swept   time.Time                  // when table was
+	began   map[keys.Producer]*KeyRule // the rule under which each producer in order began
+	without map[keys.Producer]struct{} // producers that began before there was a rule
+	swept   time.Time                  // when table was last swept
 	seen    *keys.Window               // keys of topics that are only observed; nil if there were none
 	values  *keys.Window               // see otherValues; nil before it is needed
 	// compacted says which topics are compacted, by their ids.
@@ -102,10 +102,13 @@ func (k *keyStore) notes() bool { return k.log != nil && !k.rebuilding.Load() }
 
 // close closes the journal of keys, or the shared store.
 func (k *keyStore) close() {
-	if k != nil && k.Store != nil {
+	if k == nil {
+		return
+	}
+	if k.Store != nil {
 		k.Store.Close()
 	}
-	if k == nil || k.log == nil {
+	if k.log == nil {
 		return
 	}
 	k.mu.Lock()
@@ -173,17 +176,18 @@ func (k *keyStore) searchedInVain(c *keys.Claim) bool {
 	return c.Searches >= outcome.MostSearches
 }
 
+// submit decides on a batch. It notes a new claim in the journal.
 func (k *keyStore) submit(kb *keyed, isForgotten func(*keyed, *keys.Claim) bool) keys.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v := kb.table.Submit(kb.records, kb.mine)
 	c := v.Claim
-	if c != nil {
-		c.Used = kb.at
+	if c == nil {
+		return v
 	}
+	c.Used = kb.at
 	switch {
-	case c == nil:
-	case c.At == 0:
+	case c.At == 0: // the claim is new
 		if c.At = kb.at; k.notes() && len(c.Records()) > 0 {
 			k.log.Claimed(c)
 		}

@@ -128,8 +128,8 @@ func (k *Keys) Settled(c *keys.Claim, from uint64) {
 	})
 }
 
-// write adds one item. If that fails, the item is only in memory, and so are those of the
-// current file: a new file begins with what is pending.
+// write adds one item. If that fails, the item is only in memory. The next one goes into a new
+// file, which begins with what is pending.
 func (k *Keys) write(item func([]byte) []byte) {
 	err := k.put(item)
 	if err == nil {

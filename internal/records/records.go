@@ -1,6 +1,6 @@
 // Package records decodes record batches. It computes digests of their records, and
-// makes new batches from some of their records. Oncegate needs this only for producers
-// without a producer id; other batches are never decoded.
+// makes new batches from some of their records. Oncegate needs this for producers without a
+// producer id, for topics with keys, and for Kafka without idempotence.
 package records
 
 import (
