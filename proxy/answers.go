@@ -27,7 +27,8 @@ type answers struct {
 	asked    wire.Produce
 	answered wire.ProduceResponse
 	index    partitionIndex
-	held     int64 // memory that gathered answers take; see waitForRoom
+	held     int64    // memory that gathered answers take; see waitForRoom
+	resent   []resent // see keepsOrder; kept until a request that was sent only once is answered
 }
 
 // protocolError is an answer from the broker that can't be right. The session ends, since
@@ -197,6 +198,9 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 	if p.resent && p.hasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, errCopyRefused
 	}
+	if !p.resent {
+		s.resent = nil
+	}
 	byNumber := p.isAbout(r) && s.index.note(p.batches)
 	if !byNumber {
 		if err := s.asked.Peek(p.request[frame.LengthPrefix:]); err != nil {
@@ -217,6 +221,9 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 		}
 		b := &p.batches[i]
 		code, offset := told.ErrorCode, told.BaseOffset
+		if p.resent && code == codeNone && b.fate == fateStamped && offset >= 0 && !s.keepsOrder(p, i, offset) {
+			return nil, errCopyRefused
+		}
 		if s.settleBatch(p, i, told); b.own {
 			reworded, code, offset = true, b.answer.ErrorCode, b.answer.BaseOffset
 		}
