@@ -150,11 +150,19 @@ func (s *requests) replaceOlder(at stamp.Place, digests []stamp.Record) {
 
 // confirmTopic asks the brokers whether the topic of batch i is still the one that its open
 // copies belong to. If it was deleted and created again, the new topic has no open copies.
+//
+// The answer comes behind those to the connection's earlier batches. So it is known by then whether
+// a newer value of a key is acknowledged.
 func (s *requests) confirmTopic(p *pending, i int) error {
 	part, st := &s.produce.Partitions[i], &p.stamps[i]
 	s.flush()
 	if err := s.askTopics(s.topics.name(part.Topic, part.TopicID)); err != nil {
 		return err
+	}
+	if !s.hasTopicID(i) { // askTopics may have asked nothing
+		if _, err := s.question(kmsg.NewPtrApiVersionsRequest()); err != nil {
+			return err
+		}
 	}
 	st.Place.Topic = s.topics.handle(part.Topic, part.TopicID)
 	return nil
