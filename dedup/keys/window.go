@@ -1,9 +1,6 @@
 package keys
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // Window remembers where the newest keys are stored, and forgets them in the order in which
 // they came.
@@ -84,7 +81,7 @@ type Stored struct {
 
 // Sort sorts keys by their time.
 func Sort(all []Stored) {
-	slices.SortStableFunc(all, func(a, b Stored) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(all, func(a, b Stored) int { return int(max(-1, min(1, a.At-b.At))) })
 }
 
 // Refill adds keys that were stored earlier. It returns all keys, oldest first. None that was
