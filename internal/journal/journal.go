@@ -53,7 +53,7 @@ func Open(cfg Config) (*Journal, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := lockDir(cfg.Dir)
+	lock, err := lockDir(cfg.Dir, inflight) // the file itself: another one could be removed
 	if err != nil {
 		return nil, err
 	}

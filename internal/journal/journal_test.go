@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -335,6 +336,24 @@ func TestOneProcessAtATime(t *testing.T) {
 	}
 	next, _ := killed(t, j)
 	next.Close()
+}
+
+// Somebody takes the other files for the remains of a killed process, and removes them. A second
+// process must stay out all the same: it would erase the requests of the first.
+func TestOneProcessWithoutOtherFiles(t *testing.T) {
+	dir := t.TempDir()
+	j, _ := open(t, dir)
+	defer j.Close()
+	_, request := readInto(j, []byte("request"))
+	others, _ := filepath.Glob(filepath.Join(dir, "*"))
+	for _, name := range others {
+		if name != j.memory.file.Name() {
+			os.Remove(name)
+		}
+	}
+	if _, err := Open(configOf(dir, zap.NewNop())); err == nil || string(request) != "request" {
+		t.Errorf("error %v; the first process has %q", err, request)
+	}
 }
 
 // If all room is used, there is no memory and an error is logged. Memory that was given back can be

@@ -56,7 +56,7 @@ func OpenKeys(cfg Config, table *keys.Table, stored *keys.Window) (*Keys, error)
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := lockDir(cfg.Dir)
+	lock, err := lockDir(cfg.Dir, "lock")
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 )
 
+// inflight is the name of the file.
+const inflight = "inflight"
+
 // errVersion is the version of a file that this Oncegate can't read.
 type errVersion struct{ theirs, ours uint64 }
 
@@ -30,7 +33,7 @@ func (j *Journal) open() error {
 	if older, err := fileNumbers(j.cfg.Dir); err != nil || len(older) > 0 {
 		return cmp.Or(err, error(errVersion{3, version}))
 	}
-	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, "inflight"), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, inflight), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// lockDir keeps other processes out until the file is closed, or this process
-// ends.
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+// lockDir locks a file of a directory. That keeps other processes out until the result is closed,
+// or this process ends.
+func lockDir(dir, name string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
 	}
