@@ -93,6 +93,24 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
+// The id of the machine's start is hidden, as with systemd's ProcSubset=pid. So the file may be
+// from before a loss of power, and must not be used.
+func TestUnknownStartOfTheMachine(t *testing.T) {
+	if os.Getenv(smallDisk) == "" {
+		onSmallDisk(t)
+		return
+	}
+	if err := syscall.Mount("tmpfs", "/proc/sys/kernel/random", "tmpfs", 0, ""); err != nil {
+		t.Fatal(noMount, err)
+	}
+	dir, _ := written(t, 3)
+	j, logs := open(t, dir)
+	defer j.Close()
+	if len(j.Left) != 0 || logs.FilterMessageSnippet("can't tell whether the machine").Len() != 1 {
+		t.Errorf("%d notes are left; logged %v", len(j.Left), logs.All())
+	}
+}
+
 // onSmallDisk runs the test again, in a process that may mount a disk.
 func onSmallDisk(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")

@@ -57,6 +57,8 @@ func (j *Journal) open() error {
 		}
 		switch left, ok := j.read(uint64(info.Size())); {
 		case ok && len(left) == 0:
+		case bootID() == "":
+			j.cfg.Log.Warn("the journal is not used, since Oncegate can't tell whether the machine was restarted")
 		case j.head.magic.Load() == magic && j.head.boot != boot():
 			// The disk may have missed that clients got their successes. Then their next equal
 			// messages would be taken for retries. Damage may have the same effect.
