@@ -112,6 +112,29 @@ func (s *requests) storeByKey(p *pending) error {
 	return s.replaceRecords(p, shorter)
 }
 
+// keyedRecordBytes is the memory that a record with a key takes while it is in flight.
+const keyedRecordBytes = 128
+
+// memoryForKeys returns the memory that storeByKey needs for the request, in bytes. The request's
+// size says nothing of that: a few compressed kilobytes can hold many thousand records.
+func (s *requests) memoryForKeys() (need int64) {
+	if s.proxy.keys == nil {
+		return 0
+	}
+	mayHaveKeys, of := false, -1
+	for i := range s.produce.Partitions {
+		part := &s.produce.Partitions[i]
+		if part.TopicIndex != of {
+			unnamed := len(part.Topic) == 0 && s.topics.name(nil, part.TopicID) == ""
+			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).enforced(), part.TopicIndex
+		}
+		if n := part.Batch.RecordCount; mayHaveKeys && part.Problem == wire.BatchOK && n <= records.MaxRecords {
+			need += int64(n) * keyedRecordBytes
+		}
+	}
+	return need
+}
+
 // decided is called after a step of the decision on batch i. If the step has failed, the client
 // gets a retriable error for the batch.
 func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {

@@ -54,3 +54,22 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 		t.Error("the records are kept decompressed")
 	}
 }
+
+// Records with keys count against the memory budget, however small their request is.
+func TestKeyedRecordsTakeMemory(t *testing.T) {
+	const count = 1000
+	r := newKeyedRig(t, func(c *Config) { c.MemoryBudget = 3 * count * keyedRecordBytes / 2 })
+	c, many := r.dial(t), strings.Repeat("a", count)
+	release := make(chan struct{})
+	held, req := r.holdProduce(release), produceRequest(9, 1, plain(0, many, recent))
+	id := c.send(req)
+	<-held
+	expect(t, "they are counted", r.budget.Used() > count*keyedRecordBytes, true)
+	close(release)
+	expect(t, "answer", answersOf(c.receive(req, id))[0].code, 0)
+	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+
+	c.send(produceRequest(9, 1, plain(0, many, recent), plain(1, many, recent)))
+	c.mustBeClosed()
+	r.logged(t, "needs more memory than MEMORY_BUDGET_BYTES")
+}

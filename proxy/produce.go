@@ -58,16 +58,16 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		s.passed(cost)
 		return nil
 	}
-	if many := len(req.Partitions) - fewPartitions; many > 0 || cost == 0 {
+	if extra := int64(max(0, len(req.Partitions)-fewPartitions))*partitionBytes + s.memoryForKeys(); extra > 0 || cost == 0 {
 		// The memory is given back first. If two requests held some and waited for more, they
 		// could wait for each other for ever.
 		s.release(cost)
-		need := len(request) + max(0, many)*partitionBytes
-		if int64(need) > s.proxy.cfg.MemoryBudget {
+		need := int64(len(request)) + extra
+		if need > s.proxy.cfg.MemoryBudget {
 			return &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", len(req.Partitions), s.proxy.cfg.MemoryBudget)}
 		}
 		var err error
-		if cost, err = s.reserve(need); err != nil {
+		if cost, err = s.reserve(int(need)); err != nil {
 			return err
 		}
 	}
