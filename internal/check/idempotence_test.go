@@ -55,3 +55,21 @@ func TestReportWithoutIdempotence(t *testing.T) {
 		})
 	}
 }
+
+// The broker does not list its topics. The report must say that it knows nothing of them.
+func TestReportWithoutTopics(t *testing.T) {
+	k, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		return nil, net.ErrClosed, req.(*kmsg.MetadataRequest).Topics == nil
+	})
+	var r Report
+	r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Log: zap.NewNop()}, Plan{Stamp: true})
+	if !strings.Contains(fmt.Sprint(r.Warnings), "were not checked") {
+		t.Errorf("the report has %v, %v", r.Problems, r.Warnings)
+	}
+}

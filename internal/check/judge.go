@@ -77,13 +77,14 @@ func (c *checker) emulates() bool {
 
 // judgeTopics finds out what Oncegate may do with the topics that it sees.
 func (c *checker) judgeTopics(ctx context.Context, from *visit) {
+	var answer *kmsg.MetadataResponse
 	conn, err := c.dialer.Dial(ctx, from.addr)
-	if err != nil {
-		return
+	if err == nil {
+		defer conn.Close()
+		answer, err = c.askMetadata(ctx, conn, from, nil)
 	}
-	defer conn.Close()
-	answer, err := c.askMetadata(ctx, conn, from, nil)
 	if err != nil {
+		c.Note(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
 		return
 	}
 	c.judgeRetention(ctx, conn, answer.Topics)
