@@ -47,6 +47,7 @@ func (s *requests) stampAll(p *pending) error {
 		for i := range p.stamps {
 			if p.stamps[i].Place.Client != "" {
 				p.stamps[i] = stamped{}
+				s.replaceValues(p.request, i)
 			}
 		}
 		return nil

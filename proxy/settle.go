@@ -98,18 +98,16 @@ func (st *stamped) isPartial() bool { return st.Claims != nil && !st.Refilled() 
 // to get a success for the new ones. Usually nothing is open, and this costs nothing.
 func (s *answers) acknowledge(p *pending, i int, offset int64) {
 	st := &p.stamps[i]
-	if offset < 0 || s.out.gone.Load() || !s.proxy.receipts.Knows(st.Place) {
+	if s.out.gone.Load() || !s.proxy.receipts.Knows(st.Place) {
 		return
 	}
 	sent := st.Records
-	if sent == nil {
-		if s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
-			return
-		}
-		var err error
-		if sent, err = s.proxy.receipts.Digest(s.asked.Records(p.request[frame.LengthPrefix:], i)); err != nil {
-			return
-		}
+	if sent == nil && s.asked.Peek(p.request[frame.LengthPrefix:]) == nil {
+		sent, _ = s.proxy.receipts.Digest(s.asked.Records(p.request[frame.LengthPrefix:], i)) // nil if it can't be read
+	}
+	if sent == nil || offset < 0 { // it may lie behind any open value
+		s.proxy.receipts.Replace(st.Place, sent)
+		return
 	}
 	s.mu.Lock()
 	claims := st.Claims

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"compress/gzip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,29 @@ func TestOtherBatchesReplaceValues(t *testing.T) {
 			expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 3}})
 		})
 	}
+}
+
+// The same, but k=2 is in flight when k=1 gets an error, and its success has no offset.
+func TestValueWithoutAnOffset(t *testing.T) {
+	var r *rig
+	var answers atomic.Int32
+	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+		switch answers.Add(1) {
+		case 1:
+			eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
+			return errorInstead(answer, codeRequestTimedOut), false
+		case 2:
+			return errorInstead(answer, codeDuplicateSequence), false
+		}
+		return nil, false
+	})
+	l.tellProduce(l.f)
+	c, older, newer := r.dial(t), produceValue(1, "1", -1, 0), produceValue(1, "2", -1, 0)
+	first := c.send(older)
+	c.send(newer)
+	expect(t, "k=1", answersOf(c.receive(older, first))[0].code, codeRequestTimedOut)
+	expect(t, "k=2", answersOf(c.receive(newer, first+1)), []answerOf{{0, 0, -1}})
+	expect(t, "k=1 again", c.produce(older), []answerOf{{0, 0, 2}})
 }
 
 // A connection has just ended, and it is still being recorded which of its messages may come again.
