@@ -63,6 +63,7 @@ func TestFaultsOfSettingsTogether(t *testing.T) {
 		{"MEMORY_BUDGET_BYTES=1MiB", "less than MAX_FRAME_BYTES"},
 		{"BROKER_LISTEN_BASE=65500", "reach past port 65535"},
 		{"LISTEN_ADDRESS=127.0.0.1:9100", "lies within the brokers' ports"},
+		{"LISTEN_ADDRESS=127.0.0.1:9093", "give ADMIN_ADDRESS another port, or move the brokers' ports; by default they follow LISTEN_ADDRESS"},
 		{"LISTEN_ADDRESS=:9092", "set ADVERTISED_HOST"},
 		{"LISTEN_ADDRESS=0.0.0.0:9092", "set ADVERTISED_HOST"},
 		{"ADMIN_ADDRESS=127.0.0.1:9092", "use the same port"},

@@ -33,7 +33,7 @@ func (c *Config) together(values map[string]string) (faults Faults) {
 		switch other, n := split(a); {
 		case n == 0 || !sameInterface(host, other):
 		case inRange(n, base, count):
-			faults = append(faults, fmt.Sprintf("%s=%s lies within the brokers' ports %d–%d (BROKER_LISTEN_BASE, BROKER_LISTEN_COUNT)", name, a, base, base+count-1))
+			faults = append(faults, fmt.Sprintf("%s=%s lies within the brokers' ports %d–%d (BROKER_LISTEN_BASE, BROKER_LISTEN_COUNT): give %s another port, or move the brokers' ports; by default they follow LISTEN_ADDRESS", name, a, base, base+count-1, name))
 		case n == port:
 			faults = append(faults, fmt.Sprintf("%s=%s and LISTEN_ADDRESS=%s use the same port", name, a, c.ListenAddress))
 		}
