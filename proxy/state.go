@@ -42,7 +42,7 @@ var (
 	byProducerID  = &promised{StoredOnce, "sends a producer id"}
 	byBroker      = &promised{KafkasOwn, "SASL passes through, so Kafka itself answers retries"}
 	byStamp       = &promised{RetryOnce, "sends no producer id, so Oncegate adds one"}
-	byKey         = &promised{StoredOnce, "its messages have keys"}
+	byKey         = &promised{StoredOnce, "its messages have idempotency keys"}
 	inTransaction = &promised{KafkasOwn, "writes in transactions"}
 	notAnswered   = &promised{Nothing, "wants no answer (acks=0)"}
 	stampIsOff    = &promised{Nothing, "sends no producer id, and STAMP is off"}
