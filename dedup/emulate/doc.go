@@ -12,7 +12,7 @@
 //     topic that was created again, costs no records.
 //   - A batch in doubt is looked for before its producer writes anything else.
 //   - A producer that isn't known may have written through another process, which left its marks.
-//     So its batches are looked for, too, until one isn't there.
+//     So its batches are looked for, too, until the next one in its sequence isn't there.
 //
 // The package is a pure state machine: no sockets, no goroutines, no locks and no clock.
 // testdata/*.txt shows each rule as a dialogue.

@@ -92,7 +92,7 @@ type Partition struct {
 type producer struct {
 	epoch  int16
 	stored []stored // the newest batches of this epoch, oldest first
-	next   *Batch   // while stored is empty, no batch may overtake this one; nil if any may be next
+	next   *Batch   // it is not stored; while stored is empty, no batch may overtake it
 	doubt  *doubt
 	putOff *doubt // given up while another batch was submitted; it waits for its own retry
 	// elsewhere is set while the log may hold batches that another process has written.
@@ -141,7 +141,8 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		w.doubt, w.putOff = w.putOff, nil
 	}
 	sameSlot := func(old stored) bool { return old.Epoch == b.Epoch && old.First == b.First }
-	if w.doubt == nil && w.elsewhere && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, sameSlot) {
+	absent := w.next != nil && *w.next == b
+	if w.doubt == nil && w.elsewhere && !absent && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, sameSlot) {
 		w.doubt = &doubt{Batch: b, from: -1, proof: p.opened + Settle}
 		if n := len(w.stored); n > 0 && w.stored[n-1].follows(b.First) {
 			w.doubt.from = w.stored[n-1].offset
@@ -248,8 +249,13 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 	}
 }
 
-// notStored ends the doubt about b.
-func (w *producer) notStored(b Batch) { w.next, w.doubt, w.elsewhere = &b, nil, false }
+// notStored ends the doubt about b. If batches are missing before b, another process may still have
+// written those.
+func (w *producer) notStored(b Batch) {
+	n := len(w.stored)
+	gap := n > 0 && b.isBehind(w.stored[n-1].Batch) && !w.stored[n-1].follows(b.First)
+	w.next, w.doubt, w.elsewhere = &b, nil, w.elsewhere && gap
+}
 
 // Interrupted records that the search for the batch of a Search verdict has ended early. It has found
 // nothing before from, so the next one begins there.
