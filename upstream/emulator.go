@@ -128,11 +128,17 @@ func (e *emulator) since(c *checked) time.Time {
 	return time.UnixMilli(c.header.BaseTimestamp)
 }
 
-// Idle producers are forgotten. If one comes back, the log is searched once.
-const (
-	idleTime      = 900_000 // milliseconds
-	mostProducers = 10_000  // of a partition; beyond that, a second without use is enough
-)
+// idleTime returns after how long a partition with so many producers forgets an idle one. If that one
+// comes back, the log is searched once, and any sequence is accepted.
+func idleTime(producers int) time.Duration {
+	switch {
+	case producers > 10_000:
+		return time.Second
+	case producers > 100:
+		return 15 * time.Minute
+	}
+	return 24 * time.Hour // as Kafka's producer.id.expiration.ms
+}
 
 // sweep forgets idle producers of a partition, at most once a second. The caller has the turn.
 func (e *emulator) sweep(p *partition) {
@@ -142,10 +148,7 @@ func (e *emulator) sweep(p *partition) {
 		return
 	}
 	p.swept = now
-	idle := int64(idleTime)
-	if p.core.Len() > mostProducers {
-		idle = second
-	}
+	idle := idleTime(p.core.Len()).Milliseconds()
 	highest := min(p.core.Sweep(now-idle), e.lastID.Load()) // an earlier process may have given out higher ids
 	for known := e.forgotten.Load(); highest > known && !e.forgotten.CompareAndSwap(known, highest); known = e.forgotten.Load() {
 	}

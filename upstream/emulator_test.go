@@ -13,7 +13,7 @@ func TestNewProducerAfterAForgottenOne(t *testing.T) {
 	e := newEmulator(&Config{})
 	p := e.partition(place{})
 	p.core.Stored(emulate.Batch{ProducerID: e.newID() + 1000}, 0, e.now())
-	e.started = e.started.Add(-time.Hour)
+	e.started = e.started.Add(-25 * time.Hour)
 	e.sweep(p)
 	if isNew := e.isNew(e.newID()); p.core.Len() != 0 || !isNew {
 		t.Errorf("%d producers are left; the next one is new: %t", p.core.Len(), isNew)

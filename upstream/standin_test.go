@@ -169,3 +169,15 @@ func TestEmulateNoGapWithoutTheEnd(t *testing.T) {
 	p.write(1, 0, 0)
 	p.write(2, 0, 0)
 }
+
+// A producer was idle for an hour. Then its second batch arrives before the first, as after a leader
+// has moved. If it were stored, the first would never be.
+func TestEmulateNoGapAfterAPause(t *testing.T) {
+	p, _ := newByHand(t, 1)
+	p.write(0, 0, 0)
+	e := p.conn.(*emulated).standIn.emulator
+	e.started = e.started.Add(-time.Hour)
+	p.write(2, kerr.OutOfOrderSequenceNumber.Code, 0)
+	p.write(1, 0, 0)
+	p.write(2, 0, 0)
+}
