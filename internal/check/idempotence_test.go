@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -53,6 +54,56 @@ func TestReportWithoutIdempotence(t *testing.T) {
 				t.Errorf("Oncegate checks sequences: %v; the report has idempotence %v, %v, %v", want, r.Cluster.Idempotence, r.Problems, r.Warnings)
 			}
 		})
+	}
+}
+
+// refusing returns the report on a broker that answers InitProducerId with an error code. Oncegate's
+// user may do only this with its topic.
+func refusing(t *testing.T, code int16, may kmsg.ACLOperation, setting upstream.Idempotence) *Report {
+	t.Helper()
+	k, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		r := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+		r.ErrorCode = code
+		return r, nil, true
+	})
+	k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		r := req.ResponseKind().(*kmsg.MetadataResponse)
+		r.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("orders"), AuthorizedOperations: 1 << may}}
+		return r, nil, req.(*kmsg.MetadataRequest).Topics == nil
+	})
+	r := New()
+	up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: setting, Log: zap.NewNop()}
+	r.Kafka(t.Context(), up, Plan{Stamp: true, Keyed: func(string) bool { return false }})
+	return r
+}
+
+// With UPSTREAM_IDEMPOTENCE=none, Oncegate asks Kafka for no producer id. It needs only its rights on
+// the topics.
+func TestReportIfProducerIDsAreRefused(t *testing.T) {
+	const write, read = kmsg.ACLOperationWrite, kmsg.ACLOperationRead
+	for _, c := range []struct {
+		refusal *kerr.Error
+		may     kmsg.ACLOperation
+		setting upstream.Idempotence
+		ready   bool
+		says    string
+	}{
+		{kerr.ClusterAuthorizationFailed, read, upstream.ByOncegate, false, "may not write to any topic"},
+		{kerr.ClusterAuthorizationFailed, write, upstream.ByOncegate, true, "but not read"},
+		{kerr.InvalidRequest, write, upstream.ByOncegate, true, "recognises retries alone"},
+		{kerr.InvalidRequest, write, upstream.AskBrokers, false, "set UPSTREAM_IDEMPOTENCE=none"},
+	} {
+		r := refusing(t, c.refusal.Code, c.may, c.setting)
+		if text := r.String(); r.Ready != c.ready || !strings.Contains(text, c.says) || strings.Contains(text, "remove UPSTREAM_IDEMPOTENCE") {
+			t.Errorf("%s, %v: want %q:\n%s", c.refusal.Message, c.may, c.says, text)
+		}
 	}
 }
 

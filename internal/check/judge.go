@@ -33,7 +33,7 @@ func (c *checker) judgeBrokers(all []*visit) {
 		reached++
 		versions = append(versions, v.version())
 		switch {
-		case errors.Is(v.noID, kerr.ClusterAuthorizationFailed):
+		case errors.Is(v.noID, kerr.ClusterAuthorizationFailed) && c.idempotence != upstream.ByOncegate:
 			c.Cluster.ProducerIDs = No
 		case v.noID != nil:
 			lacking = append(lacking, v)
@@ -48,8 +48,8 @@ func (c *checker) judgeBrokers(all []*visit) {
 	c.Cluster.Version = strings.Join(slices.Compact(versions), " and ")
 	c.Cluster.Idempotence = howMany(reached-len(lacking), reached)
 	c.Cluster.Transactions = howMany(transactions, reached)
-	// A closed connection is no proof for UPSTREAM_IDEMPOTENCE=auto.
-	if c.idempotence == upstream.AskBrokers && slices.ContainsFunc(lacking, func(v *visit) bool { return errors.Is(v.noID, errCloses) }) {
+	// A closed connection, or an unusual error, is no proof for UPSTREAM_IDEMPOTENCE=auto.
+	if c.idempotence == upstream.AskBrokers && slices.ContainsFunc(lacking, func(v *visit) bool { return !errors.Is(v.noID, errNoIdempotence) }) {
 		c.idempotence = upstream.ByBrokers
 	}
 	// Without a login, nothing was tried that could prove the setting wrong.

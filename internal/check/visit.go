@@ -24,7 +24,7 @@ type visit struct {
 	versions   *kversion.Versions // nil if the address does not lead to Kafka
 	mechanisms []string           // for SASL, if the broker asks for a login and Oncegate has none
 	metadata   *kmsg.MetadataResponse
-	noID       error // errNoIdempotence, errCloses, or that Oncegate's user lacks rights; nil if it gets a producer id
+	noID       error // why Oncegate gets no producer id; nil if it gets one
 	err        error // a *upstream.DialError if connecting failed
 }
 
@@ -86,19 +86,21 @@ func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (r
 		if err == nil {
 			err = kerr.ErrorForCode(answer.(*kmsg.InitProducerIDResponse).ErrorCode)
 		}
+		var code *kerr.Error
 		switch {
 		case err == nil:
 			return nil, nil
-		case errors.Is(err, kerr.ClusterAuthorizationFailed):
-			return err, nil
 		case errors.Is(err, kerr.UnsupportedVersion):
 			return errNoIdempotence, nil
 		case errors.Is(err, io.EOF): // brokers close the connection at an unknown request
 			return errCloses, nil
-		case !kerr.IsRetriable(err) || wait > 2*time.Second:
+		case kerr.IsRetriable(err) && wait <= 2*time.Second:
+			time.Sleep(wait) // the broker waits for the controller, mostly after a start
+		case errors.As(err, &code) && !code.Retriable, c.idempotence == upstream.ByOncegate:
+			return err, nil
+		default:
 			return nil, fmt.Errorf("it gives no producer id now: %w", err)
 		}
-		time.Sleep(wait) // the broker waits for the controller, mostly after a start
 	}
 }
 
