@@ -107,6 +107,25 @@ func TestReportIfProducerIDsAreRefused(t *testing.T) {
 	}
 }
 
+// Oncegate needs Produce in version 3 or later. A controller has none, and Kafka 0.10 only older ones.
+func TestReportIfNoBatchesAreTaken(t *testing.T) {
+	for newest, says := range map[int16]string{-1: "perhaps it is a controller", 2: "older than Kafka 0.11"} {
+		versions := kversion.V3_0_0()
+		versions.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
+		versions.SetMaxKeyVersion(int16(kmsg.Produce), newest)
+		k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(versions))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer k.Close()
+		r := New()
+		r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: upstream.AskBrokers, Log: zap.NewNop()}, Plan{})
+		if r.Ready || !strings.Contains(r.String(), says) {
+			t.Errorf("want %q:\n%s", says, r)
+		}
+	}
+}
+
 // The broker does not list its topics. The report must say that it knows nothing of them.
 func TestReportWithoutTopics(t *testing.T) {
 	k, err := kfake.NewCluster(kfake.NumBrokers(1))

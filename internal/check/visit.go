@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -36,6 +37,14 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 		return v
 	}
 	v.versions = kversion.FromApiVersionsResponse(greeting)
+	switch newest, ok := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce)); {
+	case !ok:
+		v.err = &upstream.DialError{Err: errors.New("it takes no messages; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
+		return v
+	case newest < wire.MinProduce:
+		v.err = &upstream.DialError{Err: errors.New("it is older than Kafka 0.11"), Advice: "use a newer Kafka"}
+		return v
+	}
 	conn, err := c.dialer.Dial(ctx, addr)
 	if err != nil {
 		v.err = err
