@@ -269,8 +269,9 @@ func (p *Proxy) lookAfterSessions() {
 			s.silence = silence{s.heard, now}
 		}
 		owes := s.pending.size > 0 && s.pending.at(0).since < limit && (s.inputDone || s.pending.at(0).answeredAtOnce())
-		// A client that reads no answers must not hold memory that others wait for.
-		stuck := scarce && !owes && s.silence.since < limit && s.holdsMemory(limit)
+		// A client that reads no answers must not hold memory that others wait for. Closing its
+		// upstream connection doesn't end such a session.
+		stuck := scarce && (!owes || s.gaveUp.Load()) && s.silence.since < limit && s.holdsMemory(limit)
 		silent, up, told := owes && s.silence.since < limit, s.up.conn, s.out.told.size
 		idle := s.isIdle(now)
 		s.mu.Unlock()
