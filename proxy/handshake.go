@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/budget"
 )
 
 // handshakeFor limits a TLS handshake if FRAME_TIMEOUT sets no limit.
@@ -32,7 +33,7 @@ func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 		conn.Close()
 		return
 	}
-	defer p.shares.leave(host, of)
+	defer p.shares.Leave(host, of)
 	if !p.shakeHands(conn, e) {
 		conn.Close()
 		return
@@ -44,8 +45,11 @@ func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 }
 
 // joinShare counts a new connection of a machine, unless it has too many.
-func (p *Proxy) joinShare(host string) (*share, bool) {
-	of, ok := p.shares.join(host, (p.cfg.MaxConnections+1)/2)
+func (p *Proxy) joinShare(host string) (*budget.Share, bool) {
+	if host == loopback {
+		return nil, true
+	}
+	of, ok := p.shares.Join(host, (p.cfg.MaxConnections+1)/2)
 	if !ok {
 		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))
 	}
@@ -73,4 +77,16 @@ func (p *Proxy) shakeHands(conn net.Conn, e *endpoint) bool {
 			zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err))
 	}
 	return err == nil
+}
+
+const loopback = "loopback"
+
+// hostOf returns the address of a client, without its port. All loopback addresses
+// are one host.
+func hostOf(client net.Conn) string {
+	host, _, _ := net.SplitHostPort(client.RemoteAddr().String())
+	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
+		return loopback
+	}
+	return host
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/oncegate/oncegate/internal/credentials"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/upstream"
@@ -90,9 +91,9 @@ type Proxy struct {
 	log       *zap.Logger
 	started   time.Time
 	coarse    atomic.Uint32 // seconds since started
-	budget    *budget
-	unread    *budget // memory for answers that are read as a whole
-	shares    shares
+	budget    *budget.Budget
+	unread    *budget.Budget // memory for answers that are read as a whole
+	shares    budget.Shares
 	windows   *windows
 	idle      *cold.Cache
 	topics    atomic.Pointer[topics] // of the cluster that was reached last
@@ -150,9 +151,8 @@ func Start(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		idle: idle,
 		cfg:  cfg, log: cfg.Log, started: time.Now(),
-		budget:   newBudget(cfg.MemoryBudget),
-		unread:   newBudget(cfg.MemoryBudget / unreadShare),
-		shares:   shares{byHost: make(map[string]*share)},
+		budget:   budget.New(cfg.MemoryBudget),
+		unread:   budget.New(cfg.MemoryBudget / unreadShare),
 		windows:  newWindows(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}),
 		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
 		sessions: make(map[*session]struct{}),
@@ -257,7 +257,7 @@ type silence struct {
 // that are idle, and those that hold memory that others wait for. And it frees the memory of
 // answered requests.
 func (p *Proxy) lookAfterSessions() {
-	scarce, crowded := p.budget.isScarce(), p.unread.isAwaited()
+	scarce, crowded := p.budget.IsScarce(), p.unread.IsAwaited()
 	p.mu.Lock()
 	all := slices.SortedFunc(maps.Keys(p.sessions), oldestFirst)
 	p.mu.Unlock()
@@ -312,7 +312,7 @@ func (s *session) holdsMemory(before int64) bool {
 func oldestFirst(a, b *session) int { return cmp.Compare(a.link, b.link) }
 
 // newSession creates a session, or returns nil if the connection is refused.
-func (p *Proxy) newSession(client net.Conn, host string, of *share, e *endpoint, link dedup.Link) *session {
+func (p *Proxy) newSession(client net.Conn, host string, of *budget.Share, e *endpoint, link dedup.Link) *session {
 	ctx, cancel := context.WithCancel(p.ctx)
 	s := &session{
 		host: host, share: of, topics: p.topics.Load(), redirected: p.isRedirected(client),

@@ -114,11 +114,11 @@ func (s *requests) takeInSteps(size int64) (cost int64, err error) {
 	if err := s.in.Need(frame.MinChunk); err != nil {
 		return 0, err
 	}
-	budget := s.proxy.budget
-	if size <= budget.size/smallShare && budget.tryWithin(size, budget.size/2, s.share) {
+	memory := s.proxy.budget
+	if size <= memory.Size()/smallShare && memory.TryWithin(size, memory.Size()/2, s.share) {
 		return size, nil
 	}
-	defer budget.Done(s.session)
+	defer memory.Done(s.session)
 	for come := int64(frame.MinChunk); cost < size; come = cost {
 		next := come * stepUp
 		if size < 2*next {
@@ -196,7 +196,7 @@ func (s *requests) take(n int64, more bool) error {
 	}
 	s.flush()
 	s.proxy.stats.BudgetWaits.Add(1)
-	var holder *session
+	var holder any
 	if more {
 		holder = s.session
 	}

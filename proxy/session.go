@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
 )
 
@@ -28,9 +29,9 @@ type session struct {
 	endpoint *endpoint
 	link     dedup.Link
 	client   net.Conn
-	host     string  // of the client; all loopback addresses are one host
-	share    *share  // of the client's machine
-	topics   *topics // of the cluster that the session is connected to
+	host     string        // of the client; all loopback addresses are one host
+	share    *budget.Share // of the client's machine
+	topics   *topics       // of the cluster that the session is connected to
 	who      atomic.Pointer[who]
 	ctx      context.Context // ends when the session is torn down
 	cancel   context.CancelFunc

@@ -21,7 +21,7 @@ func (s *answers) waitForRoom(size int) (taken int64, err error) {
 		return 0, nil
 	}
 	room := s.proxy.unread
-	taken = min(2*int64(size), room.size)
+	taken = min(2*int64(size), room.Size())
 	if room.TryAcquire(taken, nil) {
 		return taken, nil
 	}
