@@ -333,7 +333,7 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 	ctx, cancel := context.WithDeadline(s.ctx, s.proxy.started.Add(time.Duration(p.since)+s.proxy.cfg.GiveUp))
 	defer cancel()
 	part, cluster := &s.asked.Partitions[i], s.proxy.cfg.Cluster
-	topic := s.topics.name(part.Topic, part.TopicID)
+	topic := s.topics.Name(part.Topic, part.TopicID)
 	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.tracked.ProducerID, b.tracked.Epoch, b.tracked.Last) {
 		return 0, false
 	}
@@ -352,7 +352,7 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 // topicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been
 // deleted and created again.
 func (s *answers) topicUnknown(told *wire.ProduceResponsePartition) {
-	s.topics.missing(told.Topic)
+	s.topics.Missing(told.Topic)
 	s.proxy.cfg.Cluster.Refresh()
 }
 

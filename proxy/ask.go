@@ -107,10 +107,10 @@ func (s *requests) confirmTopics(p *pending) error {
 			continue
 		}
 		last = part.TopicIndex
-		if _, ok := s.confirmed[s.topics.known(part.Topic, part.TopicID)]; ok {
+		if _, ok := s.confirmed[s.topics.Known(part.Topic, part.TopicID)]; ok {
 			continue
 		}
-		if name := s.topics.name(part.Topic, part.TopicID); name != "" {
+		if name := s.topics.Name(part.Topic, part.TopicID); name != "" {
 			names = append(names, name)
 		} else {
 			unnamed = append(unnamed, part.TopicID)
@@ -145,7 +145,7 @@ func (s *requests) confirm(topics []string) {
 		s.confirmed = make(map[uint32]struct{})
 	}
 	for _, name := range topics {
-		s.confirmed[s.topics.handle([]byte(name), [16]byte{})] = struct{}{}
+		s.confirmed[s.topics.Handle([]byte(name), [16]byte{})] = struct{}{}
 	}
 }
 
@@ -181,7 +181,7 @@ func (s *requests) newest(key kmsg.Key) (int16, error) {
 // nameOf returns the name of a batch's topic, "" if there is no such topic. Oncegate may have to
 // ask for it, if the client uses only the topic's id.
 func (s *requests) nameOf(part *wire.ProducePartition) (name string, err error) {
-	if name := s.topics.name(part.Topic, part.TopicID); name != "" {
+	if name := s.topics.Name(part.Topic, part.TopicID); name != "" {
 		return name, nil
 	}
 	s.flush()
@@ -190,7 +190,7 @@ func (s *requests) nameOf(part *wire.ProducePartition) (name string, err error) 
 	} else {
 		err = s.proxy.cfg.Cluster.AskName(part.TopicID)
 	}
-	return s.topics.name(part.Topic, part.TopicID), err
+	return s.topics.Name(part.Topic, part.TopicID), err
 }
 
 // manyProducers is how many producers a broker may list in one answer, as far as that can be
@@ -318,7 +318,7 @@ func (s *requests) askTopics(names ...string) error {
 		return err
 	}
 	r := resp.(*kmsg.MetadataResponse)
-	if id := r.ClusterID; id != nil && !s.topics.belongTo(strings.Clone(*id)) { // the client has to connect again
+	if id := r.ClusterID; id != nil && !s.topics.BelongTo(strings.Clone(*id)) { // the client has to connect again
 		s.proxy.noteCluster(strings.Clone(*id))
 		s.kill()
 		return s.ctx.Err()
@@ -335,7 +335,7 @@ func (s *requests) askTopics(names ...string) error {
 			return errUnstampable
 		default:
 			name := strings.Clone(*t.Topic)
-			s.topics.learn(name, t.TopicID)
+			s.topics.Learn(name, t.TopicID)
 			cluster.NoteLeaders(name, &t)
 			known = append(known, name)
 		}
@@ -357,7 +357,7 @@ func (s *requests) askNames(ids [][16]byte) (names []string, err error) {
 	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
 		if t.ErrorCode == codeNone && t.Topic != nil {
 			name := strings.Clone(*t.Topic)
-			s.topics.learn(name, t.TopicID)
+			s.topics.Learn(name, t.TopicID)
 			names = append(names, name)
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -150,4 +152,19 @@ func (p *Proxy) Unreachable() (time.Duration, error) {
 		return 0, nil
 	}
 	return time.Since(p.reached.since), p.reached.err
+}
+
+// noteCluster is called with the id of the cluster that the upstream addresses lead to.
+// Producer ids, topics and windows belong to one cluster.
+func (p *Proxy) noteCluster(id string) {
+	before := p.topics.Load()
+	if before.BelongTo(id) {
+		return
+	}
+	next := topics.New()
+	next.BelongTo(id)
+	p.cfg.Cluster.Move(id)
+	if p.topics.CompareAndSwap(before, next) {
+		p.log.Warn("the addresses in UPSTREAM_BROKERS now lead to another cluster; nothing that is known of the previous one is used there", zap.String("cluster_id", id), zap.String("before", before.ClusterID()))
+	}
 }

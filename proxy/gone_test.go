@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // A client that closes its half of the connection and reads no answers must not block others.
@@ -213,10 +215,10 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 // Producer ids that can't be used any more are not kept.
 func TestUselessProducerIDsAreForgotten(t *testing.T) {
 	for name, change := range map[string]func(*testing.T, *rig){
-		"another cluster": func(_ *testing.T, r *rig) { r.topics.Store(newTopics()) },
+		"another cluster": func(_ *testing.T, r *rig) { r.topics.Store(topics.New()) },
 		"topic made anew": func(t *testing.T, r *rig) {
 			r.remakeTopic(t)
-			r.topics.Load().learn(testTopic, r.broker.TopicInfo(testTopic).TopicID)
+			r.topics.Load().Learn(testTopic, r.broker.TopicInfo(testTopic).TopicID)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

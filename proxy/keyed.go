@@ -63,7 +63,7 @@ func (s *requests) storeByKey(p *pending) error {
 		if !rule.enforced() {
 			continue
 		}
-		topic := s.topics.name(part.Topic, part.TopicID)
+		topic := s.topics.Name(part.Topic, part.TopicID)
 		if s.saslSeen.Load() {
 			s.noteKeyless(topic, "the clients log in to the brokers themselves, and Oncegate has no login of its own (UPSTREAM_SASL_MECHANISM)")
 			continue
@@ -125,7 +125,7 @@ func (s *requests) memoryForKeys() (need int64) {
 	for i := range s.produce.Partitions {
 		part := &s.produce.Partitions[i]
 		if part.TopicIndex != of {
-			unnamed := len(part.Topic) == 0 && s.topics.name(nil, part.TopicID) == ""
+			unnamed := len(part.Topic) == 0 && s.topics.Name(nil, part.TopicID) == ""
 			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).enforced(), part.TopicIndex
 		}
 		if n := part.Batch.RecordCount; mayHaveKeys && part.Problem == wire.BatchOK && n <= records.MaxRecords {
@@ -142,7 +142,7 @@ func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {
 		if s.ctx.Err() != nil {
 			return err
 		}
-		s.log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.topics.name(s.produce.Partitions[i].Topic, s.produce.Partitions[i].TopicID)), zap.Error(err))
+		s.log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.topics.Name(s.produce.Partitions[i].Topic, s.produce.Partitions[i].TopicID)), zap.Error(err))
 		p.stamps[i].spoil() // keys may be pending in its slot
 		p.stamps[i] = stamped{}
 		code := int16(codeRequestTimedOut)
@@ -215,7 +215,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 			if err := s.askTopics(topic); err != nil {
 				return nil, err
 			}
-			switch now := s.topics.id([]byte(topic), [16]byte{}); {
+			switch now := s.topics.ID([]byte(topic), [16]byte{}); {
 			case now == kb.id:
 				sure = true
 			case part.TopicID == kb.id: // the client means the old topic, and the broker will tell it
@@ -268,7 +268,7 @@ func (kb *keyed) continues() bool {
 // be used.
 func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*keyed, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), id: s.topics.id(part.Topic, part.TopicID)}
+	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), id: s.topics.ID(part.Topic, part.TopicID)}
 	if kb.id == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet

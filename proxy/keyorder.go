@@ -49,7 +49,7 @@ func (s *requests) checkOrder(i int, kb *keyed) keys.Standing {
 func (s *requests) readStamp(i int, kb *keyed) {
 	part := &s.produce.Partitions[i]
 	h := &part.Batch
-	kb.producer = keys.Producer{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
+	kb.producer = keys.Producer{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
 	kb.epoch, kb.first, kb.last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 

@@ -86,7 +86,7 @@ func (r *keyReader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
 		if !rule.enforced() {
 			continue
 		}
-		id := r.p.topics.Load().id([]byte(name), [16]byte{})
+		id := r.p.topics.Load().ID([]byte(name), [16]byte{})
 		t := &unreadTopic{name: name, rule: rule, identity: records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])}}
 		for _, index := range partitions {
 			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since.UnixMilli()})

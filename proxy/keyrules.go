@@ -85,7 +85,7 @@ func (p *Proxy) SetKeyRules(rules []KeyRule) {
 func (s *session) keyRule(name []byte, id [16]byte) *KeyRule {
 	rules := s.proxy.keys.rules.Load()
 	if len(name) == 0 {
-		return rules.of(s.topics.name(nil, id))
+		return rules.of(s.topics.Name(nil, id))
 	}
 	return rules.ofName(name)
 }
@@ -98,7 +98,7 @@ func (s *requests) ruleAtStart(part *wire.ProducePartition, now *KeyRule) *KeyRu
 	if part.Batch.ProducerID < 0 || !k.changed.Load() {
 		return now
 	}
-	by := keys.Producer{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
+	by := keys.Producer{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
 	first, without := k.firstRule(by)
 	if first != nil {
 		return first

@@ -15,17 +15,18 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // reserveSlot finds a new slot for batch i. The slot is used once keys are claimed for it.
 func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot, err error) {
 	part := &s.produce.Partitions[i]
-	for again := true; again; again = s.handlesAt != s.topics.version() {
-		s.handlesAt = s.topics.version()
+	for again := true; again; again = s.handlesAt != s.topics.Version() {
+		s.handlesAt = s.topics.Version()
 		*st = stamped{}
-		st.Place = stamp.Place{Topic: s.topics.handle(part.Topic, part.TopicID), Partition: part.Index}
+		st.Place = stamp.Place{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index}
 	}
-	at := laneKey{st.Place.Topic, part.Index}
+	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
 	from, known := s.proxy.keys.end(at)
 	if !known {
 		s.flush()
@@ -37,7 +38,7 @@ func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot
 	if err = s.haveProducer(); err == nil {
 		err = s.takeLane(st, true)
 	}
-	return keys.Slot{Topic: s.topics.id(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
+	return keys.Slot{Topic: s.topics.ID(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
 }
 
 // look reserves a new slot for each of some batches, and finds out what is known of their keys.
@@ -184,7 +185,7 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 		k.acknowledged(kb, told.BaseOffset)
 		k.stored(kb)
 		s.countOtherValues(kb)
-		k.passed(laneKey{kb.producer.Topic, b.partition}, told.BaseOffset)
+		k.passed(topics.Partition{Topic: kb.producer.Topic, Index: b.partition}, told.BaseOffset)
 		st.free(true)
 		if offset := k.offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
 			b.reword(codeNone)
@@ -231,12 +232,12 @@ func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 		if err != nil {
 			continue
 		}
-		id := s.topics.id(told.Topic, told.TopicID)
+		id := s.topics.ID(told.Topic, told.TopicID)
 		all, declared := decoded.Keys(&records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])})
 		s.proxy.stats.Keyless.Add(uint64(len(all) - declared))
 		if again := k.see(all, told.Index, told.BaseOffset); again > 0 {
 			s.proxy.stats.KeysRepeated.Add(uint64(again))
-			topic := s.topics.name(told.Topic, told.TopicID)
+			topic := s.topics.Name(told.Topic, told.TopicID)
 			if _, logged := s.proxy.repeatsLogged.LoadOrStore(topic, true); !logged {
 				s.log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
 			}

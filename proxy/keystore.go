@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // KeyConfig says for which topics records are stored once by their key.
@@ -51,11 +52,11 @@ type keyStore struct {
 	values  *keys.Window               // see otherValues; nil before it is needed
 	// compacted says which topics are compacted, by their ids.
 	compacted map[[16]byte]bool
-	vain      map[keys.Slot]int // failed searches, if the store is shared
-	ends      map[laneKey]int64 // an offset that the next batch of a partition can't lie before
+	vain      map[keys.Slot]int          // failed searches, if the store is shared
+	ends      map[topics.Partition]int64 // an offset that the next batch of a partition can't lie before
 	// endsBefore is what ends was at the last sweep. Older offsets are asked for again. Others may
 	// have written more since than a search reads.
-	endsBefore map[laneKey]int64
+	endsBefore map[topics.Partition]int64
 }
 
 // newKeyStore returns nil if no topic ever has keys.
@@ -70,7 +71,7 @@ func newKeyStore(cfg KeyConfig) (k *keyStore, err error) {
 	known := keys.NewWindow(room, now)
 	k = &keyStore{
 		KeyConfig: cfg, table: keys.NewTable(known), known: known, vain: make(map[keys.Slot]int),
-		order: keys.NewOrder(), began: make(map[keys.Producer]*KeyRule), without: make(map[keys.Producer]struct{}), ends: make(map[laneKey]int64), compacted: make(map[[16]byte]bool),
+		order: keys.NewOrder(), began: make(map[keys.Producer]*KeyRule), without: make(map[keys.Producer]struct{}), ends: make(map[topics.Partition]int64), compacted: make(map[[16]byte]bool),
 	}
 	k.rules.Store(newKeyRules(cfg.Rules))
 	if cfg.Store != nil {
@@ -329,7 +330,7 @@ func (k *keyStore) compacts(id [16]byte, ask func() (bool, error)) (bool, error)
 
 // end returns an offset that the partition's next batch can't lie before. known is false if
 // nothing is known of the partition.
-func (k *keyStore) end(of laneKey) (offset int64, known bool) {
+func (k *keyStore) end(of topics.Partition) (offset int64, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if offset, known = k.ends[of]; !known {
@@ -339,7 +340,7 @@ func (k *keyStore) end(of laneKey) (offset int64, known bool) {
 }
 
 // passed records that a partition's log reaches beyond an offset.
-func (k *keyStore) passed(of laneKey, offset int64) {
+func (k *keyStore) passed(of topics.Partition, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.ends[of] = max(k.ends[of], offset)
@@ -393,7 +394,7 @@ func (k *keyStore) sweep(now, idle uint32) {
 	k.known.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
 	if at.Sub(k.swept) > time.Minute {
 		k.swept = at
-		k.endsBefore, k.ends = k.ends, make(map[laneKey]int64)
+		k.endsBefore, k.ends = k.ends, make(map[topics.Partition]int64)
 		maps.DeleteFunc(k.began, func(p keys.Producer, _ *KeyRule) bool { return !k.order.Knows(p) })
 		k.table.Sweep(at.Add(-max(k.Window, longestUnderWay)).UnixMilli())
 	}

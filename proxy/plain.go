@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // stampable reports whether batch i has no producer id and can get one. It can't if it is
@@ -77,7 +78,7 @@ func (s *requests) stampAll(p *pending) error {
 		}
 	}
 	// A topic may have got another handle while a retry had to wait.
-	if s.handlesAt != s.topics.version() {
+	if s.handlesAt != s.topics.Version() {
 		s.findPlaces(p)
 		if err := s.haveProducer(); err != nil {
 			return s.withoutStamps(p, err)
@@ -139,14 +140,14 @@ func (s *requests) unstamp(st *stamped) {
 // all of one version.
 func (s *requests) findPlaces(p *pending) {
 	for again := true; again; {
-		s.handlesAt = s.topics.version()
-		var topic topicHandle
+		s.handlesAt = s.topics.Version()
+		var topic topics.Cursor
 		for i := range s.produce.Partitions {
 			if part := &s.produce.Partitions[i]; s.stampable(p, i) {
-				p.stamps[i].Place = stamp.Place{Client: s.who.Load().place, Topic: topic.of(s.topics, part), Partition: part.Index}
+				p.stamps[i].Place = stamp.Place{Client: s.who.Load().place, Topic: topic.Of(s.topics, part), Partition: part.Index}
 			}
 		}
-		again = s.handlesAt != s.topics.version()
+		again = s.handlesAt != s.topics.Version()
 	}
 }
 
@@ -178,7 +179,7 @@ func (s *requests) overtake(p *pending) {
 	}
 	for i := range p.stamps {
 		at := p.stamps[i].Place
-		for _, link := range s.writer.moves(laneKey{at.Topic, at.Partition}, s.endpoint) {
+		for _, link := range s.writer.moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.endpoint) {
 			if other, ok := s.proxy.windows.links.Load(link); ok && other.(*session).endpoint != s.endpoint {
 				other.(*session).leaveToClient(at)
 			}
@@ -207,7 +208,7 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.stamps {
 		at := &p.stamps[i].Place
-		now := solo{s.writer, laneKey{at.Topic, at.Partition}, s.writer.joined.Load()}
+		now := solo{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.joined.Load()}
 		if at.Client == "" || now == s.solo {
 			continue
 		}
@@ -224,7 +225,7 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 // writer.joined changes. It saves a lock that all connections of the client share.
 type solo struct {
 	writer *writer
-	to     laneKey
+	to     topics.Partition
 	joined uint64 // read before writer.begins, so that no join is missed
 }
 
@@ -295,7 +296,7 @@ func (s *requests) noteSent(p *pending) {
 			continue
 		}
 		if part.TopicIndex != of {
-			topic, of = s.topics.describe(part.Topic, part.TopicID), part.TopicIndex
+			topic, of = s.topics.Describe(part.Topic, part.TopicID), part.TopicIndex
 		}
 		s.proxy.receipts.Sending(&st.Batch, topic, now, again, s.produce.Records(p.request[frame.LengthPrefix:], i), p.chunk)
 	}

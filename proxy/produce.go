@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 const (
@@ -136,7 +137,7 @@ func sequenced(part *wire.ProducePartition) bool {
 // its producer's first batch of that partition, the whole request waits.
 func (s *requests) track(p *pending) error {
 	leader := s.endpoint.leader.Load()
-	var topic topicHandle
+	var topic topics.Cursor
 	producerID := int64(-1)
 	for i := range s.produce.Partitions {
 		part, b := &s.produce.Partitions[i], &p.batches[i]
@@ -149,7 +150,7 @@ func (s *requests) track(p *pending) error {
 			continue
 		}
 		b.tracked = dedup.Batch{
-			Key:   dedup.Key{Topic: topic.of(s.topics, part), Partition: part.Index, ProducerID: part.Batch.ProducerID},
+			Key:   dedup.Key{Topic: topic.Of(s.topics, part), Partition: part.Index, ProducerID: part.Batch.ProducerID},
 			Epoch: part.Batch.ProducerEpoch, First: part.Batch.BaseSequence, Last: part.Batch.LastSequence(), CRC: part.Batch.CRC,
 			Link: s.link, Leader: leader,
 		}
@@ -404,7 +405,7 @@ func (s *requests) noteReuse(part *wire.ProducePartition, b *dedup.Batch) {
 		return
 	}
 	s.log().Warn("sequence reused: a batch has the sequence of a stored one but other content (CRC); either the client encodes its retries anew, or it used the sequence for new records, which are then lost",
-		zap.String("topic", s.topics.name(part.Topic, part.TopicID)), zap.Int32("partition", b.Partition),
+		zap.String("topic", s.topics.Name(part.Topic, part.TopicID)), zap.Int32("partition", b.Partition),
 		zap.Int64("producer_id", b.ProducerID), zap.Int16("producer_epoch", b.Epoch),
 		zap.Int32("first_sequence", b.First), zap.Int32("last_sequence", b.Last))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -21,8 +22,8 @@ import (
 type producer struct {
 	id      int64
 	epoch   int16
-	topics  *topics // of the cluster that gave the id
-	contact uint64  // Proxy.contact at that time
+	topics  *topics.Table // of the cluster that gave the id
+	contact uint64        // Proxy.contact at that time
 	// spoiled is set once nobody knows what the broker has of some lane, or which topic the
 	// lane belongs to. The producer then stamps no more batches.
 	spoiled atomic.Bool
@@ -35,18 +36,13 @@ type producer struct {
 	witness uint32 // the handle of a topic that existed at that time
 
 	mu    sync.Mutex
-	lanes map[laneKey]*lane
+	lanes map[topics.Partition]*lane
 	last  *lane // the lane that was looked up last; nil for none
-}
-
-type laneKey struct {
-	topic     uint32 // the topic's handle
-	partition int32
 }
 
 // lane numbers the records of one partition.
 type lane struct {
-	key     laneKey
+	key     topics.Partition
 	next    int32 // sequence of the next record
 	busy    bool  // a batch is in flight
 	started bool  // a batch was stored
@@ -59,7 +55,7 @@ type lane struct {
 }
 
 // lane returns the lane of a partition, a new one if it has none; mu is held.
-func (p *producer) lane(key laneKey) *lane {
+func (p *producer) lane(key topics.Partition) *lane {
 	if p.last == nil || p.last.key != key {
 		if p.last = p.lanes[key]; p.last == nil {
 			p.last = &lane{key: key}
@@ -83,7 +79,7 @@ func (p *producer) take(st *stamped, by dedup.Link, now uint32, keyed bool) bool
 	if p.spoiled.Load() {
 		return false
 	}
-	l := p.lane(laneKey{st.Place.Topic, st.Place.Partition})
+	l := p.lane(topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition})
 	if l.busy {
 		return false
 	}
@@ -150,7 +146,7 @@ func (p *producer) suits(s *requests) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for key, l := range p.lanes {
-		if p.topics.inUse(key.topic) {
+		if p.topics.InUse(key.Topic) {
 			continue
 		}
 		if l.started || l.busy {
@@ -169,7 +165,7 @@ func (p *producer) gone(s *requests) bool {
 	case p.spoiled.Load(), p.topics != s.topics:
 		return true
 	case p.witness != 0:
-		return !p.topics.inUse(p.witness)
+		return !p.topics.InUse(p.witness)
 	}
 	return p.contact != s.proxy.contact.Load()
 }
@@ -281,7 +277,7 @@ func (s *requests) newProducer() (*producer, error) {
 	}
 	s.flush()
 	contact := s.proxy.contact.Load()
-	id, epoch, err := s.proxy.cfg.Cluster.LeaseProducerID(s.topics.clusterID())
+	id, epoch, err := s.proxy.cfg.Cluster.LeaseProducerID(s.topics.ClusterID())
 	if errors.Is(err, upstream.ErrOtherCluster) || !s.sameCluster() { // the client has to connect again
 		s.kill()
 		return nil, s.ctx.Err()
@@ -290,7 +286,7 @@ func (s *requests) newProducer() (*producer, error) {
 		return nil, s.noProducer(err)
 	}
 	return &producer{
-		id: id, epoch: epoch, topics: s.topics, contact: contact, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[laneKey]*lane),
+		id: id, epoch: epoch, topics: s.topics, contact: contact, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[topics.Partition]*lane),
 	}, nil
 }
 
@@ -299,7 +295,7 @@ func (s *requests) newProducerOfClient() (*producer, error) {
 	witness := uint32(0)
 	for i := range s.produce.Partitions {
 		part := &s.produce.Partitions[i]
-		handle := s.topics.known(part.Topic, part.TopicID)
+		handle := s.topics.Known(part.Topic, part.TopicID)
 		if _, ok := s.confirmed[handle]; ok {
 			witness = handle
 			break
@@ -313,7 +309,7 @@ func (s *requests) newProducerOfClient() (*producer, error) {
 		return nil, err
 	}
 	return &producer{
-		id: id, epoch: epoch, topics: s.topics, user: s.user, witness: witness, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[laneKey]*lane),
+		id: id, epoch: epoch, topics: s.topics, user: s.user, witness: witness, byID: s.produce.Header.Version >= namesByID, at: s.handlesAt, lanes: make(map[topics.Partition]*lane),
 	}, nil
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -96,7 +97,7 @@ type Proxy struct {
 	shares    budget.Shares
 	windows   *windows
 	idle      *cold.Cache
-	topics    atomic.Pointer[topics] // of the cluster that was reached last
+	topics    atomic.Pointer[topics.Table] // of the cluster that was reached last
 	listeners *listeners
 	stats     Stats
 
@@ -165,9 +166,8 @@ func Start(cfg Config) (*Proxy, error) {
 		idle.Close()
 		return nil, err
 	}
-	topics := newTopics()
-	p.topics.Store(topics)
-	left := p.receipts.Recover(topics.restore)
+	p.topics.Store(topics.New())
+	left := p.receipts.Recover(p.topics.Load().Restore)
 	if p.ends, err = peer.NewWatch(); err != nil {
 		p.keys.close()
 		cancel()
@@ -183,7 +183,7 @@ func Start(cfg Config) (*Proxy, error) {
 		return nil, err
 	}
 	cfg.Cluster.Subscribe(p.listeners.update)
-	cfg.Cluster.OnTopics(func(name string, id [16]byte) { p.topics.Load().learn(name, id) })
+	cfg.Cluster.OnTopics(func(name string, id [16]byte) { p.topics.Load().Learn(name, id) })
 	// After a broker has closed the connection, producer ids may be given out again: a cluster
 	// that was wiped has the same cluster id.
 	cfg.Cluster.OnConnect(func(conn net.Conn) func() { return p.ends.Add(conn, func() { p.contact.Add(1) }) })

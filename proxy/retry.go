@@ -19,7 +19,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	receipts, st, part := s.proxy.receipts, &p.stamps[i], &s.produce.Partitions[i]
 	sure := s.sureOf == part.TopicIndex
 	if sure {
-		st.Place.Topic = s.topics.handle(part.Topic, part.TopicID)
+		st.Place.Topic = s.topics.Handle(part.Topic, part.TopicID)
 	}
 	if !receipts.Knows(st.Place) {
 		return nil, nil
@@ -126,7 +126,7 @@ func (s *requests) replaceValues(request []byte, i int) {
 	if receipts.Empty() || part.Problem != wire.BatchOK {
 		return
 	}
-	at := stamp.Place{Client: s.who.Load().place, Topic: s.topics.known(part.Topic, part.TopicID), Partition: part.Index}
+	at := stamp.Place{Client: s.who.Load().place, Topic: s.topics.Known(part.Topic, part.TopicID), Partition: part.Index}
 	if at.Topic == 0 || !receipts.Knows(at) {
 		return
 	}
@@ -156,7 +156,7 @@ func (s *requests) replaceOlder(at stamp.Place, digests []stamp.Record) {
 func (s *requests) confirmTopic(p *pending, i int) error {
 	part, st := &s.produce.Partitions[i], &p.stamps[i]
 	s.flush()
-	if err := s.askTopics(s.topics.name(part.Topic, part.TopicID)); err != nil {
+	if err := s.askTopics(s.topics.Name(part.Topic, part.TopicID)); err != nil {
 		return err
 	}
 	if !s.hasTopicID(i) { // askTopics may have asked nothing
@@ -164,14 +164,14 @@ func (s *requests) confirmTopic(p *pending, i int) error {
 			return err
 		}
 	}
-	st.Place.Topic = s.topics.handle(part.Topic, part.TopicID)
+	st.Place.Topic = s.topics.Handle(part.Topic, part.TopicID)
 	return nil
 }
 
 // hasTopicID reports whether the brokers have told the id of batch i's topic.
 func (s *requests) hasTopicID(i int) bool {
 	part := &s.produce.Partitions[i]
-	return s.topics.id(part.Topic, part.TopicID) != [16]byte{}
+	return s.topics.ID(part.Topic, part.TopicID) != [16]byte{}
 }
 
 // copiesOf returns the copies that were claimed, each one once.
@@ -233,5 +233,5 @@ func (s *requests) search(i int, c *stamp.Copy) error {
 	if s.saslSeen.Load() { // only the client may read the log
 		find = s.findBatch
 	}
-	return s.proxy.receipts.Search(s.ctx, c, s.topics.name(part.Topic, part.TopicID), find, s.log())
+	return s.proxy.receipts.Search(s.ctx, c, s.topics.Name(part.Topic, part.TopicID), find, s.log())
 }

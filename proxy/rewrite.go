@@ -80,7 +80,7 @@ func (s *answers) learnTopics(p *pending, body []byte) {
 	for _, t := range r.(*kmsg.MetadataResponse).Topics {
 		if t.Topic != nil && t.ErrorCode == codeNone {
 			name := strings.Clone(*t.Topic) // the original lies in the frame's memory
-			s.topics.learn(name, t.TopicID)
+			s.topics.Learn(name, t.TopicID)
 			s.proxy.cfg.Cluster.Watch(name)
 		}
 	}

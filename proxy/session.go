@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // session is one client connection and its upstream connection. It has two halves, each a
@@ -31,7 +32,7 @@ type session struct {
 	client   net.Conn
 	host     string        // of the client; all loopback addresses are one host
 	share    *budget.Share // of the client's machine
-	topics   *topics       // of the cluster that the session is connected to
+	topics   *topics.Table // of the cluster that the session is connected to
 	who      atomic.Pointer[who]
 	ctx      context.Context // ends when the session is torn down
 	cancel   context.CancelFunc

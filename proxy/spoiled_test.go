@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // A batch is refused while the next one is being stamped. Its retry may have gone into its
 // slot. The next batch must not get the same slot, since the broker would drop it.
 func TestSpoiledProducerStampsNothing(t *testing.T) {
-	p := &producer{id: 7, lanes: make(map[laneKey]*lane)}
+	p := &producer{id: 7, lanes: make(map[topics.Partition]*lane)}
 	var first, next stamped
 	expect(t, "first", p.take(&first, 0, 0, false), true)
 	first.spoil()
@@ -47,7 +49,7 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 // A partition's first batch is refused, so its lane is removed. The next batch is stored. Its
 // slot must not be given out again, since the broker would drop the second batch in it.
 func TestLaneAfterARefusedFirstBatch(t *testing.T) {
-	p := &producer{id: 7, lanes: make(map[laneKey]*lane)}
+	p := &producer{id: 7, lanes: make(map[topics.Partition]*lane)}
 	send := func(partition int32, stored bool) (first int32) {
 		var st stamped
 		st.Place.Partition = partition

@@ -97,11 +97,11 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 		}
 	}
 	windows, more := p.windows.look()
-	topics := p.topics.Load()
+	names := p.topics.Load()
 	all = make([]ProducerState, 0, len(lines)+len(windows))
 	for at, w := range lines {
 		w.ClientID, w.Host, w.Connected = at.name, at.host, connected[at.owner]
-		w.Topic, w.Partition, w.Promise, w.Why = topics.nameOf(at.topic), at.partition, at.promise, at.why
+		w.Topic, w.Partition, w.Promise, w.Why = names.NameOf(at.topic), at.partition, at.promise, at.why
 		all = append(all, w)
 	}
 	how := byProducerID
@@ -111,7 +111,7 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 	for _, v := range windows {
 		by := owners[v.ProducerID]
 		all = append(all, ProducerState{
-			ClientID: by.name, Host: by.host, Connected: ids[v.ProducerID], Topic: topics.nameOf(v.Topic), Partition: v.Partition,
+			ClientID: by.name, Host: by.host, Connected: ids[v.ProducerID], Topic: names.NameOf(v.Topic), Partition: v.Partition,
 			Stored: v.Stored, InFlight: min(inFlight[v.Key], dedup.MaxInFlight), Waiting: min(v.Waiting, dedup.MaxInFlight), Used: p.at(v.Used),
 			Promise: how.promise, Why: how.why,
 		})
@@ -160,7 +160,7 @@ func (p *producer) tell(s *session, f func(line, ProducerState)) {
 			if l.keyed {
 				how = byKey
 			}
-			f(line{s.owner(), to.topic, to.partition, how}, w)
+			f(line{s.owner(), to.Topic, to.Index, how}, w)
 		}
 	}
 }

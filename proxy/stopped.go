@@ -36,7 +36,7 @@ type stopped struct {
 
 // noteStopped remembers that a duplicate of a session's client was stopped.
 func (s *session) noteStopped(how How, topic []byte, id [16]byte, partition int32, offset int64) {
-	name := s.topics.nameOf(s.topics.known(topic, id))
+	name := s.topics.NameOf(s.topics.Known(topic, id))
 	all := &s.proxy.stopped
 	all.mu.Lock()
 	defer all.mu.Unlock()

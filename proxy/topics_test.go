@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -10,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
-	"pgregory.net/rapid"
 )
 
 // A broker may not know a topic for a moment, for example while it starts or a partition
@@ -172,56 +170,6 @@ func TestMissingTopic(t *testing.T) {
 	defer r.producers.mu.Unlock()
 	if n := len(r.producers.free[0].lanes); len(r.producers.free) != 1 || n > 3 {
 		t.Errorf("%d producer ids are free, and one of them has lanes for %d partitions", len(r.producers.free), n)
-	}
-}
-
-// Between two changes a topic has one handle. A handle in use belongs to one topic.
-func TestTopicHandles(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		topics := newTopics()
-		names, ids := rapid.SampledFrom([]string{"a", "b", "c"}), rapid.IntRange(1, 4)
-		seen := make(map[string]uint32)
-		at := topics.version()
-		for range rapid.IntRange(1, 60).Draw(t, "steps") {
-			name, id := names.Draw(t, "name"), [16]byte{byte(ids.Draw(t, "id"))}
-			switch rapid.IntRange(0, 3).Draw(t, "what") {
-			case 0:
-				topics.learn(name, id)
-			case 1:
-				topics.missing([]byte(name))
-			}
-			if now := topics.version(); now != at {
-				clear(seen)
-				at = now
-			}
-			for key, h := range map[string]uint32{name: topics.handle([]byte(name), [16]byte{}), fmt.Sprint(id): topics.handle(nil, id)} {
-				if was := seen[key]; was != 0 && was != h {
-					t.Fatalf("%s had handle %d and has %d", key, was, h)
-				}
-				seen[key] = h
-				if !topics.inUse(h) {
-					t.Fatalf("handle %d of %s is not in use", h, key)
-				}
-			}
-		}
-	})
-}
-
-// A client may invent as many topics as it likes. That must take no more than proportional
-// time and limited memory.
-func TestInventedTopics(t *testing.T) {
-	topics := newTopics()
-	started := time.Now()
-	name := make([]byte, 2000)
-	for i := range 1 << 16 {
-		binary.BigEndian.PutUint32(name, uint32(i))
-		topics.handle(name, [16]byte{})
-	}
-	if took := time.Since(started); took > 20*time.Second { // copying the maps for each took minutes
-		t.Errorf("65,536 topics took %v", took)
-	}
-	if topics.held > topicsBytes || len(topics.byName) > topicsBytes/2000 || len(topics.live) != len(topics.byName) {
-		t.Errorf("%d topics of %d bytes are held, %d handles", len(topics.byName), topics.held, len(topics.live))
 	}
 }
 

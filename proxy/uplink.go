@@ -316,7 +316,7 @@ func (s *answers) leaderMoved() bool {
 		}
 		for j := range s.asked.Partitions {
 			part := &s.asked.Partitions[j]
-			leader, ok := s.proxy.cfg.Cluster.Leader(s.topics.name(part.Topic, part.TopicID), part.Index)
+			leader, ok := s.proxy.cfg.Cluster.Leader(s.topics.Name(part.Topic, part.TopicID), part.Index)
 			if ok && leader != s.endpoint.node {
 				return true
 			}

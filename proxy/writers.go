@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // writer is a client as receipts know it: all connections of one user, client id and host.
@@ -16,7 +17,7 @@ type writer struct {
 	joined      atomic.Uint64 // how often a connection began to write to a partition beside another one
 
 	mu     sync.Mutex
-	writes map[laneKey]writing
+	writes map[topics.Partition]writing
 }
 
 // writing holds the connections over which a client writes to a partition without a producer
@@ -65,7 +66,7 @@ func (ws *writers) joins(place string) *writer {
 	w := ws.all[place]
 	switch {
 	case w == nil:
-		w = &writer{place: place, writes: make(map[laneKey]writing)}
+		w = &writer{place: place, writes: make(map[topics.Partition]writing)}
 		ws.all[place] = w
 	case w.connections == 0:
 		ws.idle--
@@ -102,7 +103,7 @@ func (ws *writers) removeStranger() {
 
 // begins records that a connection writes to a partition. newest is false if a newer
 // connection has written to it. alone is false if another one has that may still be open.
-func (w *writer) begins(link dedup.Link, to laneKey, open func(dedup.Link) bool) (newest, alone bool) {
+func (w *writer) begins(link dedup.Link, to topics.Partition, open func(dedup.Link) bool) (newest, alone bool) {
 	w.plain.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,7 +134,7 @@ func (w *writer) begins(link dedup.Link, to laneKey, open func(dedup.Link) bool)
 
 // moves records at which broker the client writes to a partition. If that may be another one than
 // before, it returns the partition's connections.
-func (w *writer) moves(to laneKey, broker *endpoint) []dedup.Link {
+func (w *writer) moves(to topics.Partition, broker *endpoint) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := w.writes[to]

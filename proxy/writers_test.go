@@ -5,13 +5,14 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // A client writes to a partition over several connections. As long as another one may be open,
 // what it has sent there may come again.
 func TestWritersOfAPartition(t *testing.T) {
 	open := map[dedup.Link]bool{1: true, 2: true, 3: true}
-	w := &writer{writes: make(map[laneKey]writing)}
+	w := &writer{writes: make(map[topics.Partition]writing)}
 	for _, step := range []struct {
 		closes        dedup.Link
 		writes        dedup.Link
@@ -27,7 +28,7 @@ func TestWritersOfAPartition(t *testing.T) {
 		{writes: 3, newest: true, alone: true},
 	} {
 		delete(open, step.closes)
-		newest, alone := w.begins(step.writes, laneKey{}, func(l dedup.Link) bool { return open[l] })
+		newest, alone := w.begins(step.writes, topics.Partition{}, func(l dedup.Link) bool { return open[l] })
 		if newest != step.newest || alone != step.alone {
 			t.Fatalf("%+v: newest %v, alone %v", step, newest, alone)
 		}
@@ -38,7 +39,7 @@ func TestWritersOfAPartition(t *testing.T) {
 func TestSoloEnds(t *testing.T) {
 	for name, others := range map[string]int32{"remembered": 0, "forgotten": mostPartitions} {
 		t.Run(name, func(t *testing.T) {
-			proxy, w := &Proxy{windows: new(windows)}, &writer{writes: make(map[laneKey]writing)}
+			proxy, w := &Proxy{windows: new(windows)}, &writer{writes: make(map[topics.Partition]writing)}
 			connect := func(link dedup.Link) *requests {
 				s := &requests{session: &session{proxy: proxy, link: link}}
 				s.writer = w

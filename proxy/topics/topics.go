@@ -1,4 +1,6 @@
-package proxy
+// Package topics tells the topics of a cluster apart, also if one was deleted and created again.
+// It knows no session.
+package topics
 
 import (
 	"hash/fnv"
@@ -6,20 +8,18 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"go.uber.org/zap"
-
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
-// topics gives every incarnation of a topic a handle. Produce requests name a topic by name up
+// Table gives every incarnation of a topic a handle. Produce requests name a topic by name up
 // to version 12, and by id from version 13 on (KIP-516). Both lead to the same handle once a
 // Metadata response has told that they belong together. A topic that was deleted and created
 // again has another id, and so another handle: it must not inherit windows.
 //
 // All of these topics belong to one cluster. Sessions that are still connected to a previous
 // cluster keep its topics.
-type topics struct {
+type Table struct {
 	cluster atomic.Pointer[string] // the cluster's id; nil while unknown
 	// restored holds the clusters of the topics without an id that an earlier process has left, as
 	// digests. It does not change once clients are served.
@@ -33,6 +33,12 @@ type topics struct {
 	// Between two changes a name has one handle, and so has an id. It is read without mu.
 	changes atomic.Uint64
 	held    int // bytes that all of them take
+}
+
+// Partition is a partition of one incarnation of a topic.
+type Partition struct {
+	Topic uint32 // the topic's handle
+	Index int32
 }
 
 type topic struct {
@@ -55,13 +61,14 @@ const (
 // handles numbers the topics of all clusters, so that no two topics ever share a handle.
 var handles atomic.Uint32
 
-func newTopics() *topics {
-	return &topics{byName: make(map[string]topic), byID: make(map[[16]byte]topicID), live: make(map[uint32]string)}
+// New returns a table without topics.
+func New() *Table {
+	return &Table{byName: make(map[string]topic), byID: make(map[[16]byte]topicID), live: make(map[uint32]string)}
 }
 
-// belongTo reports whether these topics belong to the cluster with this id. If their cluster
+// BelongTo reports whether these topics belong to the cluster with this id. If their cluster
 // isn't known yet, it is this one. Clusters before Kafka 0.10.1 have no id.
-func (t *topics) belongTo(id string) bool {
+func (t *Table) BelongTo(id string) bool {
 	if id != "" && slices.ContainsFunc(t.restored, func(sum uint64) bool { return sum != clusterSum(id) }) {
 		return false
 	}
@@ -81,27 +88,27 @@ func clusterSum(id string) uint64 {
 	return h.Sum64()
 }
 
-// clusterID returns the id of the cluster, "" while it is unknown.
-func (t *topics) clusterID() string {
+// ClusterID returns the id of the cluster, "" while it is unknown.
+func (t *Table) ClusterID() string {
 	if id := t.cluster.Load(); id != nil {
 		return *id
 	}
 	return ""
 }
 
-// known returns the handle of the topic with this name, or with this id if name is empty. It
+// Known returns the handle of the topic with this name, or with this id if name is empty. It
 // returns 0 if the topic has no handle.
-func (t *topics) known(name []byte, id [16]byte) uint32 {
+func (t *Table) Known(name []byte, id [16]byte) uint32 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.find(name, id)
 }
 
-// handle returns the handle of a topic like known, and gives it one if it has none. The caller
+// Handle returns the handle of a topic like Known, and gives it one if it has none. The caller
 // must have asked for a name's id before. Otherwise, batches for this topic could not be told
 // from batches for a later topic of the same name.
-func (t *topics) handle(name []byte, id [16]byte) uint32 {
-	if h := t.known(name, id); h != 0 {
+func (t *Table) Handle(name []byte, id [16]byte) uint32 {
+	if h := t.Known(name, id); h != 0 {
 		return h
 	}
 	t.mu.Lock()
@@ -121,19 +128,19 @@ func (t *topics) handle(name []byte, id [16]byte) uint32 {
 	return h
 }
 
-// find is known with mu held.
-func (t *topics) find(name []byte, id [16]byte) uint32 {
+// find is Known with mu held.
+func (t *Table) find(name []byte, id [16]byte) uint32 {
 	if len(name) > 0 {
 		return t.byName[string(name)].handle
 	}
 	return t.byID[id].handle
 }
 
-// version returns a number that changes whenever a handle is taken away.
-func (t *topics) version() uint64 { return t.changes.Load() }
+// Version returns a number that changes whenever a handle is taken away.
+func (t *Table) Version() uint64 { return t.changes.Load() }
 
-// learn records that the topic of this name now has this id.
-func (t *topics) learn(name string, id [16]byte) {
+// Learn records that the topic of this name now has this id.
+func (t *Table) Learn(name string, id [16]byte) {
 	if name == "" || id == [16]byte{} {
 		return
 	}
@@ -169,10 +176,10 @@ func (t *topics) learn(name string, id [16]byte) {
 	t.live[h] = name
 }
 
-// missing records that a broker does not know a topic. If the topic's id is known, a new topic
+// Missing records that a broker does not know a topic. If the topic's id is known, a new topic
 // of the same name will be recognised by its id. Otherwise the name loses its handle, since
 // the next topic of this name may be another one.
-func (t *topics) missing(name []byte) {
+func (t *Table) Missing(name []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known, ok := t.byName[string(name)]
@@ -184,29 +191,29 @@ func (t *topics) missing(name []byte) {
 }
 
 // drop takes a handle out of use; mu is held.
-func (t *topics) drop(handle uint32, name int) {
+func (t *Table) drop(handle uint32, name int) {
 	delete(t.live, handle)
 	t.changes.Add(1)
 	t.held -= topicBytes + name
 }
 
-// inUse reports whether some name or id still has this handle.
-func (t *topics) inUse(handle uint32) bool {
+// InUse reports whether some name or id still has this handle.
+func (t *Table) InUse(handle uint32) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	_, ok := t.live[handle]
 	return ok
 }
 
-// nameOf returns the name of the topic with a handle, "" where it is gone or not known.
-func (t *topics) nameOf(handle uint32) string {
+// NameOf returns the name of the topic with a handle, "" where it is gone or not known.
+func (t *Table) NameOf(handle uint32) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.live[handle]
 }
 
-// name returns a topic's name, "" where only its id is known.
-func (t *topics) name(name []byte, id [16]byte) string {
+// Name returns a topic's name, "" where only its id is known.
+func (t *Table) Name(name []byte, id [16]byte) string {
 	if len(name) > 0 {
 		return string(name)
 	}
@@ -215,8 +222,8 @@ func (t *topics) name(name []byte, id [16]byte) string {
 	return t.byID[id].name
 }
 
-// id returns a topic's id, zero if only its name is known.
-func (t *topics) id(name []byte, id [16]byte) [16]byte {
+// ID returns a topic's id, zero if only its name is known.
+func (t *Table) ID(name []byte, id [16]byte) [16]byte {
 	if id != [16]byte{} {
 		return id
 	}
@@ -225,8 +232,8 @@ func (t *topics) id(name []byte, id [16]byte) [16]byte {
 	return t.byName[string(name)].id
 }
 
-// describe returns the name and the id of a topic, as far as they are known.
-func (t *topics) describe(name []byte, id [16]byte) outcome.Topic {
+// Describe returns the name and the id of a topic, as far as they are known.
+func (t *Table) Describe(name []byte, id [16]byte) outcome.Topic {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if len(name) == 0 {
@@ -238,22 +245,22 @@ func (t *topics) describe(name []byte, id [16]byte) outcome.Topic {
 		topic.Name = string(name)
 	}
 	if topic.ID == [16]byte{} {
-		topic.Cluster = clusterSum(t.clusterID())
+		topic.Cluster = clusterSum(t.ClusterID())
 	}
 	return topic
 }
 
-// restore returns the handle of a topic that an earlier process has described.
-func (t *topics) restore(topic outcome.Topic) uint32 {
+// Restore returns the handle of a topic that an earlier process has described.
+func (t *Table) Restore(topic outcome.Topic) uint32 {
 	if topic.Cluster != 0 && !slices.Contains(t.restored, topic.Cluster) {
 		t.restored = append(t.restored, topic.Cluster)
 	}
-	t.learn(topic.Name, topic.ID)
-	return t.handle([]byte(topic.Name), topic.ID)
+	t.Learn(topic.Name, topic.ID)
+	return t.Handle([]byte(topic.Name), topic.ID)
 }
 
 // newHandle makes room for a topic whose name has so many bytes; mu is held.
-func (t *topics) newHandle(name int) uint32 {
+func (t *Table) newHandle(name int) uint32 {
 	if t.held += topicBytes + name; t.held > topicsBytes {
 		clear(t.byName)
 		clear(t.byID)
@@ -266,32 +273,18 @@ func (t *topics) newHandle(name int) uint32 {
 	return h
 }
 
-// topicHandle holds the handle of one topic in a request, so that it is looked up only once
+// Cursor holds the handle of one topic in a request, so that it is looked up only once
 // for partitions that follow each other.
-type topicHandle struct {
+type Cursor struct {
 	known  bool
 	topic  int // its index in the request
 	handle uint32
 }
 
-func (h *topicHandle) of(t *topics, part *wire.ProducePartition) uint32 {
+// Of returns the handle of a partition's topic.
+func (h *Cursor) Of(t *Table, part *wire.ProducePartition) uint32 {
 	if !h.known || h.topic != part.TopicIndex {
-		*h = topicHandle{known: true, topic: part.TopicIndex, handle: t.handle(part.Topic, part.TopicID)}
+		*h = Cursor{known: true, topic: part.TopicIndex, handle: t.Handle(part.Topic, part.TopicID)}
 	}
 	return h.handle
-}
-
-// noteCluster is called with the id of the cluster that the upstream addresses lead to.
-// Producer ids, topics and windows belong to one cluster.
-func (p *Proxy) noteCluster(id string) {
-	before := p.topics.Load()
-	if before.belongTo(id) {
-		return
-	}
-	next := newTopics()
-	next.cluster.Store(&id)
-	p.cfg.Cluster.Move(id)
-	if p.topics.CompareAndSwap(before, next) {
-		p.log.Warn("the addresses in UPSTREAM_BROKERS now lead to another cluster; nothing that is known of the previous one is used there", zap.String("cluster_id", id), zap.String("before", before.clusterID()))
-	}
 }
