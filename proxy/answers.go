@@ -287,35 +287,35 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 		return
 	}
 	b.fate = fateSettled
-	windows, now := s.proxy.windows, s.proxy.seconds()
+	table, now := s.proxy.windows, s.proxy.seconds()
 	switch told.ErrorCode {
 	case codeNone:
-		windows.stored(b, told.BaseOffset, now)
+		table.Stored(&b.tracked, told.BaseOffset, now)
 	case codeDuplicateSequence:
 		// The broker has the batch, but no longer knows its offset. That is a success. kafkajs
 		// takes this code for a failure, so the client never sees it.
-		windows.stored(b, unknownOffset, now)
+		table.Stored(&b.tracked, unknownOffset, now)
 		b.retry = true
 		b.reword(codeNone)
 	case dedup.CodeUnknownTopicOrPartition, dedup.CodeUnknownTopicID:
-		if windows.isFirst(b) {
+		if table.IsFirst(&b.tracked) {
 			s.proxy.cfg.Cluster.Refresh() // keep the topic's handle: it holds back the batches behind this one
 		} else {
 			s.topicUnknown(told)
 		}
-		windows.failed(b, told.ErrorCode, now)
+		table.Failed(&b.tracked, told.ErrorCode, now)
 	case dedup.CodeOutOfOrderSequence:
 		offset, ok := s.findForgotten(p, i)
 		if !ok {
-			windows.failed(b, told.ErrorCode, now)
+			table.Failed(&b.tracked, told.ErrorCode, now)
 			return
 		}
-		windows.stored(b, offset, now)
+		table.Stored(&b.tracked, offset, now)
 		b.retry = true
 		b.reword(codeNone)
 		b.answer.BaseOffset = offset
 	default:
-		windows.failed(b, told.ErrorCode, now)
+		table.Failed(&b.tracked, told.ErrorCode, now)
 	}
 }
 
@@ -324,7 +324,7 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 // older ones for gaps. If the batch can't be found, the broker's answer counts.
 func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 	b := &p.batches[i]
-	from, may := s.proxy.windows.mayBeStored(b)
+	from, may := s.proxy.windows.MayBeStored(&b.tracked)
 	if !may || s.saslSeen.Load() || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
 		return 0, false
 	}
@@ -364,7 +364,7 @@ func (s *session) lose(p *pending) {
 		b := &p.batches[i]
 		switch b.fate {
 		case fateTracked:
-			s.proxy.windows.lost(b)
+			s.proxy.windows.Lost(&b.tracked)
 		case fateStamped:
 			st := &p.stamps[i]
 			st.spoil()

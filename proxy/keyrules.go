@@ -103,7 +103,7 @@ func (s *requests) ruleAtStart(part *wire.ProducePartition, now *KeyRule) *KeyRu
 	if first != nil {
 		return first
 	}
-	if now.enforced() && (without || s.proxy.windows.knows(&dedup.Key{Topic: by.Topic, Partition: by.Partition, ProducerID: by.ID})) {
+	if now.enforced() && (without || s.proxy.windows.Knows(&dedup.Key{Topic: by.Topic, Partition: by.Partition, ProducerID: by.ID})) {
 		if !without {
 			k.beganWithout(by)
 		}

@@ -180,7 +180,7 @@ func (s *requests) overtake(p *pending) {
 	for i := range p.stamps {
 		at := p.stamps[i].Place
 		for _, link := range s.writer.moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.endpoint) {
-			if other, ok := s.proxy.windows.links.Load(link); ok && other.(*session).endpoint != s.endpoint {
+			if other, ok := s.proxy.links.Load(link); ok && other.(*session).endpoint != s.endpoint {
 				other.(*session).leaveToClient(at)
 			}
 		}
@@ -212,7 +212,7 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 		if at.Client == "" || now == s.solo {
 			continue
 		}
-		n, a := s.writer.begins(s.link, now.to, s.proxy.windows.open)
+		n, a := s.writer.begins(s.link, now.to, s.proxy.isOpen)
 		if n && a {
 			s.solo = now
 		}

@@ -149,7 +149,7 @@ func (s *requests) track(p *pending) error {
 			b.fate = fateChecked // the broker handles transactions
 			continue
 		}
-		b.tracked = dedup.Batch{
+		b.tracked.Batch = dedup.Batch{
 			Key:   dedup.Key{Topic: topic.Of(s.topics, part), Partition: part.Index, ProducerID: part.Batch.ProducerID},
 			Epoch: part.Batch.ProducerEpoch, First: part.Batch.BaseSequence, Last: part.Batch.LastSequence(), CRC: part.Batch.CRC,
 			Link: s.link, Leader: leader,
@@ -205,10 +205,10 @@ func (s *requests) decide(p *pending) bool {
 // submit asks the core about batch i.
 func (s *requests) submit(p *pending, i int) dedup.Kind {
 	part, b := &s.produce.Partitions[i], &p.batches[i]
-	v := s.proxy.windows.submit(b, s.proxy.seconds())
+	v := s.proxy.windows.Submit(&b.tracked, s.proxy.seconds())
 	b.retry = v.Retry
 	if v.Reused {
-		s.noteReuse(part, &b.tracked)
+		s.noteReuse(part, &b.tracked.Batch)
 	}
 	switch v.Kind {
 	case dedup.Forward:
@@ -324,7 +324,7 @@ func (s *requests) takeBack(p *pending) {
 	defer s.mu.Unlock()
 	for i := range p.batches {
 		if b := &p.batches[i]; b.fate == fateTracked {
-			s.proxy.windows.lost(b)
+			s.proxy.windows.Lost(&b.tracked)
 		}
 	}
 	for i := range p.stamps {

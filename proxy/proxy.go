@@ -32,6 +32,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/windows"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -95,7 +96,7 @@ type Proxy struct {
 	budget    *budget.Budget
 	unread    *budget.Budget // memory for answers that are read as a whole
 	shares    budget.Shares
-	windows   *windows
+	windows   *windows.Table
 	idle      *cold.Cache
 	topics    atomic.Pointer[topics.Table] // of the cluster that was reached last
 	listeners *listeners
@@ -126,6 +127,7 @@ type Proxy struct {
 	stopped  stopped
 	departed departed
 	nextLink atomic.Uint64
+	links    sync.Map // dedup.Link → *session
 
 	reachedMu sync.Mutex
 	reached   reached
@@ -154,13 +156,13 @@ func Start(cfg Config) (*Proxy, error) {
 		cfg:  cfg, log: cfg.Log, started: time.Now(),
 		budget:   budget.New(cfg.MemoryBudget),
 		unread:   budget.New(cfg.MemoryBudget / unreadShare),
-		windows:  newWindows(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}),
 		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
 		sessions: make(map[*session]struct{}),
 		writers:  writers{all: make(map[string]*writer)},
 		departed: departed{lines: make(lines), owners: make(map[int64]owner)},
 		ctx:      ctx, cancel: cancel,
 	}
+	p.windows = windows.New(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}, p.wakeUp)
 	if p.keys, err = newKeyStore(cfg.Keys); err != nil {
 		cancel()
 		idle.Close()
@@ -237,10 +239,10 @@ func (p *Proxy) tick() {
 func (p *Proxy) sweepWindows(now uint32) {
 	idle := uint32(max(1, p.cfg.Idle/time.Second))
 	switch {
-	case int64(p.windows.stats().Windows)*windowBytes > p.cfg.CacheBytes:
-		p.windows.sweep(now - 1)
+	case int64(p.windows.Stats().Windows)*windowBytes > p.cfg.CacheBytes:
+		p.windows.Sweep(now - 1)
 	case now > idle:
-		p.windows.sweep(now - idle)
+		p.windows.Sweep(now - idle)
 	}
 }
 
@@ -332,7 +334,7 @@ func (p *Proxy) newSession(client net.Conn, host string, of *budget.Share, e *en
 		client.Close()
 		return nil
 	}
-	p.windows.links.Store(s.link, s)
+	p.links.Store(s.link, s)
 	if p.cfg.Stamp {
 		s.unwatch = p.ends.Add(client, func() { p.noteEnd(s) })
 	}
@@ -356,7 +358,7 @@ func (p *Proxy) noteEnd(s *session) {
 }
 
 func (p *Proxy) leave(s *session) {
-	p.windows.links.Delete(s.link)
+	p.links.Delete(s.link)
 	p.departed.leaves(s)
 	p.mu.Lock()
 	delete(p.sessions, s)

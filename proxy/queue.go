@@ -1,10 +1,10 @@
 package proxy
 
 import (
-	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/windows"
 )
 
 // reply is what to do with the answer to a request.
@@ -96,8 +96,7 @@ type batch struct {
 	own       bool  // the client gets answer, not the broker's
 	retry     bool  // it is known to be a retry, and goes upstream all the same
 	answer    wire.PartitionAnswer
-	shard     *shard      // fateTracked: where its window is
-	tracked   dedup.Batch // fateTracked
+	tracked   windows.Batch // fateTracked
 }
 
 // reword replaces the broker's answer for b by one with this code.

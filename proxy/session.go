@@ -282,3 +282,16 @@ func (s *session) readOut() {
 	s.client.SetReadDeadline(time.Now().Add(partingFor))
 	io.Copy(io.Discard, s.client)
 }
+
+// wakeUp wakes the session of a link, unless it has ended.
+func (p *Proxy) wakeUp(l dedup.Link) {
+	if s, ok := p.links.Load(l); ok {
+		s.(*session).wakeUp()
+	}
+}
+
+// isOpen reports whether a client's connection is open, or its end is not noted yet.
+func (p *Proxy) isOpen(l dedup.Link) bool {
+	_, ok := p.links.Load(l)
+	return ok
+}

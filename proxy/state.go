@@ -69,9 +69,6 @@ type owner struct{ name, host string }
 
 func (s *session) owner() owner { return owner{s.name(), s.host} }
 
-// mostOfShard is how many windows of each shard ProducerStates looks at.
-const mostOfShard = 1024
-
 // ProducerStates returns who writes, in no order, and whether there are more: it stops at some
 // 60,000. It holds each lock for a moment only.
 func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
@@ -96,9 +93,9 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 			one.tell(s, lines.add)
 		}
 	}
-	windows, more := p.windows.look()
+	views, more := p.windows.Look()
 	names := p.topics.Load()
-	all = make([]ProducerState, 0, len(lines)+len(windows))
+	all = make([]ProducerState, 0, len(lines)+len(views))
 	for at, w := range lines {
 		w.ClientID, w.Host, w.Connected = at.name, at.host, connected[at.owner]
 		w.Topic, w.Partition, w.Promise, w.Why = names.NameOf(at.topic), at.partition, at.promise, at.why
@@ -108,7 +105,7 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 	if p.cfg.Cluster.Guarded() {
 		how = byBroker
 	}
-	for _, v := range windows {
+	for _, v := range views {
 		by := owners[v.ProducerID]
 		all = append(all, ProducerState{
 			ClientID: by.name, Host: by.host, Connected: ids[v.ProducerID], Topic: names.NameOf(v.Topic), Partition: v.Partition,
@@ -163,20 +160,6 @@ func (p *producer) tell(s *session, f func(line, ProducerState)) {
 			f(line{s.owner(), to.Topic, to.Index, how}, w)
 		}
 	}
-}
-
-// look returns what all shards know, and whether it has left some out.
-func (w *windows) look() (all []dedup.View, more bool) {
-	for i := range w.shards {
-		all = slices.Grow(all, mostOfShard) // not under the lock
-		s := &w.shards[i]
-		s.mu.Lock()
-		if s.table.Look(mostOfShard, func(v dedup.View) { all = append(all, v) }) {
-			more = true
-		}
-		s.mu.Unlock()
-	}
-	return all, more
 }
 
 // at returns the time that the coarse clock has shown as seconds.

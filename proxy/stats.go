@@ -72,7 +72,7 @@ func (o *onceEach) first(producerID int64) bool {
 func (p *Proxy) IdleStats() cold.Stats { return p.idle.Stats() }
 
 // WindowStats returns the counters of the dedup core.
-func (p *Proxy) WindowStats() dedup.Stats { return p.windows.stats() }
+func (p *Proxy) WindowStats() dedup.Stats { return p.windows.Stats() }
 
 // OpenCopies returns how many stamped batches are open: their clients surely have no success
 // for them, and may send them again.
@@ -106,3 +106,7 @@ func (p *Proxy) JournalStats() (size, pending int64, errors uint64) {
 
 // Budget returns how many bytes of the memory for requests in flight are used, and its size.
 func (p *Proxy) Budget() (used, size int64) { return p.budget.Used(), p.cfg.MemoryBudget }
+
+// Evict gives all windows to the cold tier at once, except those with a first batch in flight.
+// It is for tests.
+func (p *Proxy) Evict() { p.windows.Sweep(1<<32 - 1) }

@@ -39,11 +39,11 @@ func TestWritersOfAPartition(t *testing.T) {
 func TestSoloEnds(t *testing.T) {
 	for name, others := range map[string]int32{"remembered": 0, "forgotten": mostPartitions} {
 		t.Run(name, func(t *testing.T) {
-			proxy, w := &Proxy{windows: new(windows)}, &writer{writes: make(map[topics.Partition]writing)}
+			proxy, w := new(Proxy), &writer{writes: make(map[topics.Partition]writing)}
 			connect := func(link dedup.Link) *requests {
 				s := &requests{session: &session{proxy: proxy, link: link}}
 				s.writer = w
-				proxy.windows.links.Store(link, s.session)
+				proxy.links.Store(link, s.session)
 				return s
 			}
 			isSolo := func(s *requests, partition int32) bool {
