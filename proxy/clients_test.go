@@ -14,13 +14,15 @@ func TestLongClientIDs(t *testing.T) {
 		c.name = strings.Repeat("x", 32_000) + string(rune('a'+i))
 		expect(t, "stored", c.produce(produceRequest(9, -1, plain(0, "a", 1)))[0].code, 0)
 	}
-	r.writers.mu.Lock()
-	defer r.writers.mu.Unlock()
-	expect(t, "clients", len(r.writers.all), clients)
-	bytes := 0
-	for place := range r.writers.all {
-		bytes += len(place)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	places, bytes := make(map[string]bool), 0
+	for s := range r.sessions {
+		who := s.who.Load()
+		places[who.place] = true
+		bytes += len(who.place) + len(who.name)
 	}
+	expect(t, "clients", len(places), clients)
 	if bytes > clients*300 {
 		t.Errorf("%d clients take %d bytes", clients, bytes)
 	}

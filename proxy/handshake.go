@@ -19,7 +19,7 @@ const handshakeFor = 30 * time.Second
 // welcome serves a client connection. It stays on the connection's stack, so it leaves the details
 // to other functions.
 func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
-	defer p.writers.departs()
+	defer p.writers.Departs()
 	host := hostOf(conn)
 	if p.isRedirected(conn) {
 		if e = p.destination(conn); e == nil {

@@ -204,7 +204,7 @@ func (l *listeners) accept(listener net.Listener, e *endpoint) {
 		case err == nil:
 			// The link is numbered here, so that links are in the order in which clients
 			// connected.
-			l.proxy.writers.arrives()
+			l.proxy.writers.Arrives()
 			go l.proxy.welcome(conn, e, dedup.Link(l.proxy.nextLink.Add(1)))
 		case errors.Is(err, net.ErrClosed):
 			return

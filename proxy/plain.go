@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/writers"
 )
 
 // stampable reports whether batch i has no producer id and can get one. It can't if it is
@@ -159,7 +160,7 @@ func (s *requests) isNewest(p *pending) bool {
 	if !alone {
 		// The client may have closed another connection, and now send again what it sent there.
 		// One look is enough for requests that were read together, unless other connections matter now.
-		if now := (look{s.in.Reads(), s.writer.joined.Load()}); now != s.looked {
+		if now := (look{s.in.Reads(), s.writer.Joined()}); now != s.looked {
 			s.looked = now
 			s.proxy.ends.Look()
 		}
@@ -179,7 +180,7 @@ func (s *requests) overtake(p *pending) {
 	}
 	for i := range p.stamps {
 		at := p.stamps[i].Place
-		for _, link := range s.writer.moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.endpoint) {
+		for _, link := range s.writer.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.endpoint) {
 			if other, ok := s.proxy.links.Load(link); ok && other.(*session).endpoint != s.endpoint {
 				other.(*session).leaveToClient(at)
 			}
@@ -208,11 +209,11 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.stamps {
 		at := &p.stamps[i].Place
-		now := solo{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.joined.Load()}
+		now := solo{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
 		if at.Client == "" || now == s.solo {
 			continue
 		}
-		n, a := s.writer.begins(s.link, now.to, s.proxy.isOpen)
+		n, a := s.writer.Begins(s.link, now.to, s.proxy.isOpen)
 		if n && a {
 			s.solo = now
 		}
@@ -222,11 +223,11 @@ func (s *requests) begins(p *pending) (newest, alone bool) {
 }
 
 // solo is a partition that a client writes to over one connection only. That stays true until
-// writer.joined changes. It saves a lock that all connections of the client share.
+// writer.Joined changes. It saves a lock that all connections of the client share.
 type solo struct {
-	writer *writer
+	writer *writers.Writer
 	to     topics.Partition
-	joined uint64 // read before writer.begins, so that no join is missed
+	joined uint64 // read before writer.Begins, so that no join is missed
 }
 
 // stamp gives a batch its place in a lane.

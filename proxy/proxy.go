@@ -33,6 +33,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/writers"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -111,7 +112,7 @@ type Proxy struct {
 	repeatsLogged   sync.Map    // by topic
 	needlessLogged  atomic.Bool // see routeSASL
 	producers       producers
-	writers         writers
+	writers         writers.Table
 	receipts        *outcome.Receipts
 	keys            *keyStore // nil if no topic has keys
 	ends            *peer.Watch
@@ -158,7 +159,6 @@ func Start(cfg Config) (*Proxy, error) {
 		unread:   budget.New(cfg.MemoryBudget / unreadShare),
 		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
 		sessions: make(map[*session]struct{}),
-		writers:  writers{all: make(map[string]*writer)},
 		departed: departed{lines: make(lines), owners: make(map[int64]owner)},
 		ctx:      ctx, cancel: cancel,
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/writers"
 )
 
 // requests is the half of a session that reads the client's requests. Its fields are used by
@@ -27,12 +28,12 @@ type requests struct {
 	mechanism  string // of a login that is passed on
 	identified bool   // see identify
 
-	writer    *writer     // the client that the connection belongs to; nil before its first request
-	producers []*producer // they stamp this session's batches; changed under its mu
-	inTurn    int         // the producer that had a free lane last; it is likely to have the next one, too
-	looked    look        // see isNewest
-	solo      solo        // the last one that begins has found
-	handlesAt uint64      // the version of the topics' handles at the last request
+	writer    *writers.Writer // the client that the connection belongs to; nil before its first request
+	producers []*producer     // they stamp this session's batches; changed under its mu
+	inTurn    int             // the producer that had a free lane last; it is likely to have the next one, too
+	looked    look            // see isNewest
+	solo      solo            // the last one that begins has found
+	handlesAt uint64          // the version of the topics' handles at the last request
 
 	confirmed      map[uint32]struct{} // see confirmTopics; by handle
 	loginConfirmed bool                // see confirmLogin
@@ -270,14 +271,14 @@ func (s *requests) setName(clientID []byte) {
 	if s.writer == nil || s.name() != string(clientID) {
 		s.leave()
 		s.nameClient(string(clientID))
-		s.writer = s.proxy.writers.joins(s.who.Load().place)
+		s.writer = s.proxy.writers.Joins(s.who.Load().place)
 	}
 }
 
 // leave records that the connection no longer belongs to the client that it belonged to.
 func (s *requests) leave() {
 	if s.writer != nil {
-		s.proxy.writers.leaves(s.writer)
+		s.proxy.writers.Leaves(s.writer)
 		s.writer = nil
 	}
 }

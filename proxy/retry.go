@@ -120,7 +120,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 // older values of its keys. Usually nothing is open, and this costs only a look at a counter.
 func (s *requests) replaceValues(request []byte, i int) {
 	part, receipts := &s.produce.Partitions[i], s.proxy.receipts
-	if s.writer.plain.Load() { // it may have closed such a connection just now
+	if s.writer.Plain() { // it may have closed such a connection just now
 		s.proxy.ends.Look()
 	}
 	if receipts.Empty() || part.Problem != wire.BatchOK {

@@ -1,4 +1,6 @@
-package proxy
+// Package writers knows over which connections a client without a producer id writes to a
+// partition. It knows no session.
+package writers
 
 import (
 	"slices"
@@ -9,31 +11,36 @@ import (
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
-// writer is a client as receipts know it: all connections of one user, client id and host.
-type writer struct {
-	place       string
-	connections int           // guarded by writers.mu
-	plain       atomic.Bool   // it has written without a producer id
-	joined      atomic.Uint64 // how often a connection began to write to a partition beside another one
+// Writer is a client as receipts know it: all connections of one user, client id and host.
+type Writer struct {
+	connections int // guarded by Table.mu
+	plain       atomic.Bool
+	joined      atomic.Uint64
 
 	mu     sync.Mutex
 	writes map[topics.Partition]writing
 }
+
+// Plain reports whether the client has written without a producer id.
+func (w *Writer) Plain() bool { return w.plain.Load() }
+
+// Joined returns how often a connection began to write to a partition beside another one.
+func (w *Writer) Joined() uint64 { return w.joined.Load() }
 
 // writing holds the connections over which a client writes to a partition without a producer
 // id.
 type writing struct {
 	newest dedup.Link
 	others []dedup.Link // older ones; some may be closed
-	broker *endpoint    // that was written to last; known only while there are others
+	broker any          // that was written to last; known only while there are others
 }
 
-// writers holds the clients that have a connection, and those that may have one. A connection
+// Table holds the clients that have a connection, and those that may have one. A connection
 // that has sent no request yet is a stranger: it may belong to a client whose other
 // connections are all closed.
-type writers struct {
+type Table struct {
 	mu        sync.Mutex
-	all       map[string]*writer
+	all       map[string]*Writer
 	strangers int
 	idle      int // writers without a connection
 }
@@ -41,32 +48,35 @@ type writers struct {
 // mostIdle is how many clients without a connection are remembered.
 const mostIdle = 10_000
 
-// mostPartitions is how many partitions of a client are remembered. A client may name
+// MostPartitions is how many partitions of a client are remembered. A client may name
 // partitions that don't exist.
-const mostPartitions = 10_000
+const MostPartitions = 10_000
 
-// arrives counts a new connection. It is a stranger until joins.
-func (ws *writers) arrives() {
+// Arrives counts a new connection. It is a stranger until Joins.
+func (ws *Table) Arrives() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.strangers++
 }
 
-// departs forgets a stranger's connection.
-func (ws *writers) departs() {
+// Departs forgets a stranger's connection.
+func (ws *Table) Departs() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.removeStranger()
 }
 
-// joins records which client a stranger's connection belongs to, and returns that client.
-func (ws *writers) joins(place string) *writer {
+// Joins records which client a stranger's connection belongs to, and returns that client.
+func (ws *Table) Joins(place string) *Writer {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.all[place]
 	switch {
 	case w == nil:
-		w = &writer{place: place, writes: make(map[topics.Partition]writing)}
+		w = &Writer{writes: make(map[topics.Partition]writing)}
+		if ws.all == nil {
+			ws.all = make(map[string]*Writer)
+		}
 		ws.all[place] = w
 	case w.connections == 0:
 		ws.idle--
@@ -76,8 +86,8 @@ func (ws *writers) joins(place string) *writer {
 	return w
 }
 
-// leaves makes a client's connection a stranger's again.
-func (ws *writers) leaves(w *writer) {
+// Leaves makes a client's connection a stranger's again.
+func (ws *Table) Leaves(w *Writer) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.strangers++
@@ -88,7 +98,7 @@ func (ws *writers) leaves(w *writer) {
 
 // removeStranger removes a stranger. When the last one is removed, all clients without a
 // connection are forgotten; mu is held.
-func (ws *writers) removeStranger() {
+func (ws *Table) removeStranger() {
 	ws.strangers--
 	if ws.idle == 0 || ws.strangers > 0 && ws.idle <= mostIdle {
 		return
@@ -101,9 +111,9 @@ func (ws *writers) removeStranger() {
 	ws.idle = 0
 }
 
-// begins records that a connection writes to a partition. newest is false if a newer
+// Begins records that a connection writes to a partition. newest is false if a newer
 // connection has written to it. alone is false if another one has that may still be open.
-func (w *writer) begins(link dedup.Link, to topics.Partition, open func(dedup.Link) bool) (newest, alone bool) {
+func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Link) bool) (newest, alone bool) {
 	w.plain.Store(true)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -114,9 +124,9 @@ func (w *writer) begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 	closed := func(l dedup.Link) bool { return !open(l) }
 	switch {
 	case !known:
-		if len(w.writes) >= mostPartitions {
+		if len(w.writes) >= MostPartitions {
 			clear(w.writes)
-			w.joined.Add(1) // ends every solo: a join at a forgotten partition would not be counted
+			w.joined.Add(1) // a join at a forgotten partition would not be counted
 		}
 	case at.newest != link && !slices.Contains(at.others, link):
 		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)
@@ -132,9 +142,9 @@ func (w *writer) begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 	return at.newest == link, len(at.others) == 0
 }
 
-// moves records at which broker the client writes to a partition. If that may be another one than
+// Moves records at which broker the client writes to a partition. If that may be another one than
 // before, it returns the partition's connections.
-func (w *writer) moves(to topics.Partition, broker *endpoint) []dedup.Link {
+func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := w.writes[to]
