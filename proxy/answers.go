@@ -367,10 +367,10 @@ func (s *session) lose(p *pending) {
 			s.proxy.windows.Lost(&b.tracked)
 		case fateStamped:
 			st := &p.stamps[i]
-			st.spoil()
+			st.turn.Spoil()
 			s.proxy.receipts.Answered(&st.Batch, stamp.Unknown, unknownOffset)
 		case fateKeyed:
-			p.stamps[i].spoil()
+			p.stamps[i].turn.Spoil()
 		default:
 			continue
 		}

@@ -52,7 +52,7 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{0, 0, 0}})
 	s := r.theSession(t)
 	for first := range int32(2) {
-		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.reader.producers[0].id, first: first, count: 1}))[0].code, 0)
+		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.reader.producers[0].ID(), first: first, count: 1}))[0].code, 0)
 	}
 	move()
 	old := s.endsIn(20 * time.Millisecond)

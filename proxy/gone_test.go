@@ -230,9 +230,7 @@ func TestUselessProducerIDsAreForgotten(t *testing.T) {
 				eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 				change(t, r)
 			}
-			r.producers.mu.Lock()
-			defer r.producers.mu.Unlock()
-			if n := len(r.producers.free); n > 1 {
+			if n := len(r.producers.Sizes()); n > 1 {
 				t.Errorf("%d producer ids are kept, of which one can be used", n)
 			}
 		})

@@ -143,7 +143,7 @@ func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {
 			return err
 		}
 		s.log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.topics.Name(s.produce.Partitions[i].Topic, s.produce.Partitions[i].TopicID)), zap.Error(err))
-		p.stamps[i].spoil() // keys may be pending in its slot
+		p.stamps[i].turn.Spoil() // keys may be pending in its slot
 		p.stamps[i] = stamped{}
 		code := int16(codeRequestTimedOut)
 		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, errNoTopic) { // then clients ask for the topic again

@@ -186,7 +186,7 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 		k.stored(kb)
 		s.countOtherValues(kb)
 		k.passed(topics.Partition{Topic: kb.producer.Topic, Index: b.partition}, told.BaseOffset)
-		st.free(true)
+		st.turn.Free(true)
 		if offset := k.offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
 			b.reword(codeNone)
 			b.answer.BaseOffset = offset
@@ -194,12 +194,12 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	case isTaken(code): // the client's retry finds out what the slot holds
 		k.taken(kb)
 		b.reword(codeNotEnoughReplicas)
-		st.spoil()
+		st.turn.Spoil()
 	default:
 		if wire.NeverStored(code) && !p.resent {
 			k.refused(kb)
 		}
-		st.spoil()
+		st.turn.Spoil()
 	}
 	s.wakeForLane()
 }

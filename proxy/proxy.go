@@ -30,6 +30,7 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
@@ -111,7 +112,7 @@ type Proxy struct {
 	deniedLogged    sync.Map    // by topic
 	repeatsLogged   sync.Map    // by topic
 	needlessLogged  atomic.Bool // see routeSASL
-	producers       producers
+	producers       lanes.Pool
 	writers         writers.Table
 	receipts        *outcome.Receipts
 	keys            *keyStore // nil if no topic has keys

@@ -3,6 +3,7 @@ package proxy
 import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/windows"
 )
@@ -121,10 +122,8 @@ const (
 // stamped is what is known of a batch that has a producer id of Oncegate's own.
 type stamped struct {
 	outcome.Batch
-	producer *producer
-	lane     *lane
-	next     int32  // the sequence that follows its last record
-	keyed    *keyed // fateKeyed; receipts then know nothing of the batch
+	turn  lanes.Turn
+	keyed *keyed // fateKeyed; receipts then know nothing of the batch
 }
 
 // queue is a first-in first-out queue of pending requests. It reuses its memory.

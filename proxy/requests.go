@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/writers"
 )
 
@@ -28,12 +29,12 @@ type requests struct {
 	mechanism  string // of a login that is passed on
 	identified bool   // see identify
 
-	writer    *writers.Writer // the client that the connection belongs to; nil before its first request
-	producers []*producer     // they stamp this session's batches; changed under its mu
-	inTurn    int             // the producer that had a free lane last; it is likely to have the next one, too
-	looked    look            // see isNewest
-	solo      solo            // the last one that begins has found
-	handlesAt uint64          // the version of the topics' handles at the last request
+	writer    *writers.Writer   // the client that the connection belongs to; nil before its first request
+	producers []*lanes.Producer // they stamp this session's batches; changed under its mu
+	inTurn    int               // the producer that had a free lane last; it is likely to have the next one, too
+	looked    look              // see isNewest
+	solo      solo              // the last one that begins has found
+	handlesAt uint64            // the version of the topics' handles at the last request
 
 	confirmed      map[uint32]struct{} // see confirmTopics; by handle
 	loginConfirmed bool                // see confirmLogin

@@ -199,7 +199,7 @@ func (s *session) tearDown() {
 	s.letGoAll(spent)
 	s.reader.leave()
 	for _, p := range s.reader.producers {
-		s.proxy.producers.put(p, s)
+		s.giveBack(p)
 	}
 	s.reader.in.Drop()
 }

@@ -34,7 +34,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		b.fate = fateSettled
-		st.free(true)
+		st.turn.Free(true)
 		receipts.Answered(&st.Batch, stamp.Stored, offset)
 		s.wakeForLane()
 		if told.ErrorCode != codeNone || st.isPartial() {
@@ -49,23 +49,23 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 	b.fate = fateSettled
 	switch {
 	case deleted:
-		st.spoil()
+		st.turn.Spoil()
 		receipts.Deleted(st.Copy)
 	case outcome.AboutSequences(code) && (p.resent || st.Refilled()):
-		st.spoil()
+		st.turn.Spoil()
 		receipts.Answered(&st.Batch, stamp.Taken, unknownOffset)
 	case outcome.AboutSequences(code):
 		s.log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", code), zap.Int64("producer_id", st.Slot.ProducerID))
-		st.spoil()
+		st.turn.Spoil()
 		receipts.Refused(&st.Batch)
 	case p.resent || !wire.NeverStored(code):
-		st.spoil()
+		st.turn.Spoil()
 		receipts.Answered(&st.Batch, stamp.Unknown, unknownOffset)
 	default:
 		if st.Copy != nil { // a retry may have gone into the slot
-			st.spoil()
+			st.turn.Spoil()
 		}
-		st.free(false)
+		st.turn.Free(false)
 		receipts.Refused(&st.Batch)
 	}
 	s.wakeForLane()

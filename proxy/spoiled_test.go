@@ -45,18 +45,3 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 	r.ends.Look()
 	expect(t, "a retry counts as new", r.receipts.Empty(), false)
 }
-
-// A partition's first batch is refused, so its lane is removed. The next batch is stored. Its
-// slot must not be given out again, since the broker would drop the second batch in it.
-func TestLaneAfterARefusedFirstBatch(t *testing.T) {
-	p := &producer{id: 7, lanes: make(map[topics.Partition]*lane)}
-	send := func(partition int32, stored bool) (first int32) {
-		var st stamped
-		st.Place.Partition = partition
-		expect(t, "a lane is free", p.take(&st, 0, 0, false), true)
-		st.next = st.Slot.First + 1
-		st.free(stored)
-		return st.Slot.First
-	}
-	expect(t, "sequences", []int32{send(0, false), send(0, true), send(1, true), send(0, true)}, []int32{0, 0, 0, 1})
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/lanes"
 )
 
 // ProducerState is one client that writes to one partition, for a person to read.
@@ -90,7 +91,7 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 		producers := slices.Clone(s.reader.producers)
 		s.mu.Unlock()
 		for _, one := range producers {
-			one.tell(s, lines.add)
+			s.tell(one, lines.add)
 		}
 	}
 	views, more := p.windows.Look()
@@ -140,26 +141,20 @@ func (s *session) countAwaited(by map[dedup.Key]int) {
 	}
 }
 
-// tell calls f for each partition that the producer has stamped batches for in session s.
-func (p *producer) tell(s *session, f func(line, ProducerState)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for to, l := range p.lanes {
-		if l.by != s.link {
-			continue
-		}
-		w := ProducerState{Stored: min(l.stored, dedup.MaxInFlight), Used: s.proxy.at(l.used)}
-		if l.busy && !p.spoiled.Load() { // otherwise its outcome may stay unknown
+// tell calls f for each partition that a producer has stamped batches for in this session.
+func (s *session) tell(p *lanes.Producer, f func(line, ProducerState)) {
+	p.Look(s.link, func(v lanes.View) {
+		w, how := ProducerState{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.proxy.at(v.Used)}, byStamp
+		if v.InFlight {
 			w.InFlight = 1
 		}
-		if w.Stored+w.InFlight > 0 {
-			how := byStamp
-			if l.keyed {
-				how = byKey
-			}
-			f(line{s.owner(), to.Topic, to.Index, how}, w)
+		if v.Keyed {
+			how = byKey
 		}
-	}
+		if w.Stored+w.InFlight > 0 {
+			f(line{s.owner(), v.Topic, v.Index, how}, w)
+		}
+	})
 }
 
 // at returns the time that the coarse clock has shown as seconds.

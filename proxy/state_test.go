@@ -84,7 +84,7 @@ func TestStampsOfOthersAreNotTold(t *testing.T) {
 			t.Errorf("told is %+v", s)
 		}
 	}
-	expect(t, "producer ids that are free", len(r.producers.free), 0) // the second has the first one's
+	expect(t, "producer ids that are free", len(r.producers.Sizes()), 0) // the second has the first one's
 	eventually(t, "the first is forgotten", func() bool { all, _ := r.ProducerStates(); return len(all) == 1 })
 }
 

@@ -166,10 +166,8 @@ func TestMissingTopic(t *testing.T) {
 	}
 	c.conn.Close()
 	eventually(t, "its session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
-	r.producers.mu.Lock()
-	defer r.producers.mu.Unlock()
-	if n := len(r.producers.free[0].lanes); len(r.producers.free) != 1 || n > 3 {
-		t.Errorf("%d producer ids are free, and one of them has lanes for %d partitions", len(r.producers.free), n)
+	if sizes := r.producers.Sizes(); len(sizes) != 1 || sizes[0] > 3 {
+		t.Errorf("the free producer ids have lanes for %v partitions", sizes)
 	}
 }
 

@@ -1,0 +1,25 @@
+package lanes
+
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// A partition's first batch is refused, so its lane is removed. The next batch is stored. Its
+// slot must not be given out again, since the broker would drop the second batch in it.
+func TestLaneAfterARefusedFirstBatch(t *testing.T) {
+	p := New(7, 0, new(Need), 0)
+	send := func(partition int32, stored bool) (first int32) {
+		turn, slot, ok := p.Take(topics.Partition{Index: partition}, 0, 0, false)
+		if !ok {
+			t.Fatal("no lane is free")
+		}
+		turn.Records = 1
+		turn.Free(stored)
+		return slot.First
+	}
+	if got := [...]int32{send(0, false), send(0, true), send(1, true), send(0, true)}; got != [...]int32{0, 0, 0, 1} {
+		t.Errorf("the sequences are %v", got)
+	}
+}
