@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // answers is the half of a session that reads the broker's answers. Its fields are used by its
@@ -228,14 +229,14 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 			reworded, code, offset = true, b.answer.ErrorCode, b.answer.BaseOffset
 		}
 		if code != codeNone {
-			s.proxy.stats.Clients.failed(s.name(), code)
+			s.proxy.stats.Clients.Failed(s.name(), code)
 		} else if p.resent && b.fate != fateUntracked {
 			s.proxy.stats.Rescued.Add(1)
-			s.noteStopped(SentAgain, told.Topic, told.TopicID, told.Index, offset)
+			s.noteStopped(stats.SentAgain, told.Topic, told.TopicID, told.Index, offset)
 		} else if b.retry {
 			s.proxy.stats.Confirmed.Add(1)
-			s.proxy.stats.Clients.retried(s.name())
-			s.noteStopped(Answered, told.Topic, told.TopicID, told.Index, offset)
+			s.proxy.stats.Clients.Retried(s.name())
+			s.noteStopped(stats.Answered, told.Topic, told.TopicID, told.Index, offset)
 		}
 	}
 	for i := range p.batches {

@@ -32,7 +32,7 @@ func TestRetryThatTheBrokerForgot(t *testing.T) {
 	}
 	expect(t, "log end", c.end(0), 3)
 	expect(t, "retries that are counted", r.Stats().Confirmed.Load(), 3)
-	expect(t, "duplicates on the status page", len(r.Stopped()), 3)
+	expect(t, "duplicates on the status page", len(r.Stats().Stopped.Last()), 3)
 }
 
 // Much has been written to the partition within a minute. Oncegate knows where the batch is,

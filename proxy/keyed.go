@@ -338,7 +338,7 @@ func (s *requests) sendKeyed(p *pending, kb *keyed) (rest []byte, err error) {
 		rest = some
 		s.countLeftOut(kb, left)
 		s.proxy.stats.PartlyLeftOut.Add(1)
-		s.proxy.stats.Clients.retried(s.name())
+		s.proxy.stats.Clients.Retried(s.name())
 	}
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}

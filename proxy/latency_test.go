@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // The time that Oncegate adds is counted, for one request in timedEach. The broker's time is
@@ -56,19 +58,6 @@ func TestWaitingIsAddedLatency(t *testing.T) {
 	if count, sum, _ := r.Stats().Added.Read(); count != 2 || sum < slow/2 {
 		t.Errorf("%v were added to %d requests, of which one waited for %v", sum, count, slow)
 	}
-}
-
-func TestLatencyBuckets(t *testing.T) {
-	var l Latencies
-	for _, d := range []time.Duration{0, LatencyBounds[0], LatencyBounds[0] + 1, time.Hour} {
-		l.observe(d)
-	}
-	count, sum, upTo := l.Read()
-	expect(t, "count", count, 4)
-	expect(t, "sum", sum, 2*LatencyBounds[0]+1+time.Hour)
-	expect(t, "up to the first bound", upTo[0], 2)
-	expect(t, "up to the last bound", upTo[len(upTo)-1], 3)
-	expect(t, "allocations", testing.AllocsPerRun(100, func() { l.observe(time.Millisecond) }), 0)
 }
 
 // InFlight and Budget report the batches in flight and their memory.
@@ -134,11 +123,11 @@ func TestRetriesAndErrorsByClient(t *testing.T) {
 		// Oncegate forwards it, and the broker refuses it: the batch before it is not stored.
 		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 2, count: 1}))
 	}
-	got := make(map[string]ClientCounts)
-	r.Stats().Clients.Each(func(id string, counts ClientCounts) { got[id] = counts })
-	one := ClientCounts{Retries: 1, Errors: map[int16]uint64{19: 1, 45: 1}}
-	two := ClientCounts{Retries: 2, Errors: map[int16]uint64{19: 2, 45: 2}}
-	expect(t, "counts", got, map[string]ClientCounts{"bad\uFFFD": one, "one too many": one, OtherClients: two})
+	got := make(map[string]stats.ClientCounts)
+	r.Stats().Clients.Each(func(id string, counts stats.ClientCounts) { got[id] = counts })
+	one := stats.ClientCounts{Retries: 1, Errors: map[int16]uint64{19: 1, 45: 1}}
+	two := stats.ClientCounts{Retries: 2, Errors: map[int16]uint64{19: 2, 45: 2}}
+	expect(t, "counts", got, map[string]stats.ClientCounts{"bad\uFFFD": one, "one too many": one, stats.OtherClients: two})
 }
 
 // A retry that only the broker recognises is counted as one. A stamped batch is not.
@@ -159,8 +148,8 @@ func TestBrokersDuplicateIsARetry(t *testing.T) {
 	c.produce(produceRequest(9, -1, plain(1, "abc", 1000)))
 	expect(t, "stamped", r.Stats().Stamped.Load(), 1)
 	expect(t, "as they came", r.Stats().Forwarded.Load(), 1)
-	r.Stats().Clients.Each(func(id string, counts ClientCounts) {
-		expect(t, "counts of "+id, counts, ClientCounts{Retries: 1, Errors: map[int16]uint64{}})
+	r.Stats().Clients.Each(func(id string, counts stats.ClientCounts) {
+		expect(t, "counts of "+id, counts, stats.ClientCounts{Retries: 1, Errors: map[int16]uint64{}})
 	})
 }
 

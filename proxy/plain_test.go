@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // hangUp sends batches and closes the client's connection before they are answered. It returns
@@ -69,7 +70,7 @@ func TestUnansweredRetry(t *testing.T) {
 			expect(t, "retry", c.produce(produceRequest(9, 1, again)), []answerOf{{0, 0, 0}})
 			expect(t, "log end", c.end(0), 2)
 			expect(t, "records left out", r.Stats().RecordsLeftOut.Load(), 2)
-			r.Stats().Clients.Each(func(_ string, c ClientCounts) { expect(t, "retries", c.Retries, 1) })
+			r.Stats().Clients.Each(func(_ string, c stats.ClientCounts) { expect(t, "retries", c.Retries, 1) })
 			expect(t, "the same once more", c.produce(produceRequest(9, 1, again)), []answerOf{{0, 0, 2}})
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
@@ -341,15 +342,15 @@ func failure(code int16) wire.PartitionAnswer {
 func (s *requests) count(b *batch, part *wire.ProducePartition) {
 	if code := b.answer.ErrorCode; code != codeNone {
 		s.proxy.stats.Refused.Add(1)
-		s.proxy.stats.Clients.failed(s.name(), code)
+		s.proxy.stats.Clients.Failed(s.name(), code)
 		return
 	}
 	s.proxy.stats.Duplicates.Add(1)
 	s.proxy.stats.BytesSaved.Add(uint64(part.End - part.Start))
-	s.proxy.stats.Clients.retried(s.name())
-	how := LeftOut
+	s.proxy.stats.Clients.Retried(s.name())
+	how := stats.LeftOut
 	if b.tracked.Link != 0 {
-		how = Answered
+		how = stats.Answered
 	}
 	s.noteStopped(how, part.Topic, part.TopicID, part.Index, b.answer.BaseOffset)
 }
@@ -379,20 +380,20 @@ func (s *requests) countForwarded(p *pending) {
 		how = s.unstamped()
 	}
 	s.notePassing(how)
-	stats := &s.proxy.stats
+	counters := &s.proxy.stats
 	if p.waited {
-		stats.Waited.Add(asTheyCame)
+		counters.Waited.Add(asTheyCame)
 	} else if asTheyCame > 0 {
-		stats.Forwarded.Add(asTheyCame)
+		counters.Forwarded.Add(asTheyCame)
 	}
 	if stamped > 0 {
-		stats.Stamped.Add(stamped)
+		counters.Stamped.Add(stamped)
 	}
 	if protectedRecords > 0 {
-		stats.RecordsProtected.Add(protectedRecords)
+		counters.RecordsProtected.Add(protectedRecords)
 	}
 	if unprotected > 0 {
-		stats.Unprotected.Add(unprotected)
+		counters.Unprotected.Add(unprotected)
 	}
 }
 

@@ -32,6 +32,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
 	"github.com/oncegate/oncegate/proxy/writers"
@@ -77,7 +78,7 @@ type Config struct {
 	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
 
 	// ClientIDs is the number of client ids for which retries and errors are counted
-	// separately. Others are counted as OtherClients.
+	// separately. Others are counted as stats.OtherClients.
 	ClientIDs int
 
 	Log *zap.Logger
@@ -102,7 +103,7 @@ type Proxy struct {
 	idle      *cold.Cache
 	topics    atomic.Pointer[topics.Table] // of the cluster that was reached last
 	listeners *listeners
-	stats     Stats
+	stats     stats.Counters
 
 	reuseLogged     onceEach
 	changedLogged   onceEach // by a hash of the client id
@@ -126,7 +127,6 @@ type Proxy struct {
 	serving  sync.WaitGroup // sessions
 	ticking  sync.WaitGroup
 	endings  sync.WaitGroup // clients' ends that are being noted
-	stopped  stopped
 	departed departed
 	nextLink atomic.Uint64
 	links    sync.Map // dedup.Link → *session
@@ -177,7 +177,7 @@ func Start(cfg Config) (*Proxy, error) {
 		idle.Close()
 		return nil, err
 	}
-	p.stats.Clients.limit = cfg.ClientIDs
+	p.stats.Clients.Limit = cfg.ClientIDs
 	if p.listeners, err = newListeners(p); err != nil {
 		p.keys.close()
 		p.ends.Close()

@@ -377,3 +377,13 @@ var (
 	errRefused   = errors.New("the client could not log in")
 	errOvertaken = errors.New("the client has come back on another connection")
 )
+
+// longestClientID is the length up to which a client id is kept as it is, in bytes. The
+// protocol allows 32 KiB.
+const longestClientID = 256
+
+// shorten returns the name that stands for a longer client id: its beginning, and a digest.
+func shorten(clientID []byte) []byte {
+	digest := sha256.Sum256(clientID)
+	return fmt.Appendf(nil, "%s…%x", clientID[:longestClientID-len("…")-2*len(digest)], digest)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // leaveOut looks for records of batch i that are a retry of open copies. If it finds some, it
@@ -215,9 +216,9 @@ func (s *requests) answerClaims(p *pending, i int, claims []stamp.Claim, digests
 	}
 	st.Records = left
 	s.proxy.stats.PartlyLeftOut.Add(1)
-	s.proxy.stats.Clients.retried(s.name())
+	s.proxy.stats.Clients.Retried(s.name())
 	part := &s.produce.Partitions[i]
-	s.noteStopped(LeftOut, part.Topic, part.TopicID, part.Index, unknownOffset)
+	s.noteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, unknownOffset)
 	decoded, err := records.Decode(s.produce.Records(p.request[frame.LengthPrefix:], i))
 	if err != nil {
 		return nil, err

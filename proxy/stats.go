@@ -2,49 +2,21 @@ package proxy
 
 import (
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// Stats counts what a proxy does. All counters may be read at any time.
-type Stats struct {
-	// Each batch is counted by exactly one of the first six.
-	Forwarded          atomic.Uint64 // batches sent upstream at once and unchanged; sending again is not counted
-	Waited             atomic.Uint64 // batches sent upstream unchanged, after waiting for another one
-	Stamped            atomic.Uint64 // batches sent upstream with a producer id of Oncegate's own
-	Unprotected        atomic.Uint64 // batches without any promise: acks=0, or no producer id available
-	Duplicates         atomic.Uint64 // retries that Oncegate answered with the original's result
-	Refused            atomic.Uint64 // batches answered by Oncegate with an error
-	RecordsProtected   atomic.Uint64 // records in the batches of Forwarded, Waited and Stamped
-	Waits              atomic.Uint64 // times that a request waited for another batch
-	Reused             atomic.Uint64 // batches with the sequences of a stored one but another CRC
-	AcksRaised         atomic.Uint64 // requests with a producer id whose acks were raised from 1 to all
-	BytesSaved         atomic.Uint64 // bytes of batches that did not have to go upstream again
-	Reconnects         atomic.Uint64 // upstream connections that broke with unanswered requests
-	Resent             atomic.Uint64 // requests that were sent again after that
-	GaveUp             atomic.Uint64 // times that Oncegate gave up sending again
-	BudgetWaits        atomic.Uint64 // times that a client was not read because there was no memory
-	BadFrames          atomic.Uint64 // client connections closed because of what the client sent
-	PartlyLeftOut      atomic.Uint64 // batches without a producer id that were forwarded without their stored records
-	Confirmed          atomic.Uint64 // known retries that were forwarded, and got a success
-	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their answer was lost
-	RecordsLeftOut     atomic.Uint64 // records without a producer id that were left out because they were stored already
-	KeysLeftOut        atomic.Uint64 // records that were left out because their keys were stored already
-	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's
-	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
-	OtherValues        atomic.Uint64 // stored records whose record key had another value before
-	Keyless            atomic.Uint64 // records without a key, on topics whose records have keys
-	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down or their slot could not be read
-	Connections        atomic.Int64  // client connections open now
-	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit
-	Clients            ClientStats   // retries and errors by client id
-	Added              Latencies     // the time that Oncegate adds to Produce requests; a sample of them
-}
-
 // Stats returns the counters of p.
-func (p *Proxy) Stats() *Stats { return &p.stats }
+func (p *Proxy) Stats() *stats.Counters { return &p.stats }
+
+// noteStopped remembers that a duplicate of a session's client was stopped.
+func (s *session) noteStopped(how stats.How, topic []byte, id [16]byte, partition int32, offset int64) {
+	name := s.topics.NameOf(s.topics.Known(topic, id))
+	s.proxy.stats.Stopped.Add(stats.Stopped{At: time.Now(), Client: s.name(), Topic: name, Partition: partition, Offset: offset, How: how})
+}
 
 // onceEach remembers the producers for which a message was logged.
 type onceEach struct {

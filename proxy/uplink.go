@@ -348,7 +348,7 @@ func (s *answers) answerAll(code int16) {
 			if p.batches[i].own {
 				return p.batches[i].answer
 			}
-			s.proxy.stats.Clients.failed(s.name(), code)
+			s.proxy.stats.Clients.Failed(s.name(), code)
 			return failure(code)
 		})
 		frame.SetLength(answer)

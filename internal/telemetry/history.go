@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 const (
@@ -16,10 +16,10 @@ const (
 type sample struct {
 	stopped, protected uint64
 	timed              uint64                           // Produce requests whose latency was taken
-	upTo               [len(proxy.LatencyBounds)]uint64 // of these, how many were within each bound
+	upTo               [len(stats.LatencyBounds)]uint64 // of these, how many were within each bound
 }
 
-func take(s *proxy.Stats) (now sample) {
+func take(s *stats.Counters) (now sample) {
 	now.stopped = s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Confirmed.Load() + s.Rescued.Load()
 	now.protected = s.RecordsProtected.Load()
 	now.timed, _, now.upTo = s.Added.Read()
@@ -68,7 +68,7 @@ func (h *history) read(now sample) (History, *Latency) {
 func quantile(q float64, before, after *sample) float64 {
 	rank := q * float64(after.timed-before.timed)
 	low, below := 0.0, 0.0
-	for i, bound := range proxy.LatencyBounds {
+	for i, bound := range stats.LatencyBounds {
 		n := float64(after.upTo[i] - before.upTo[i])
 		if n >= rank && n > below {
 			return low + (bound.Seconds()-low)*(rank-below)/(n-below)

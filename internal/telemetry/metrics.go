@@ -7,6 +7,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // metric is one metric, and how it is read. The table in docs/metrics.md is generated from
@@ -36,7 +37,7 @@ type say func(v float64, labels ...string)
 type reading struct {
 	version            string
 	upstream           error
-	stats              *proxy.Stats
+	stats              *stats.Counters
 	windows            dedup.Stats
 	openCopies         int
 	inFlight           int
@@ -82,14 +83,14 @@ var metrics = []metric{
 		name: "retries_total", kind: counter, labels: []string{"client_id"},
 		help: "Batches that Oncegate or the broker recognised as retries, whole or in part.",
 		values: func(r *reading, say say) {
-			r.stats.Clients.Each(func(id string, c proxy.ClientCounts) { say(float64(c.Retries), id) })
+			r.stats.Clients.Each(func(id string, c stats.ClientCounts) { say(float64(c.Retries), id) })
 		},
 	},
 	{
 		name: "errors_total", kind: counter, labels: []string{"client_id", "code"},
 		help: "Batches whose client got an error, from the broker or from Oncegate, by the error's name in the Kafka protocol.",
 		values: func(r *reading, say say) {
-			r.stats.Clients.Each(func(id string, c proxy.ClientCounts) {
+			r.stats.Clients.Each(func(id string, c stats.ClientCounts) {
 				for name, n := range byName(c.Errors) {
 					say(float64(n), id, name)
 				}
@@ -107,7 +108,7 @@ var metrics = []metric{
 		distribution: func(r *reading) (uint64, float64, map[float64]uint64) {
 			count, sum, upTo := r.stats.Added.Read()
 			buckets := make(map[float64]uint64)
-			for i, bound := range proxy.LatencyBounds {
+			for i, bound := range stats.LatencyBounds {
 				buckets[bound.Seconds()] = upTo[i]
 			}
 			return count, sum.Seconds(), buckets

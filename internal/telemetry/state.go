@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // State is the answer to GET /api/state, and the content of each event of GET /api/events.
@@ -107,7 +108,7 @@ type Broker struct {
 
 var (
 	promises = map[proxy.Promise]string{proxy.StoredOnce: "once", proxy.RetryOnce: "retry_once", proxy.KafkasOwn: "kafka", proxy.Nothing: "none"}
-	hows     = map[proxy.How]string{proxy.Answered: "answered", proxy.LeftOut: "left_out", proxy.SentAgain: "sent_again"}
+	hows     = map[stats.How]string{stats.Answered: "answered", stats.LeftOut: "left_out", stats.SentAgain: "sent_again"}
 )
 
 // question says which producers are wanted, and in which order.

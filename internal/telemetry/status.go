@@ -110,7 +110,7 @@ func (s *status) state(q question) *State {
 	t.Totals.RetriesAnswered = t.Totals.DuplicatesStopped - min(t.Totals.SentAgain, t.Totals.DuplicatesStopped)
 	t.History, t.Totals.Latency = s.history.read(now)
 	t.Producers, t.Matching = q.answer(all)
-	for _, one := range s.proxy.Stopped() {
+	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{one.At, one.Client, one.Topic, one.Partition, one.Offset, hows[one.How]})
 	}
 	if k := s.proxy.KeyStats(); k.Rules != 0 {

@@ -1,8 +1,6 @@
-package proxy
+package stats
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"maps"
 	"strings"
 	"sync"
@@ -11,9 +9,9 @@ import (
 // OtherClients is the name under which all client ids beyond the limit are counted.
 const OtherClients = "other"
 
-// ClientStats counts retries and errors by client id. A client without either takes no memory.
-type ClientStats struct {
-	limit int // how many client ids are counted separately
+// Clients counts retries and errors by client id. A client without either takes no memory.
+type Clients struct {
+	Limit int // how many client ids are counted separately; set before the first use
 
 	mu    sync.Mutex
 	known map[string]*ClientCounts
@@ -25,21 +23,11 @@ type ClientCounts struct {
 	Errors  map[int16]uint64 // batches by the error code that the client got
 }
 
-// longestClientID is the length up to which a client id is kept as it is, in bytes. The
-// protocol allows 32 KiB.
-const longestClientID = 256
-
-// shorten returns the name that stands for a longer client id: its beginning, and a digest.
-func shorten(clientID []byte) []byte {
-	digest := sha256.Sum256(clientID)
-	return fmt.Appendf(nil, "%s…%x", clientID[:longestClientID-len("…")-2*len(digest)], digest)
-}
-
 // of returns the counts of a client id; mu is held.
-func (c *ClientStats) of(clientID string) *ClientCounts {
-	clientID = strings.ToValidUTF8(clientID[:min(len(clientID), longestClientID)], "\uFFFD")
+func (c *Clients) of(clientID string) *ClientCounts {
+	clientID = strings.ToValidUTF8(clientID, "\uFFFD")
 	counts := c.known[clientID]
-	if counts == nil && len(c.known) >= c.limit {
+	if counts == nil && len(c.known) >= c.Limit {
 		clientID = OtherClients
 		counts = c.known[clientID]
 	}
@@ -53,20 +41,22 @@ func (c *ClientStats) of(clientID string) *ClientCounts {
 	return counts
 }
 
-func (c *ClientStats) retried(clientID string) {
+// Retried counts a batch that was recognised as a retry.
+func (c *Clients) Retried(clientID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.of(clientID).Retries++
 }
 
-func (c *ClientStats) failed(clientID string, code int16) {
+// Failed counts a batch for which the client got an error.
+func (c *Clients) Failed(clientID string, code int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.of(clientID).Errors[code]++
 }
 
 // Each calls f for every client id with a copy of its counts.
-func (c *ClientStats) Each(f func(clientID string, counts ClientCounts)) {
+func (c *Clients) Each(f func(clientID string, counts ClientCounts)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for clientID, counts := range c.known {

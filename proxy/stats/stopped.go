@@ -1,4 +1,4 @@
-package proxy
+package stats
 
 import (
 	"slices"
@@ -28,24 +28,22 @@ const (
 // mostStopped is how many duplicates are remembered.
 const mostStopped = 8
 
-// stopped remembers the last duplicates, the newest first. Only a retry takes its lock.
-type stopped struct {
+// Recent remembers the last duplicates, the newest first. Only a retry takes its lock.
+type Recent struct {
 	mu   sync.Mutex
 	last []Stopped
 }
 
-// noteStopped remembers that a duplicate of a session's client was stopped.
-func (s *session) noteStopped(how How, topic []byte, id [16]byte, partition int32, offset int64) {
-	name := s.topics.NameOf(s.topics.Known(topic, id))
-	all := &s.proxy.stopped
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.last = slices.Insert(all.last[:min(len(all.last), mostStopped-1)], 0, Stopped{time.Now(), s.name(), name, partition, offset, how})
+// Add remembers a duplicate.
+func (r *Recent) Add(one Stopped) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last = slices.Insert(r.last[:min(len(r.last), mostStopped-1)], 0, one)
 }
 
-// Stopped returns the last duplicates that were stopped, the newest first.
-func (p *Proxy) Stopped() []Stopped {
-	p.stopped.mu.Lock()
-	defer p.stopped.mu.Unlock()
-	return slices.Clone(p.stopped.last)
+// Last returns the duplicates that are remembered.
+func (r *Recent) Last() []Stopped {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.last)
 }
