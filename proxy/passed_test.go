@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
@@ -325,25 +324,4 @@ func TestLongUser(t *testing.T) {
 		t.Errorf("%d bytes are kept", kept)
 	}
 	c.mustBeClosed()
-}
-
-func TestUserOfToken(t *testing.T) {
-	claims := func(text string) string {
-		return "n,,\x01auth=Bearer e30." + base64.RawURLEncoding.EncodeToString([]byte(text)) + ".\x01\x01"
-	}
-	for _, c := range []struct{ mechanism, token, user string }{
-		{"PLAIN", "\x00alice\x00apple", "alice"},
-		{"PLAIN", "alice", ""},
-		{"SCRAM-SHA-512", "n,,n=alice,r=n=bob", "alice"},
-		{"SCRAM-SHA-256", "n,a=bob,n=alice,r=1", "alice"},
-		{"SCRAM-SHA-256", "c=biws,r=1,p=2", ""},
-		{"OAUTHBEARER", claims(`{"iss":"https://idp","sub":"alice","exp":7}`), "https://idp alice"},
-		{"OAUTHBEARER", "n,,\x01note=" + claims(`{"sub":"alice"}`)[4:] + claims(`{"sub":"bob"}`)[4:], " bob"},
-		{"OAUTHBEARER", claims(`{"sub":"alice"}`) + claims(`{"sub":"bob"}`)[4:], " bob"},
-		{"OAUTHBEARER", claims(`{"exp":7}`), ""},
-		{"OAUTHBEARER", "n,,\x01auth=Bearer opaque\x01\x01", ""},
-		{"GSSAPI", "\x60\x00alice", ""},
-	} {
-		expect(t, fmt.Sprintf("%s %q", c.mechanism, c.token), userOf(c.mechanism, []byte(c.token)), c.user)
-	}
 }

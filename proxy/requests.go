@@ -22,9 +22,9 @@ type requests struct {
 	in      *frame.Reader
 	produce wire.Produce
 
-	login  *login  // nil if the client need not log in, or has done so
-	tokens *tokens // set after a SaslHandshake of version 0
-	user   string  // the user that the client has logged in as, or its certificate's subject
+	login  *login       // nil if the client need not log in, or has done so
+	tokens *wire.Tokens // set after a SaslHandshake of version 0
+	user   string       // the user that the client has logged in as, or its certificate's subject
 
 	mechanism  string // of a login that is passed on
 	identified bool   // see identify
@@ -53,7 +53,7 @@ func (s *requests) read() error {
 		if err != nil {
 			return err
 		}
-		token := s.tokens != nil && s.tokens.due(size)
+		token := s.tokens != nil && s.tokens.Due(size)
 		if err := s.checkSize(size, token); err != nil {
 			return err
 		}

@@ -59,7 +59,7 @@ func (s *requests) identify(token []byte) {
 	if s.identified || len(token) > largestToken { // the broker will refuse it
 		return
 	}
-	user := userOf(s.mechanism, token)
+	user := wire.UserOf(s.mechanism, token)
 	if len(user) > longestClientID {
 		user = string(shorten([]byte(user))) // it is remembered, though the broker may not know it
 	}
