@@ -30,6 +30,7 @@ var allowed = map[string][]string{
 	"proxy/writers":        {"dedup", "proxy/topics"},
 	"proxy/lanes":          {"dedup", "dedup/stamp", "proxy/topics"},
 	"proxy/stats":          {},
+	"proxy/keyed":          {"dedup/keys", "upstream", "proxy/outcome", "proxy/topics", "internal/wire", "internal/records", "internal/journal", "internal/keystore"},
 	"internal/peer":        {},
 	"internal/redirect":    {},
 	"internal/wire":        {},
@@ -41,13 +42,13 @@ var allowed = map[string][]string{
 	"internal/check":       {"internal/wire", "upstream"},
 	"internal/credentials": {"internal/certs"},
 	"dedup/cold":           {"dedup"},
-	"proxy":                {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "proxy/outcome", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/credentials", "internal/peer"},
+	"proxy":                {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/credentials", "internal/peer"},
 	"internal/journal":     {"dedup/stamp", "dedup/keys", "proxy/frame", "internal/wire"},
 	"proxy/outcome":        {"dedup/stamp", "upstream", "proxy/frame", "internal/wire", "internal/records", "internal/journal"},
 	"internal/records":     {"dedup/stamp", "dedup/keys", "internal/wire"},
 	"internal/limit":       {},
 	"internal/keystore":    {"dedup/keys", "internal/certs"},
-	"internal/telemetry":   {"proxy", "proxy/stats", "upstream", "dedup", "dedup/cold", "internal/limit"},
+	"internal/telemetry":   {"proxy", "proxy/keyed", "proxy/stats", "upstream", "dedup", "dedup/cold", "internal/limit"},
 	"internal/inject":      {"internal/config", "internal/limit"},
 }
 

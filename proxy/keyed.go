@@ -15,32 +15,10 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
-// keyed is a batch of a topic whose records have keys.
-type keyed struct {
-	i         int // its index in the request
-	topic     string
-	rule      *KeyRule
-	id        [16]byte // of the topic
-	identity  records.Identity
-	records   []keys.Record
-	values    []keys.Record // see countOtherValues; nil unless the rule is about record keys
-	timestamp int64         // the newest of its records
-	looked    bool          // the next four are set
-	claimed   bool          // keys are pending in the slot mine, in the shared store
-	mine      keys.Slot     // a new slot for the batch
-	at        int64         // when its keys were looked up, in milliseconds
-	table     *keys.Table   // knows what is known of them
-	verdict   keys.Verdict
-	blind     bool // one of its slots could not be read
-	// The client's own stamp. producer.ID is −1 if it has none.
-	producer    keys.Producer
-	epoch       int16
-	first, last int32
-}
-
-// storeByKey handles the batches of topics that have a KeyRule. It leaves out the records whose
+// storeByKey handles the batches of topics that have a keyed.Rule. It leaves out the records whose
 // keys are stored. The others get a producer id of Oncegate's, also if the client has one. So a
 // retry can be written into the same slot later, whoever sends it.
 func (s *requests) storeByKey(p *pending) error {
@@ -48,7 +26,7 @@ func (s *requests) storeByKey(p *pending) error {
 	if k == nil {
 		return nil
 	}
-	var all []*keyed
+	var all []*keyed.Batch
 	for i := range s.produce.Partitions {
 		part := &s.produce.Partitions[i]
 		if part.Problem != wire.BatchOK || part.Batch.Control() {
@@ -56,11 +34,11 @@ func (s *requests) storeByKey(p *pending) error {
 		}
 		if code := s.learnName(part); code != codeNone {
 			p.batches[i].answerLocally(failure(code))
-			s.checkOrder(i, &keyed{}) // the topic may have a rule; then those behind it must fail as well
+			s.checkOrder(i, &keyed.Batch{}) // the topic may have a rule; then those behind it must fail as well
 			continue
 		}
 		rule := s.ruleAtStart(part, s.keyRule(part.Topic, part.TopicID))
-		if !rule.enforced() {
+		if !rule.Enforced() {
 			continue
 		}
 		topic := s.topics.Name(part.Topic, part.TopicID)
@@ -72,9 +50,9 @@ func (s *requests) storeByKey(p *pending) error {
 			s.proxy.stats.Keyless.Add(uint64(part.Batch.RecordCount))
 			continue
 		}
-		if k.isUnread(topic) {
+		if k.IsUnread(topic) {
 			p.batches[i].answerLocally(failure(codeNotEnoughReplicas))
-			s.checkOrder(i, &keyed{rule: rule})
+			s.checkOrder(i, &keyed.Batch{Rule: rule})
 			continue
 		}
 		p.haveStamps()
@@ -96,14 +74,14 @@ func (s *requests) storeByKey(p *pending) error {
 	var shorter map[int][]byte
 	for _, kb := range all {
 		rest, err := s.storeBatch(p, kb)
-		if err := s.decided(p, kb.i, kb.rule, err); err != nil {
+		if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
 			return err
 		}
 		if rest != nil {
 			if shorter == nil {
 				shorter = make(map[int][]byte)
 			}
-			shorter[kb.i] = rest
+			shorter[kb.Index] = rest
 		}
 	}
 	if shorter == nil {
@@ -126,7 +104,7 @@ func (s *requests) memoryForKeys() (need int64) {
 		part := &s.produce.Partitions[i]
 		if part.TopicIndex != of {
 			unnamed := len(part.Topic) == 0 && s.topics.Name(nil, part.TopicID) == ""
-			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).enforced(), part.TopicIndex
+			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).Enforced(), part.TopicIndex
 		}
 		if n := part.Batch.RecordCount; mayHaveKeys && part.Problem == wire.BatchOK && n <= records.MaxRecords {
 			need += int64(n) * keyedRecordBytes
@@ -137,7 +115,7 @@ func (s *requests) memoryForKeys() (need int64) {
 
 // decided is called after a step of the decision on batch i. If the step has failed, the client
 // gets a retriable error for the batch.
-func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {
+func (s *requests) decided(p *pending, i int, rule *keyed.Rule, err error) error {
 	if err != nil {
 		if s.ctx.Err() != nil {
 			return err
@@ -152,7 +130,7 @@ func (s *requests) decided(p *pending, i int, rule *KeyRule, err error) error {
 		p.batches[i].answerLocally(failure(code))
 	}
 	if b := &p.batches[i]; b.fate == fateLocal && b.answer.ErrorCode != codeNone {
-		s.checkOrder(i, &keyed{rule: rule}) // so that those behind it fail as well, even if it was the producer's first
+		s.checkOrder(i, &keyed.Batch{Rule: rule}) // so that those behind it fail as well, even if it was the producer's first
 	}
 	return nil
 }
@@ -175,7 +153,7 @@ func (s *requests) learnName(part *wire.ProducePartition) (code int16) {
 
 // openBatch reads the keys of batch i, and waits until it is the batch's turn. It returns nil if
 // the batch needs no slot of its own.
-func (s *requests) openBatch(p *pending, i int, topic string, rule *KeyRule) (*keyed, error) {
+func (s *requests) openBatch(p *pending, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	kb, err := s.readKeys(p, i, topic, rule)
 	if kb == nil || err != nil {
 		return nil, err
@@ -192,23 +170,23 @@ func (s *requests) openBatch(p *pending, i int, topic string, rule *KeyRule) (*k
 
 // storeBatch decides on a batch. If only some of its records have to be written, it returns a
 // batch of them. If it leaves the batch as it is, others decide on it.
-func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
-	k, part, b, st, topic := s.proxy.keys, &s.produce.Partitions[kb.i], &p.batches[kb.i], &p.stamps[kb.i], kb.topic
+func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err error) {
+	k, part, b, st, topic := s.proxy.keys, &s.produce.Partitions[kb.Index], &p.batches[kb.Index], &p.stamps[kb.Index], kb.Topic
 	ctx, cancel := context.WithTimeout(s.ctx, s.proxy.cfg.GiveUp)
 	defer cancel()
 	for sure := false; ; {
-		if !kb.looked {
+		if !kb.Looked {
 			err := s.look(p, kb)
 			if err == errUnstampable {
 				s.noteKeyless(topic, "the brokers give Oncegate no producer ids")
-				k.forget(kb) // the broker checks the client's own sequences
+				k.Forget(kb) // the broker checks the client's own sequences
 				return nil, nil
 			}
 			if err != nil {
 				return nil, err
 			}
 		}
-		if !sure && k.knows(kb) {
+		if !sure && k.Knows(kb) {
 			// A batch of nothing but known records never reaches a broker. So nobody else would
 			// notice that the topic was deleted and created again.
 			s.flush()
@@ -216,27 +194,27 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 				return nil, err
 			}
 			switch now := s.topics.ID([]byte(topic), [16]byte{}); {
-			case now == kb.id:
+			case now == kb.ID:
 				sure = true
-			case part.TopicID == kb.id: // the client means the old topic, and the broker will tell it
+			case part.TopicID == kb.ID: // the client means the old topic, and the broker will tell it
 				st.leave()
 				return nil, nil
 			default:
 				st.leave()
-				if kb, err = s.openBatch(p, kb.i, topic, kb.rule); kb == nil || err != nil {
+				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
 				continue
 			}
 		}
-		kb.verdict = k.submit(kb, s.isForgotten)
-		v := &kb.verdict
-		if v.Claim == nil || v.Claim.Slot != kb.mine || !v.Last {
+		kb.Verdict = k.Submit(kb, s.isForgotten)
+		v := &kb.Verdict
+		if v.Claim == nil || v.Claim.Slot != kb.Mine || !v.Last {
 			st.leave()
 		}
 		if v.Claim == nil {
-			k.stored(kb)
-			s.countLeftOut(kb, len(kb.records))
+			k.Stored(kb)
+			s.countLeftOut(kb, len(kb.Records))
 			a := failure(codeNone)
 			a.BaseOffset = v.Offset(part.Index, unknownOffset)
 			b.answerLocally(a)
@@ -254,22 +232,16 @@ func (s *requests) storeBatch(p *pending, kb *keyed) (rest []byte, err error) {
 		case code != codeNone:
 			return nil, sarama.KError(code)
 		}
-		kb.looked = k.Store != nil && kb.continues()
+		kb.Looked = k.Store != nil && kb.Continues()
 	}
-}
-
-// continues reports whether the batch's next turn needs no new claim in the shared store. If slots
-// can't be read, all old ones come first. Otherwise each turn would leave another one to be read.
-func (kb *keyed) continues() bool {
-	return kb.table.Continues(kb.records) || kb.blind && kb.table.Pending() > 0
 }
 
 // readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't
 // be used.
-func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*keyed, error) {
+func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed{i: i, topic: topic, rule: rule, timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), id: s.topics.ID(part.Topic, part.TopicID)}
-	if kb.id == [16]byte{} { // a topic that was created again would look like the old one
+	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), ID: s.topics.ID(part.Topic, part.TopicID)}
+	if kb.ID == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet
 			return nil, sarama.ErrUnknownTopicOrPartition
@@ -281,7 +253,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 	}
 	if rule.By == records.ByKey {
 		s.flush()
-		compacted, err := s.proxy.keys.compacts(kb.id, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
+		compacted, err := s.proxy.keys.Compacts(kb.ID, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
 		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 			if _, logged := s.proxy.deniedLogged.LoadOrStore(topic, true); !logged {
 				s.log().Error("producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic", zap.String("topic", topic))
@@ -295,7 +267,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 			return nil, nil
 		}
 	}
-	kb.identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.id[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
+	kb.Identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.ID[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
 	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
 		p.batches[i].answerLocally(failure(codeCorruptMessage))
@@ -311,15 +283,15 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 			return nil, nil
 		}
 		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
-		kb.records = make([]keys.Record, part.Batch.RecordCount)
+		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
 	if rule.By == records.ByKey {
-		kb.values = decoded.Values(kb.identity.Scope)
+		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
 	declared := 0
-	kb.records, declared = decoded.Keys(&kb.identity)
-	s.proxy.stats.Keyless.Add(uint64(len(kb.records) - declared))
+	kb.Records, declared = decoded.Keys(&kb.Identity)
+	s.proxy.stats.Keyless.Add(uint64(len(kb.Records) - declared))
 	if declared == 0 && part.Batch.ProducerID < 0 {
 		return nil, nil // it is stamped like others without a producer id
 	}
@@ -328,11 +300,11 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *KeyRule) (*ke
 
 // sendKeyed puts the records that have to be written into the slot of their claim, and makes
 // them a part of the client's request.
-func (s *requests) sendKeyed(p *pending, kb *keyed) (rest []byte, err error) {
-	v, st := &kb.verdict, &p.stamps[kb.i]
-	some := s.produce.Records(p.request[frame.LengthPrefix:], kb.i)
-	if left := len(kb.records) - len(v.Write); left > 0 {
-		if some, err = kb.toWrite(some); err != nil {
+func (s *requests) sendKeyed(p *pending, kb *keyed.Batch) (rest []byte, err error) {
+	v, st := &kb.Verdict, &p.stamps[kb.Index]
+	some := s.produce.Records(p.request[frame.LengthPrefix:], kb.Index)
+	if left := len(kb.Records) - len(v.Write); left > 0 {
+		if some, err = kb.ToWrite(some); err != nil {
 			return nil, err
 		}
 		rest = some
@@ -343,34 +315,17 @@ func (s *requests) sendKeyed(p *pending, kb *keyed) (rest []byte, err error) {
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 	st.seal(some, int32(len(v.Write)))
-	st.keyed, p.batches[kb.i].fate = kb, fateKeyed
+	st.keyed, p.batches[kb.Index].fate = kb, fateKeyed
 	return rest, nil
 }
 
 // countLeftOut counts the records of a batch that are left out.
-func (s *requests) countLeftOut(kb *keyed, n int) {
+func (s *requests) countLeftOut(kb *keyed.Batch, n int) {
 	s.proxy.stats.KeysLeftOut.Add(uint64(n))
-	changed := kb.verdict.Changed
+	changed := kb.Verdict.Changed
 	if s.proxy.stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.proxy.changedLogged.first(int64(xxhash.Sum64String(s.name()))) {
-		s.log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.topic), zap.Int("records", changed))
+		s.log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
 	}
-}
-
-// toWrite returns a batch of the records that the verdict says must be written. raw is the client's
-// batch. It is decoded again, since the memory budget has no room for decompressed records.
-func (kb *keyed) toWrite(raw []byte) ([]byte, error) {
-	decoded, err := records.Decode(raw)
-	if err != nil {
-		return nil, err
-	}
-	write := kb.verdict.Write
-	return decoded.Subset(func(i int) bool {
-		if len(write) == 0 || write[0] != i {
-			return false
-		}
-		write = write[1:]
-		return true
-	})
 }
 
 // hasKeys reports whether a batch of p has records with keys.

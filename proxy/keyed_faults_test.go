@@ -116,11 +116,8 @@ func TestPendingKeysAreForgotten(t *testing.T) {
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
 	expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 7)
 	c := r.claimOf(t)
-	for _, pending := range []int{2, 0} {
-		r.keys.mu.Lock()
-		r.keys.swept = time.Time{}
-		r.keys.mu.Unlock()
-		r.keys.sweep(0, 0)
+	for i, pending := range []int{2, 0} {
+		r.keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
 		expect(t, "pending keys", r.KeyStats().Pending, pending)
 		c.Used -= (time.Hour + time.Minute).Milliseconds()
 	}

@@ -64,11 +64,8 @@ func TestKeysAfterAPause(t *testing.T) {
 	r, doubt := newDoubtingRig(t)
 	r.insist(t, plain(0, "x", recent))
 	r.direct(t).produce(produceRequest(9, 1, plain(0, "others", recent)))
-	for range 2 {
-		r.keys.mu.Lock()
-		r.keys.swept = time.Time{}
-		r.keys.mu.Unlock()
-		r.keys.sweep(0, 0)
+	for i := range 2 {
+		r.keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
 	}
 	doubt(plain(0, "ab", recent))
 	expect(t, "where a search begins", r.claimOf(t).Slot.From, 7)

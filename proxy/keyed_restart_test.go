@@ -3,13 +3,10 @@ package proxy
 import (
 	"os"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
-
-	"github.com/oncegate/oncegate/dedup/keys"
 )
 
 // keysIn returns a change that notes keys in a directory.
@@ -59,28 +56,4 @@ func TestKeysSurviveKills(t *testing.T) {
 		expect(t, "log ends", next.dial(t).ends(3), []int64{2, 4, 1})
 	}
 	expect(t, "known keys", next.KeyStats().Stored, 7)
-}
-
-// Two batches were stored in the same second, and the next one after a long pause. A restart does
-// not bring back the keys whose window is over. Equal messages are new ones by now.
-func TestOldKeysStayForgotten(t *testing.T) {
-	var c Config
-	keysIn(t.TempDir())(&c)
-	k, err := newKeyStore(c.Keys)
-	if err != nil {
-		t.Fatal(err)
-	}
-	old := recent - 2*c.Keys.Window.Milliseconds()
-	all := []keys.Stored{{Key: keys.Key{1}, At: old}, {Key: keys.Key{2}, Place: keys.Place{Partition: 1}, At: old}, {Key: keys.Key{3}, At: time.Now().UnixMilli()}}
-	if err := k.log.Refill(old, all); err != nil {
-		t.Fatal(err)
-	}
-	k.close()
-	if k, err = newKeyStore(c.Keys); err != nil {
-		t.Fatal(err)
-	}
-	defer k.close()
-	atOnce := k.known.Len()
-	k.sweep(0, 0)
-	expect(t, "keys at once, and after a sweep", []int{atOnce, k.known.Len()}, []int{1, 1})
 }

@@ -14,11 +14,12 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
 func byHeader(c *Config) {
-	c.Keys = KeyConfig{Rules: []KeyRule{{Topics: testTopic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
+	c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: testTopic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
 }
 
 // Twelve programs send messages with ids. Pairs of them send the same ones. They crash, and

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
@@ -24,7 +25,7 @@ func newKeyedRig(t *testing.T, change ...func(*Config)) *rig {
 }
 
 func byContent(c *Config) {
-	c.Keys = KeyConfig{Rules: []KeyRule{{Topics: "ord*", By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
+	c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "ord*", By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
 }
 
 // ends returns the number of records in the first partitions.
@@ -194,7 +195,7 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 		}
 		t.Cleanup(broker.Close)
 		r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) {
-			c.Keys = KeyConfig{Rules: []KeyRule{{Topics: "*", By: records.ByKey}}, Window: time.Hour, Bytes: 1 << 20}
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "*", By: records.ByKey}}, Window: time.Hour, Bytes: 1 << 20}
 		})
 		client := r.client(t)
 		admin := kadm.NewClient(client)
@@ -262,9 +263,7 @@ func TestTakenSlotIsRead(t *testing.T) {
 // claimOf returns the claim in which a letter's key is pending.
 func (r *rig) claimOf(t *testing.T) *keys.Claim {
 	t.Helper()
-	r.keys.mu.Lock()
-	defer r.keys.mu.Unlock()
-	all := r.keys.table.Claims()
+	all := r.keys.Claims()
 	if len(all) != 1 {
 		t.Fatalf("%d claims", len(all))
 	}

@@ -3,14 +3,15 @@ package proxy
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // inOrder returns an error code for a batch that is out of order. If the client has a producer
 // id, its earlier batches are settled first. A success for a later batch would tell
 // some clients that the earlier ones are stored, too.
-func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
+func (s *requests) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
 	s.readStamp(i, kb)
-	for kb.producer.ID >= 0 && s.hasInFlight(kb.producer) {
+	for kb.Producer.ID >= 0 && s.hasInFlight(kb.Producer) {
 		if !s.lanesWanted.Swap(true) {
 			continue // it may have been settled before anybody knew that somebody waits
 		}
@@ -28,29 +29,27 @@ func (s *requests) inOrder(i int, kb *keyed) (code int16, err error) {
 		return dedup.CodeOutOfOrderSequence, nil
 	}
 	// The missing batches may have gone through another Oncegate. The client's retry will tell.
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.order.Resumes(kb.producer, kb.epoch, kb.first, uint64(s.link)) {
+	if k.Resumes(kb, uint64(s.link)) {
 		return codeNone, nil
 	}
 	return codeNotEnoughReplicas, nil
 }
 
 // checkOrder returns how a batch stands to those before it. It does not wait.
-func (s *requests) checkOrder(i int, kb *keyed) keys.Standing {
+func (s *requests) checkOrder(i int, kb *keyed.Batch) keys.Standing {
 	s.readStamp(i, kb)
-	if kb.producer.ID < 0 {
+	if kb.Producer.ID < 0 {
 		return keys.InOrder
 	}
-	return s.proxy.keys.check(kb, s.proxy.seconds())
+	return s.proxy.keys.Check(kb, s.proxy.seconds())
 }
 
 // readStamp reads the client's own stamp from batch i.
-func (s *requests) readStamp(i int, kb *keyed) {
+func (s *requests) readStamp(i int, kb *keyed.Batch) {
 	part := &s.produce.Partitions[i]
 	h := &part.Batch
-	kb.producer = keys.Producer{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
-	kb.epoch, kb.first, kb.last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
+	kb.Producer = keys.Producer{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
+	kb.Epoch, kb.First, kb.Last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 
 // hasInFlight reports whether a batch of the producer awaits its answer in this session.
@@ -60,7 +59,7 @@ func (s *session) hasInFlight(by keys.Producer) bool {
 	for i := range s.pending.size {
 		p := s.pending.at(i)
 		for j := range p.stamps {
-			if kb := p.stamps[j].keyed; kb != nil && kb.producer == by && p.batches[j].fate == fateKeyed {
+			if kb := p.stamps[j].keyed; kb != nil && kb.Producer == by && p.batches[j].fate == fateKeyed {
 				return true
 			}
 		}

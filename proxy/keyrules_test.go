@@ -6,12 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // The rules change while producers write. Those with a producer id keep to the rule under which
 // they began. So the broker never refuses their sequences, and it knows their retries.
 func TestKeyRulesChange(t *testing.T) {
-	none, content := []KeyRule{}, []KeyRule{{Topics: testTopic, By: records.ByContent}}
+	none, content := []keyed.Rule{}, []keyed.Rule{{Topics: testTopic, By: records.ByContent}}
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = none })
 	stored := int64(0)
 	send := func(c *testClient, b *testBatch, values string, want int64) {
@@ -65,12 +66,12 @@ func TestKeyRulesChange(t *testing.T) {
 // forgets the client's batches. The client must not follow the new rule all the same: the batch
 // behind would be stored without the one that failed.
 func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []KeyRule{} })
+	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []keyed.Rule{} })
 	c := r.dial(t)
 	b := plain(0, "a", recent)
 	b.pid, b.epoch, b.first = c.producerID(), 0, 0
 	expect(t, "without a rule", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 0}})
-	r.SetKeyRules([]KeyRule{{Topics: testTopic, By: records.ByContent}})
+	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
 	b.first, b.values = 1, "b"
 	expect(t, "after the change", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 1}})
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 3), nil, true })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/cespare/xxhash/v2"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"go.uber.org/zap"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
@@ -27,13 +29,13 @@ func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot
 		st.Place = stamp.Place{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index}
 	}
 	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
-	from, known := s.proxy.keys.end(at)
+	from, known := s.proxy.keys.End(at)
 	if !known {
 		s.flush()
 		if from, err = s.proxy.cfg.Cluster.End(topic, part.Index); err != nil {
 			return slot, err
 		}
-		s.proxy.keys.passed(at, from)
+		s.proxy.keys.Passed(at, from)
 	}
 	if err = s.haveProducer(); err == nil {
 		err = s.takeLane(st, true)
@@ -42,28 +44,28 @@ func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot
 }
 
 // look reserves a new slot for each of some batches, and finds out what is known of their keys.
-func (s *requests) look(p *pending, all ...*keyed) (err error) {
+func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
-		st := &p.stamps[kb.i]
+		st := &p.stamps[kb.Index]
 		st.leave()
-		if kb.mine, err = s.reserveSlot(kb.i, st, kb.topic); err != nil {
+		if kb.Mine, err = s.reserveSlot(kb.Index, st, kb.Topic); err != nil {
 			return err
 		}
 	}
 	k := s.proxy.keys
 	if k.Store == nil {
-		k.look(all)
+		k.Look(all)
 		return nil
 	}
 	for _, kb := range all { // from now on its keys may be pending in the slot
-		p.stamps[kb.i].keyed = kb
+		p.stamps[kb.Index].keyed = kb
 	}
 	s.flush()
-	forwarded, err := k.claim(s.ctx, all)
+	forwarded, err := k.Claim(s.ctx, all)
 	s.proxy.stats.KeysUnchecked.Add(uint64(forwarded))
 	for _, kb := range all {
-		if err == nil && !kb.claimed {
-			p.stamps[kb.i].keyed = nil
+		if err == nil && !kb.Claimed {
+			p.stamps[kb.Index].keyed = nil
 		}
 	}
 	return err
@@ -72,16 +74,16 @@ func (s *requests) look(p *pending, all ...*keyed) (err error) {
 // fillSlot writes records into the slot in which their keys are pending, and finds out what the
 // slot holds. The slot may be in another partition than the client's batch. If the leader of
 // that partition refuses the records, fillSlot returns its error code.
-func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code int16, err error) {
-	k, v, cluster := s.proxy.keys, &kb.verdict, s.proxy.cfg.Cluster
+func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed.Batch) (code int16, err error) {
+	k, v, cluster := s.proxy.keys, &kb.Verdict, s.proxy.cfg.Cluster
 	slot := v.Claim.Slot
-	some, err := kb.toWrite(s.produce.Records(p.request[frame.LengthPrefix:], kb.i))
+	some, err := kb.ToWrite(s.produce.Records(p.request[frame.LengthPrefix:], kb.Index))
 	if err != nil {
 		return codeNone, err
 	}
 	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
 	s.flush()
-	if expired := k.isExpired(kb); expired || s.isForgotten(kb, v.Claim) {
+	if expired := k.IsExpired(kb); expired || s.isForgotten(kb, v.Claim) {
 		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
 		case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // the second search reports it
 		case err != nil:
@@ -90,27 +92,27 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 			return codeNone, nil
 		}
 	}
-	code, from, err := cluster.Append(ctx, kb.topic, slot.Partition, some)
+	code, from, err := cluster.Append(ctx, kb.Topic, slot.Partition, some)
 	switch {
 	case err != nil:
 		return codeNone, err
 	case code == codeNone && v.Sure:
-		k.acknowledged(kb, from)
+		k.Acknowledged(kb, from)
 		return codeNone, nil
 	case code == codeNone:
 	case isTaken(code):
-		k.taken(kb)
+		k.Taken(kb)
 		from = slot.From
 	default:
 		return code, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
-	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.searchedInVain(v.Claim) {
+	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
 		s.log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
-			zap.String("topic", kb.topic), zap.Int32("partition", slot.Partition), zap.Error(err))
+			zap.String("topic", kb.Topic), zap.Int32("partition", slot.Partition), zap.Error(err))
 		s.proxy.stats.KeysUnchecked.Add(uint64(len(v.Write)))
-		k.found(kb, nil, unknownOffset)
-		kb.blind = true
+		k.Found(kb, nil, unknownOffset)
+		kb.Blind = true
 		return codeNone, nil
 	}
 	if err == nil && !found {
@@ -122,28 +124,21 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed) (code in
 // isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
 // They remember it for a day, counted from the timestamps of its records. After that they would
 // fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
-func (s *requests) isForgotten(kb *keyed, c *keys.Claim) bool {
-	return time.Since(time.UnixMilli(min(c.At, kb.timestamp))) > 12*time.Hour || s.proxy.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
-}
-
-// isExpired reports whether a batch has new messages that only equal those of its verdict's claim.
-// A client gets its success before the shared store is told. If Oncegate is killed in between, the
-// keys stay pending for longer than the window.
-func (k *keyStore) isExpired(kb *keyed) bool {
-	return k.Store != nil && kb.rule.By == records.ByContent && time.Since(time.UnixMilli(kb.verdict.Claim.At)) > k.Window
+func (s *requests) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
+	return time.Since(time.UnixMilli(min(c.At, kb.Timestamp))) > 12*time.Hour || s.proxy.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
 // readSlot reads what the slot of a claim holds. It searches the log from an offset on. found
 // is false if all in-sync replicas have nothing there yet. If the claim has expired, the
 // records in the slot don't count.
-func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64, expired bool) (found bool, err error) {
-	slot := kb.verdict.Claim.Slot
-	offset, held, err := s.proxy.cfg.Cluster.FindBatch(ctx, kb.topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
+func (s *requests) readSlot(ctx context.Context, kb *keyed.Batch, from int64, expired bool) (found bool, err error) {
+	slot := kb.Verdict.Claim.Slot
+	offset, held, err := s.proxy.cfg.Cluster.FindBatch(ctx, kb.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
 	if err != nil || held == nil {
 		return false, err
 	}
 	if expired {
-		s.proxy.keys.found(kb, nil, unknownOffset)
+		s.proxy.keys.Found(kb, nil, unknownOffset)
 		return true, nil
 	}
 	decoded, whole, err := records.DecodeStored(held)
@@ -153,12 +148,12 @@ func (s *requests) readSlot(ctx context.Context, kb *keyed, from int64, expired 
 	if !whole {
 		offset = unknownOffset
 	}
-	all, _ := decoded.Keys(&kb.identity)
+	all, _ := decoded.Keys(&kb.Identity)
 	marks := make([]uint64, len(all))
 	for i := range all {
 		marks[i] = all[i].Mark
 	}
-	s.proxy.keys.found(kb, marks, offset)
+	s.proxy.keys.Found(kb, marks, offset)
 	return true, nil
 }
 
@@ -182,40 +177,33 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	b.fate = fateSettled
 	switch {
 	case code == codeNone:
-		k.acknowledged(kb, told.BaseOffset)
-		k.stored(kb)
+		k.Acknowledged(kb, told.BaseOffset)
+		k.Stored(kb)
 		s.countOtherValues(kb)
-		k.passed(topics.Partition{Topic: kb.producer.Topic, Index: b.partition}, told.BaseOffset)
+		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.partition}, told.BaseOffset)
 		st.turn.Free(true)
-		if offset := k.offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.verdict.Write) < len(kb.records) {
+		if offset := k.Offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.Verdict.Write) < len(kb.Records) {
 			b.reword(codeNone)
 			b.answer.BaseOffset = offset
 		}
 	case isTaken(code): // the client's retry finds out what the slot holds
-		k.taken(kb)
+		k.Taken(kb)
 		b.reword(codeNotEnoughReplicas)
 		st.turn.Spoil()
 	default:
 		if wire.NeverStored(code) && !p.resent {
-			k.refused(kb)
+			k.Refused(kb)
 		}
 		st.turn.Spoil()
 	}
 	s.wakeForLane()
 }
 
-// offset is Verdict.Offset under the lock. Others may write into the same slot meanwhile.
-func (k *keyStore) offset(kb *keyed, partition int32, written int64) int64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.verdict.Offset(partition, written)
-}
-
-// countRepeats counts the records that KeyRule.Observe is about: those whose keys were stored
+// countRepeats counts the records that keyed.Rule.Observe is about: those whose keys were stored
 // before. r is the broker's answer to p.
 func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 	k := s.proxy.keys
-	if k == nil || !k.rules.Load().observes || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
+	if k == nil || !k.Rules().Observes() || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
 		return
 	}
 	for j := range r.Partitions {
@@ -235,12 +223,25 @@ func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 		id := s.topics.ID(told.Topic, told.TopicID)
 		all, declared := decoded.Keys(&records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])})
 		s.proxy.stats.Keyless.Add(uint64(len(all) - declared))
-		if again := k.see(all, told.Index, told.BaseOffset); again > 0 {
+		if again := k.See(all, told.Index, told.BaseOffset); again > 0 {
 			s.proxy.stats.KeysRepeated.Add(uint64(again))
 			topic := s.topics.Name(told.Topic, told.TopicID)
 			if _, logged := s.proxy.repeatsLogged.LoadOrStore(topic, true); !logged {
 				s.log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
 			}
 		}
+	}
+}
+
+// countOtherValues counts the records of a stored batch whose record key had another value before.
+// They are new messages. But then the record key is not an id, and the user should know.
+func (s *session) countOtherValues(kb *keyed.Batch) {
+	if kb.Values == nil {
+		return
+	}
+	n := s.proxy.keys.OtherValues(kb)
+	s.proxy.stats.OtherValues.Add(uint64(n))
+	if n > 0 && s.proxy.valuesLogged.first(int64(xxhash.Sum64String(s.name()))) {
+		s.log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
 	}
 }

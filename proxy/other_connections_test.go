@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // The upstream connection of a session dies at its first request about data (a firewall has forgotten
@@ -127,7 +128,7 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 // end with k=1.
 func TestLastValueBehindAKey(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		c.Keys = KeyConfig{Rules: []KeyRule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
+		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
 	})
 	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
 	record := kmsg.Record{Key: []byte("k"), Value: []byte("2"), Headers: []kmsg.Header{{Key: "id", Value: []byte("x")}}}

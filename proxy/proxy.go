@@ -30,6 +30,7 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -73,7 +74,7 @@ type Config struct {
 	Stamp      bool
 	InDoubtTTL time.Duration    // how long a batch is remembered in case its client sends it again
 	Journal    *journal.Journal // keeps stamped batches in case the process is killed; nil for none
-	Keys       KeyConfig        // topics whose records are stored once by their key
+	Keys       keyed.Config     // topics whose records are stored once by their key
 	Idle       time.Duration    // windows that are unused for so long go to the cold tier
 	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
 
@@ -116,7 +117,7 @@ type Proxy struct {
 	producers       lanes.Pool
 	writers         writers.Table
 	receipts        *outcome.Receipts
-	keys            *keyStore // nil if no topic has keys
+	keys            *keyed.Keys // nil if no topic has keys
 	ends            *peer.Watch
 	contact         atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
 	handshakes      atomic.Int64  // TLS handshakes under way
@@ -164,7 +165,7 @@ func Start(cfg Config) (*Proxy, error) {
 		ctx:      ctx, cancel: cancel,
 	}
 	p.windows = windows.New(dedup.Options{Recall: idle.Recall, Demote: idle.Demote}, p.wakeUp)
-	if p.keys, err = newKeyStore(cfg.Keys); err != nil {
+	if p.keys, err = keyed.New(cfg.Keys); err != nil {
 		cancel()
 		idle.Close()
 		return nil, err
@@ -172,14 +173,14 @@ func Start(cfg Config) (*Proxy, error) {
 	p.topics.Store(topics.New())
 	left := p.receipts.Recover(p.topics.Load().Restore)
 	if p.ends, err = peer.NewWatch(); err != nil {
-		p.keys.close()
+		p.keys.Close()
 		cancel()
 		idle.Close()
 		return nil, err
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
 	if p.listeners, err = newListeners(p); err != nil {
-		p.keys.close()
+		p.keys.Close()
 		p.ends.Close()
 		cancel()
 		idle.Close()
@@ -192,7 +193,9 @@ func Start(cfg Config) (*Proxy, error) {
 	cfg.Cluster.OnConnect(func(conn net.Conn) func() { return p.ends.Add(conn, func() { p.contact.Add(1) }) })
 	cfg.Dialer.Avoid(p.listeners.own)
 	p.ticking.Go(p.tick)
-	p.ticking.Go(p.rebuildKeys)
+	p.ticking.Go(func() {
+		p.keys.ReadBack(ctx, cfg.Cluster, func(topic string) [16]byte { return p.topics.Load().ID([]byte(topic), [16]byte{}) }, p.log)
+	})
 	p.ticking.Go(func() { p.receipts.SendAgain(ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
 	p.listeners.start()
 	return p, nil
@@ -227,7 +230,7 @@ func (p *Proxy) tick() {
 		p.sweepWindows(now)
 		p.lookAfterSessions()
 		p.receipts.Sweep(time.Now())
-		p.keys.sweep(now, uint32(p.cfg.Idle/time.Second))
+		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
 			p.receipts.Trim()
 		}
@@ -413,7 +416,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 		p.ends.Close()
 		p.endings.Wait()
 		p.idle.Close()
-		p.keys.close()
+		p.keys.Close()
 		close(done)
 	}()
 	select {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/windows"
@@ -123,7 +124,7 @@ const (
 type stamped struct {
 	outcome.Batch
 	turn  lanes.Turn
-	keyed *keyed // fateKeyed; receipts then know nothing of the batch
+	keyed *keyed.Batch // fateKeyed; receipts then know nothing of the batch
 }
 
 // queue is a first-in first-out queue of pending requests. It reuses its memory.

@@ -13,11 +13,11 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
-func keyConfig(cfg *config.Config, log *zap.Logger) proxy.KeyConfig {
-	keys := proxy.KeyConfig{Window: cfg.IdempotencyWindow, Bytes: int64(cfg.IdempotencyBytes), Rebuild: bool(cfg.IdempotencyRebuild)}
+func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
+	keys := keyed.Config{Window: cfg.IdempotencyWindow, Bytes: int64(cfg.IdempotencyBytes), Rebuild: bool(cfg.IdempotencyRebuild)}
 	if cfg.StateDir != "" {
 		keys.Journal = journal.Config{Dir: filepath.Join(cfg.StateDir, "keys"), Fsync: bool(cfg.StateFsync), Log: log}
 	}
@@ -28,11 +28,11 @@ func keyConfig(cfg *config.Config, log *zap.Logger) proxy.KeyConfig {
 }
 
 // keyRules never returns nil.
-func keyRules(from config.KeyRules) []proxy.KeyRule {
+func keyRules(from config.KeyRules) []keyed.Rule {
 	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent}
-	rules := make([]proxy.KeyRule, len(from))
+	rules := make([]keyed.Rule, len(from))
 	for i, r := range from {
-		rules[i] = proxy.KeyRule{Topics: r.Topics, By: by[r.By], Header: r.Header, Observe: !r.Enforce}
+		rules[i] = keyed.Rule{Topics: r.Topics, By: by[r.By], Header: r.Header, Observe: !r.Enforce}
 	}
 	return rules
 }
@@ -40,7 +40,7 @@ func keyRules(from config.KeyRules) []proxy.KeyRule {
 // watchKeyRules passes the rules in IDEMPOTENCY_KEYS_FILE on whenever they change, until ctx
 // ends. current is what the file had before. As long as the file can't be used, nothing
 // changes.
-func watchKeyRules(ctx context.Context, file string, current config.KeyRules, use func([]proxy.KeyRule), log *zap.Logger) {
+func watchKeyRules(ctx context.Context, file string, current config.KeyRules, use func([]keyed.Rule), log *zap.Logger) {
 	var cached certs.Cached[config.KeyRules]
 	var warned string
 	ticker := time.NewTicker(time.Second)

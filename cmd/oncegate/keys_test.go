@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // The rules for keys follow their file. A file with faults changes nothing, and the log has all
@@ -36,10 +36,10 @@ func TestWatchKeyRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	core, logs := observer.New(zap.InfoLevel)
-	used := make(chan []proxy.KeyRule, 10)
+	used := make(chan []keyed.Rule, 10)
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
-	go watchKeyRules(ctx, file, cfg.IdempotencyKeys, func(r []proxy.KeyRule) { used <- r }, zap.New(core))
+	go watchKeyRules(ctx, file, cfg.IdempotencyKeys, func(r []keyed.Rule) { used <- r }, zap.New(core))
 
 	write("a key on\nb/c key observe")
 	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
@@ -52,7 +52,7 @@ func TestWatchKeyRules(t *testing.T) {
 	write("a key enforce")
 	select {
 	case got := <-used:
-		if want := (proxy.KeyRule{Topics: "a", By: records.ByKey}); len(got) != 1 || got[0] != want {
+		if want := (keyed.Rule{Topics: "a", By: records.ByKey}); len(got) != 1 || got[0] != want {
 			t.Errorf("the rules are %+v", got)
 		}
 	case <-ctx.Done():

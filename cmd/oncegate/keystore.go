@@ -6,11 +6,11 @@ import (
 	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/keystore"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // shareKeys connects to IDEMPOTENCY_STORE, if it is set and topics may have keys.
-func shareKeys(cfg *config.Config, keys *proxy.KeyConfig, log *zap.Logger) (err error) {
+func shareKeys(cfg *config.Config, keys *keyed.Config, log *zap.Logger) (err error) {
 	at := cfg.IdempotencyStore
 	if at.Addresses == nil || keys.Rules == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/oncegate/oncegate/internal/faults"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // Count is the result of one scenario. The acknowledgements are those that the producer got. The
@@ -78,7 +78,7 @@ func Start(stay bool) (*Demo, error) {
 	d.network.Advertise = true // otherwise clients would learn the broker's own address
 	port, err := portOfBroker(stay)
 	if err == nil {
-		d.oncegate, err = startOncegate(d.network.Addr(), at(stay, oncegatePort), port, proxy.KeyConfig{})
+		d.oncegate, err = startOncegate(d.network.Addr(), at(stay, oncegatePort), port, keyed.Config{})
 	}
 	if err != nil {
 		d.network.Close()

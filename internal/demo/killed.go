@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 const (
@@ -102,8 +102,8 @@ func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progres
 		return k, err
 	}
 	defer os.RemoveAll(dir)
-	keys := proxy.KeyConfig{
-		Rules:  []proxy.KeyRule{{Topics: keyedTopic, By: records.ByHeader, Header: keyHeader}},
+	keys := keyed.Config{
+		Rules:  []keyed.Rule{{Topics: keyedTopic, By: records.ByHeader, Header: keyHeader}},
 		Window: time.Hour, Bytes: 1 << 20, Journal: journal.Config{Dir: dir, Log: zap.NewNop()},
 	}
 	var current *oncegate

@@ -6,7 +6,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -42,7 +42,7 @@ type reading struct {
 	openCopies         int
 	inFlight           int
 	idle               cold.Stats
-	keys               proxy.KeyStats
+	keys               keyed.Stats
 	budgetUsed, budget int64
 
 	journalBytes, journalPending int64

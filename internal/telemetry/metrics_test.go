@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
 )
@@ -178,7 +179,7 @@ func withKeys(r *rig) {
 	}
 	r.want("oncegate_keys_dropped_total", 1)
 	r.want("oncegate_keys_rules", 1)
-	r.proxy.SetKeyRules([]proxy.KeyRule{{Topics: topic, By: records.ByHeader, Header: "id"}})
+	r.proxy.SetKeyRules([]keyed.Rule{{Topics: topic, By: records.ByHeader, Header: "id"}})
 	for _, value := range []string{"a", "b"} {
 		b := batch(-1, 0, value)
 		b.ID = "7"
@@ -265,14 +266,14 @@ func TestEveryMetricMoves(t *testing.T) {
 		{"broken", broken, func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond }},
 		{"stamped", stamped, withJournal(t)},
 		{"with keys", withKeys, func(c *proxy.Config) {
-			c.Keys = proxy.KeyConfig{Rules: []proxy.KeyRule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"with a shared store", func(r *rig) { losesKeys(r, store) }, func(c *proxy.Config) {
 			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.Keys = proxy.KeyConfig{Rules: []proxy.KeyRule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20, Store: shared, Forward: true}
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20, Store: shared, Forward: true}
 		}},
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},

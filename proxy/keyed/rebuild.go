@@ -1,6 +1,7 @@
-package proxy
+package keyed
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -11,11 +12,17 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream"
 )
 
-// keyReader collects the keys of stored records.
-type keyReader struct {
-	p      *Proxy
+// reader collects the keys of stored records.
+type reader struct {
+	k       *Keys
+	ctx     context.Context
+	cluster *upstream.Cluster
+	idOf    func(topic string) [16]byte
+	log     *zap.Logger
+
 	since  time.Time
 	all    []keys.Stored // not in use yet
 	read   int64         // records
@@ -27,7 +34,7 @@ type keyReader struct {
 // unreadTopic is a topic whose log is not read to its end.
 type unreadTopic struct {
 	name       string
-	rule       *KeyRule
+	rule       *Rule
 	identity   records.Identity
 	partitions []unreadPartition
 }
@@ -38,20 +45,20 @@ type unreadPartition struct {
 	at    int64 // when the record before it was stored
 }
 
-// rebuildKeys reads the keys of the last KeyConfig.Window from their topics, if they were lost.
+// ReadBack reads the keys of the last Config.Window from their topics, if they were lost.
 // Until then, clients get a retriable error for these topics. A topic that can't be read does not
 // delay the others.
-func (p *Proxy) rebuildKeys() {
-	if p.keys == nil || !p.keys.rebuilding.Load() {
+func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf func(topic string) [16]byte, log *zap.Logger) {
+	if k == nil || !k.rebuilding.Load() {
 		return
 	}
 	now := time.Now()
-	r := &keyReader{p: p, since: now.Add(-p.keys.Window), told: now, warned: make(map[string]bool)}
+	r := &reader{k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log, since: now.Add(-k.Window), told: now, warned: make(map[string]bool)}
 	r.whole = r.since.UnixMilli()
-	p.log.Info("reading the keys of stored records from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", r.since))
+	log.Info("reading the keys of stored records from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", r.since))
 	var left []*unreadTopic
 	listed := r.insist(func() bool {
-		all, err := p.cfg.Cluster.Topics()
+		all, err := cluster.Topics()
 		left = r.keyed(all)
 		return r.isOver("all topics", err)
 	})
@@ -63,16 +70,16 @@ func (p *Proxy) rebuildKeys() {
 		}
 		return len(left) == 0
 	}) {
-		p.log.Info("the keys of stored records are known again", zap.Int("keys", p.KeyStats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
+		log.Info("the keys of stored records are known again", zap.Int("keys", k.Stats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
 	}
 }
 
-// insist calls f once a second until it has succeeded. It returns false if the proxy ends.
-func (r *keyReader) insist(f func() bool) bool {
+// insist calls f once a second until it has succeeded. It returns false if ctx ends.
+func (r *reader) insist(f func() bool) bool {
 	for !f() {
 		select {
 		case <-time.After(time.Second):
-		case <-r.p.ctx.Done():
+		case <-r.ctx.Done():
 			return false
 		}
 	}
@@ -80,13 +87,13 @@ func (r *keyReader) insist(f func() bool) bool {
 }
 
 // keyed returns the topics whose records have keys.
-func (r *keyReader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
+func (r *reader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
 	for name, partitions := range all {
-		rule := r.p.keys.rules.Load().of(name)
-		if !rule.enforced() {
+		rule := r.k.rules.Load().Of(name)
+		if !rule.Enforced() {
 			continue
 		}
-		id := r.p.topics.Load().ID([]byte(name), [16]byte{})
+		id := r.idOf(name)
 		t := &unreadTopic{name: name, rule: rule, identity: records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])}}
 		for _, index := range partitions {
 			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since.UnixMilli()})
@@ -98,14 +105,14 @@ func (r *keyReader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
 
 // use makes the keys known that were read so far. Only the producers of the topics in left still
 // have to wait.
-func (r *keyReader) use(left []*unreadTopic) {
-	k := r.p.keys
+func (r *reader) use(left []*unreadTopic) {
+	k := r.k
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(left) > 0 || k.log == nil {
 		k.known.Refill(r.whole, r.all)
 	} else if err := k.log.Refill(r.whole, r.all); err != nil {
-		r.p.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
+		r.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
 	}
 	r.all, k.unread = nil, make(map[string]bool)
 	for _, t := range left {
@@ -115,15 +122,15 @@ func (r *keyReader) use(left []*unreadTopic) {
 }
 
 // readTopic reads a topic's log to its end. After an error, it goes on where it was.
-func (r *keyReader) readTopic(t *unreadTopic) error {
+func (r *reader) readTopic(t *unreadTopic) error {
 	if t.rule.By == records.ByKey {
-		if compacted, err := r.p.cfg.Cluster.Compacts(t.name); compacted || err != nil {
+		if compacted, err := r.cluster.Compacts(t.name); compacted || err != nil {
 			return err // the keys of a compacted topic are not used
 		}
 	}
 	for ; len(t.partitions) > 0; t.partitions = t.partitions[1:] {
 		p := &t.partitions[0]
-		next, err := r.p.cfg.Cluster.ReadBack(r.p.ctx, t.name, p.index, p.next, r.since, func(h *wire.BatchHeader, batch []byte) {
+		next, err := r.cluster.ReadBack(r.ctx, t.name, p.index, p.next, r.since, func(h *wire.BatchHeader, batch []byte) {
 			at := time.Now().UnixMilli()
 			if h.MaxTimestamp <= at { // a time in the future says nothing of later batches
 				p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
@@ -140,23 +147,23 @@ func (r *keyReader) readTopic(t *unreadTopic) error {
 
 // isOver reports whether nothing more is to be read from a topic. If Oncegate may not read, it
 // goes on without these keys.
-func (r *keyReader) isOver(topic string, err error) bool {
+func (r *reader) isOver(topic string, err error) bool {
 	switch {
 	case err == nil, errors.Is(err, sarama.ErrUnknownTopicOrPartition): // it was deleted
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.whole = time.Now().UnixMilli()
-		r.p.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic", zap.String("topic", topic), zap.Error(err))
+		r.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic", zap.String("topic", topic), zap.Error(err))
 		return true
-	case !r.warned[topic] && r.p.ctx.Err() == nil:
+	case !r.warned[topic] && r.ctx.Err() == nil:
 		r.warned[topic] = true
-		r.p.log.Warn("the keys of stored records can't be read yet; Oncegate keeps trying", zap.String("topic", topic), zap.Error(err))
+		r.log.Warn("the keys of stored records can't be read yet; Oncegate keeps trying", zap.String("topic", topic), zap.Error(err))
 	}
 	return false
 }
 
 // add adds the keys of one batch. A transaction may have been aborted, so its records don't count.
-func (r *keyReader) add(h *wire.BatchHeader, batch []byte, identity *records.Identity, index int32, at int64) {
+func (r *reader) add(h *wire.BatchHeader, batch []byte, identity *records.Identity, index int32, at int64) {
 	if h.Control() || h.Transactional() {
 		return
 	}
@@ -168,20 +175,20 @@ func (r *keyReader) add(h *wire.BatchHeader, batch []byte, identity *records.Ide
 	for i, one := range all {
 		place := keys.Place{Partition: index, Offset: h.BaseOffset + int64(i), Sum: one.Sum}
 		if !whole {
-			place.Offset = unknownOffset
+			place.Offset = -1
 		}
 		if one.Key != (keys.Key{}) {
 			r.all = append(r.all, keys.Stored{Key: one.Key, Place: place, At: at})
 		}
 	}
 	r.read += int64(len(all))
-	if room := r.p.keys.known.Room(); len(r.all) > 2*room+records.MaxRecords {
+	if room := r.k.known.Room(); len(r.all) > 2*room+records.MaxRecords {
 		keys.Sort(r.all)
 		r.all = append(r.all[:0], r.all[len(r.all)-room:]...)
 		r.whole = max(r.whole, r.all[0].At)
 	}
 	if time.Since(r.told) > 10*time.Second {
 		r.told = time.Now()
-		r.p.log.Info("still reading keys from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
+		r.log.Info("still reading keys from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
 	}
 }

@@ -1,0 +1,52 @@
+package keyed
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// Batch is a batch of a topic whose records have keys.
+type Batch struct {
+	Index     int // its index in the request
+	Topic     string
+	Rule      *Rule
+	ID        [16]byte // of the topic
+	Identity  records.Identity
+	Records   []keys.Record
+	Values    []keys.Record // see OtherValues; nil unless the rule is about record keys
+	Timestamp int64         // the newest of its records
+	Looked    bool          // the next four are set
+	Claimed   bool          // keys are pending in the slot Mine, in the shared store
+	Mine      keys.Slot     // a new slot for the batch
+	At        int64         // when its keys were looked up, in milliseconds
+	Table     *keys.Table   // knows what is known of them
+	Verdict   keys.Verdict
+	Blind     bool // one of its slots could not be read
+	// The client's own stamp. Producer.ID is −1 if it has none.
+	Producer    keys.Producer
+	Epoch       int16
+	First, Last int32
+}
+
+// Continues reports whether the batch's next turn needs no new claim in the shared store. If slots
+// can't be read, all old ones come first. Otherwise each turn would leave another one to be read.
+func (kb *Batch) Continues() bool {
+	return kb.Table.Continues(kb.Records) || kb.Blind && kb.Table.Pending() > 0
+}
+
+// ToWrite returns a batch of the records that the verdict says must be written. raw is the client's
+// batch. It is decoded again, since the memory budget has no room for decompressed records.
+func (kb *Batch) ToWrite(raw []byte) ([]byte, error) {
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	write := kb.Verdict.Write
+	return decoded.Subset(func(i int) bool {
+		if len(write) == 0 || write[0] != i {
+			return false
+		}
+		write = write[1:]
+		return true
+	})
+}
