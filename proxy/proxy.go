@@ -4,9 +4,10 @@
 // A request is read in requests.go. For a Produce request, Oncegate decides on each batch
 // (produce.go; plain.go for batches without a producer id). What is new goes to the broker
 // (uplink.go). If that connection breaks, it is repaired where this is safe. Answers come back
-// in the order of the requests (answers.go), and go to the client (outbox.go). windows.go and
-// package outcome connect the pure cores in dedup and dedup/stamp with the rest: they hold the
-// locks and wake those that wait.
+// in the order of the requests (answers.go), and go to the client (outbox.go).
+//
+// What sessions share is in the packages below this one. None of them knows a session. windows,
+// outcome and keyed connect the pure cores with the rest: they hold the locks.
 package proxy
 
 import (
