@@ -23,3 +23,18 @@ func TestLaneAfterARefusedFirstBatch(t *testing.T) {
 		t.Errorf("the sequences are %v", got)
 	}
 }
+
+// A batch is refused while the next one is being stamped. Its retry may have gone into its
+// slot. The next batch must not get the same slot, since the broker would drop it.
+func TestSpoiledProducerStampsNothing(t *testing.T) {
+	p := New(7, 0, new(Need), 0)
+	first, _, ok := p.Take(topics.Partition{}, 0, 0, false)
+	if !ok {
+		t.Fatal("the first batch gets no slot")
+	}
+	first.Spoil()
+	first.Free(false)
+	if _, _, ok := p.Take(topics.Partition{}, 0, 0, false); ok {
+		t.Error("the next batch gets a slot")
+	}
+}

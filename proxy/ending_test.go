@@ -4,20 +4,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/oncegate/oncegate/proxy/topics"
 )
-
-// A batch is refused while the next one is being stamped. Its retry may have gone into its
-// slot. The next batch must not get the same slot, since the broker would drop it.
-func TestSpoiledProducerStampsNothing(t *testing.T) {
-	p := &producer{id: 7, lanes: make(map[topics.Partition]*lane)}
-	var first, next stamped
-	expect(t, "first", p.take(&first, 0, 0, false), true)
-	first.spoil()
-	first.free(false)
-	expect(t, "next", p.take(&next, 0, 0, false), false)
-}
 
 // A client closes its connection while a batch is in flight and the next one waits for a new
 // producer id. A retry must wait until it is known what that connection leaves open.
