@@ -15,7 +15,11 @@ test: tools unit ## Oncegate's own packages with the race detector, and the comm
 
 test-all: test more ## all that CI runs, except the image
 
-more: lint chart suites long
+# The linters and the chart only compute, and the tests mostly wait. So they run side by side.
+more: tools
+	@log=$$(mktemp); nice -n 19 $(MAKE) lint chart >$$log 2>&1 & checks=$$!; \
+		$(MAKE) suites long; failed=$$?; \
+		wait $$checks || failed=$$?; cat $$log; rm $$log; exit $$failed
 
 tools: ## installs what the tests need and this machine lacks, on Debian and Ubuntu
 	@test/install.sh java=default-jdk-headless mvn=maven kcat=kcat krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 redis-server=redis-server gcc=gcc curl=curl jq=jq npm=npm chromium=chromium zsh=zsh fish=fish
@@ -40,20 +44,22 @@ CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate
 UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/cold ./internal/... ./proxy/...)
 SUITES = $$($(GO) list ./packaging ./test/... | grep -v '/test/e2e$$')
 # -count=1: the test cache would miss changes of the binary that some tests build.
-RACE = $(GO) test -race -count=1 -timeout 25m
+# -vet=off: `make lint` does that, and it would have to read all libraries again for -race.
+TEST = $(GO) test -count=1 -vet=off
+RACE = $(TEST) -race -timeout 25m
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
 unit suites long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@$(GO) test -count=1 -skip '$(LONG)' $(CORES)
+	@$(TEST) -skip '$(LONG)' $(CORES)
 	@$(RACE) -p 3 -skip '$(LONG)' $(UNITS)
 	@$(NOT_RUN)
 
 suites: ## the simulation, attacks, logins, the documentation, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
 	@$(RACE) -skip '$(LONG)' $(SUITES)
-	$(GO) test -count=1 -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
+	$(TEST) -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
 	@$(NOT_RUN)
 
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
@@ -61,7 +67,7 @@ ALONE := ./test/chaos ./test/clients ./test/e2e
 WITH_LONG = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir=dedup '^func ($(LONG_TESTS))\b' . | xargs -n 1 dirname))
 long: ## the long cases
 	@rm -f $(NOT_RUN_FILE)
-	@$(GO) test -count=1 -run '$(LONG)' $(CORES)
+	@$(TEST) -run '$(LONG)' $(CORES)
 	@$(RACE) -p 2 -run '$(LONG)' $(filter-out $(ALONE),$(WITH_LONG))
 	@$(RACE) -p 1 -run '$(LONG)' $(ALONE)
 	@$(NOT_RUN)
