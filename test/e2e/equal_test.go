@@ -3,9 +3,12 @@ package e2e
 import (
 	"context"
 	"flag"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
+
+	kafkago "github.com/segmentio/kafka-go"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	foreign "github.com/oncegate/oncegate/test/clients"
@@ -59,6 +62,33 @@ func TestEqualMessages(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A program sends five payments, each with the time of its event. It runs three times, and means
+// every payment. So all fifteen must be stored.
+func TestEqualRuns(t *testing.T) {
+	t.Parallel()
+	cluster := newest.Get(t)
+	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
+	topic, history, event := newTopicOf(t, cluster, 1), audit.NewHistory(), time.Now().Truncate(time.Second)
+	const runs, payments = 3, 5
+	for run := range runs {
+		connections := &kafkago.Transport{}
+		writer := &kafkago.Writer{Addr: kafkago.TCP(gate.Bootstrap()), Topic: topic, RequiredAcks: kafkago.RequireOne, BatchSize: 1, Transport: connections}
+		for i := range payments {
+			r, value := audit.Record{Client: "kafka-go", Seq: int64(run*payments + i)}, fmt.Sprint("payment ", i)
+			history.SentEqual(r, "", value)
+			if err := writer.WriteMessages(t.Context(), kafkago.Message{Value: []byte(value), Time: event}); err != nil {
+				t.Fatal(err)
+			}
+			history.Ack(audit.Ack{Client: r.Client, Seq: r.Seq, Offset: -1})
+		}
+		writer.Close()
+		connections.CloseIdleConnections()
+	}
+	if r := checkLog(t, cluster, topic, history); !r.OK() || r.Stored != runs*payments {
+		t.Error(r)
 	}
 }
 
