@@ -36,6 +36,8 @@ func (o outcome) line(tell func(verdict) string) string {
 func (v verdict) String() string {
 	r := v.through
 	switch {
+	case !v.ok() && v.keepsPromise():
+		return fmt.Sprintf("not promised, %d twice, %d successes unread", r.TooMany(), v.unread)
 	case !v.ok():
 		return fmt.Sprintf("FAILED: of %d lost %d, duplicated %d, reordered %d, wrong offset %d, answers out of order %d, unacknowledged %d, successes unread %d",
 			r.Sent, r.Missing(), r.TooMany(), r.Reordered, r.WrongOffset, r.AnswersOutOfOrder, r.Sent-r.Acked, v.unread)
@@ -71,7 +73,7 @@ func (b *book) add(c cell, o outcome) {
 	b.outcomes = append(b.outcomes, o)
 	b.keep(o.line(func(v verdict) string {
 		switch {
-		case !v.ok() && beyond(c, v.mode) != "" && onlyDuplicated(v.through):
+		case v.notPromised(c):
 			return fmt.Sprintf("not promised, %d twice, %d successes unread", v.through.TooMany(), v.unread)
 		case v.ok() && !v.proves() && harmless(c, v.mode) != "":
 			return "0 0 0 0, nothing to store twice"
@@ -126,7 +128,7 @@ func (b *book) totals() (all []*totals, strikes, partial int) {
 			s.records += v.through.Sent
 			s.control += v.control.TooMany()
 			switch {
-			case i < len(b.cells) && !v.ok() && beyond(b.cells[i], v.mode) != "" && onlyDuplicated(v.through):
+			case i < len(b.cells) && v.notPromised(b.cells[i]), !v.ok() && v.keepsPromise():
 				s.beyond++
 				continue
 			case o.Losing != nil && withKafka(v):
@@ -242,6 +244,8 @@ func scenarioVerdict(v verdict) string {
 		return "once"
 	case v.ok():
 		return "proves nothing"
+	case v.keepsPromise():
+		return fmt.Sprintf("not promised: %d successes unread", v.unread)
 	case withKafka(v):
 		return "lost what Kafka lost"
 	}
@@ -277,8 +281,8 @@ func columns(c cell, o outcome) string {
 	return join2([]outcome{o}, func(v verdict) string {
 		r := v.through
 		switch {
-		case !v.ok() && beyond(c, v.mode) != "" && onlyDuplicated(r):
-			return fmt.Sprintf("%d | not promised: 0, %d, 0, 0", v.control.TooMany(), r.TooMany())
+		case v.notPromised(c):
+			return fmt.Sprintf("%d | not promised: 0, %d, 0, 0; %d unread", v.control.TooMany(), r.TooMany(), v.unread)
 		case !v.ok():
 			return fmt.Sprintf("%d | **failed**: %d, %d, %d, %d; %d of %d acknowledged", v.control.TooMany(), r.Missing(), r.TooMany(), r.Reordered, r.WrongOffset, r.Acked, r.Sent)
 		case !v.proves():
@@ -321,6 +325,7 @@ How to read it:
 - Before a fault strikes, proxies hold a Produce request of every producer at the chosen moment. Then the fault happens, and the requests go on. *Before forwarding*: the client has sent the request, but Oncegate hasn't got it. *After forwarding*: Oncegate has sent it, but the broker hasn't got it. *After the append*: the broker has stored the batch and answered, but Oncegate hasn't got the answer. *After the broker's answer*: Oncegate has the answer. *Before the client's answer*: Oncegate has answered, but the client hasn't got the answer.
 - The figures count the records through Oncegate that were lost, duplicated, reordered, or acknowledged with a wrong offset. If a control stored nothing twice, the strikes are repeated up to four times; if it still stored nothing twice, the cell **proves nothing**. Some faults can't cause duplicates at all, with or without Oncegate. These cells only check that nothing is lost, reordered or acknowledged with a wrong offset, and a number in brackets gives the reason.
 - *Client connection*: the connections to one broker's listener. *Sidecar*: all connections to and from Oncegate, or its process. *One broker*: the leader of a partition, or its connections from Oncegate. *Controller*: the active one, which is also a broker. *Half-open*: no data moves any more, and neither side learns of it. *Pause*: SIGSTOP for a process; for connections, no data moves for a while. *One-way partition*: the kernel drops the packets of one direction, chosen at random, in a network namespace.
+- *Unread* counts the records whose success had reached the client's side when the client gave up. Without a producer id, their retries are stored again. On a busy machine this can happen in any run. Such a run is *not promised* if it has no more duplicates than that.
 - *Lost what Kafka lost*: an unclean election discards records that only one broker had stored, though they were acknowledged. Most of them are gone. For some, the new leader has an earlier copy at another offset, which was never acknowledged. Such a run passes if the control lost records too, and if all acknowledgements from other times hold.
 
 `

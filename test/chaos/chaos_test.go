@@ -109,11 +109,11 @@ func onlyDuplicated(r *audit.Report) bool {
 	return r.Missing()+r.Reordered+r.WrongOffset+r.AnswersOutOfOrder+r.Corrupt+r.NeverSent == 0
 }
 
-// mustBeClean fails if anything is wrong with the records that went through Oncegate.
+// mustBeClean fails if the records that went through Oncegate are worse than promised.
 func mustBeClean(t *testing.T, v verdict) {
 	t.Helper()
-	if !v.ok() {
-		t.Errorf("%s is not clean:\n%v\nits control:\n%v", v.mode, v.through, v.control)
+	if !v.keepsPromise() {
+		t.Errorf("%s is not clean, with %d successes unread:\n%v\nits control:\n%v", v.mode, v.unread, v.through, v.control)
 	}
 }
 

@@ -142,7 +142,7 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 		}
 	}
 	readLog(t, w.cluster, s.topic, dir)
-	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing, Unread: w.arrived.unread(s.lanes)}
+	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing, Unread: w.unread(s.lanes)}
 	for _, p := range pairs {
 		o.Pairs = append(o.Pairs, names{p.mode, p.control.name, p.lane.name})
 	}

@@ -27,7 +27,7 @@ type world struct {
 	far     map[int32]*faults.Proxy        // from the Oncegates to Kafka, by broker
 	state   string                         // the folder of onceGate's journal
 	ambush  atomic.Pointer[ambush]
-	arrived successes
+	arrived kafka.Successes
 	// emulated means that Kafka gets no producer ids, and onceGate checks the sequences itself. Then
 	// it has only one request in flight for each partition, so that answers take longer.
 	emulated bool
@@ -50,7 +50,6 @@ func clusterOptions() kafka.Options {
 func build(t *testing.T, c *kafka.Cluster, settings ...string) *world {
 	t.Helper()
 	w := &world{cluster: c, far: make(map[int32]*faults.Proxy), emulated: slices.Contains(settings, noIdempotence)}
-	w.arrived.of = make(map[string]int64)
 	for _, b := range c.Brokers() {
 		w.far[b.ID] = w.listen(t, b.Port(kafka.Faulty), ackLag, b.ID, askedFar)
 	}
@@ -80,7 +79,7 @@ func (w *world) listen(t *testing.T, port int, plan string, broker int32, first 
 		}
 	}
 	if first == askedNear {
-		p.Received = w.arrived.add
+		p.Received = w.arrived.Add
 	}
 	proxy, err := faults.Listen(fmt.Sprintf("%s:%d", kafka.FaultyHost, port), fmt.Sprintf("127.0.0.1:%d", port), p)
 	if err != nil {

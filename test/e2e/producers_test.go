@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -217,7 +216,7 @@ func produceJava(ctx context.Context, w workload) error {
 		"equal":             fmt.Sprint(equalEvery),
 		"bootstrap.servers": strings.Join(w.bootstrap, ","), "topic": w.topic, "client": w.client,
 		"count": fmt.Sprint(w.count), "partitions": fmt.Sprint(partitions), "pace": fmt.Sprint(w.pace.Milliseconds()),
-		"enable.idempotence": fmt.Sprint(w.idempotent), "request.timeout.ms": fmt.Sprint(cmp.Or(w.responseTimeout, requestTimeout).Milliseconds()),
+		"enable.idempotence": fmt.Sprint(w.idempotent), "request.timeout.ms": fmt.Sprint(requestTimeout.Milliseconds()),
 	}}
 	return program.Run(ctx, func(e java.Event) { answerJava(w.answers, e) })
 }

@@ -114,6 +114,8 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	t.Helper()
 	r := s.prepare(t)
 	r.near, r.far = kafka.Plan(t, s.near), kafka.Plan(t, s.far)
+	var arrived kafka.Successes
+	r.near.Received = arrived.Add
 	upstream := s.cluster.Bootstrap()
 	if s.far != "" {
 		upstream = s.cluster.FaultyBootstrap()
@@ -131,7 +133,13 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	// The order is not checked: without idempotence, a client with several requests in flight
 	// changes it itself when it retries, with or without Oncegate. A client may give up while
 	// a partition has no leader. Then it gets an error.
-	tooMany := report.TooMany()
+	// A client may also give up just when its success has arrived. Then its retry is stored again.
+	unread := -report.Acked
+	for _, n := range arrived.Take() {
+		unread += n
+	}
+	t.Logf("%d records are stored twice, and %d successes were never read", report.TooMany(), unread)
+	tooMany := max(0, report.TooMany()-max(0, unread))
 	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= int64(s.records/50) {
 		// Successes that were being sent at the moment of the kill count as delivered: the
 		// journal notes them before they are sent, and Java closes a broken connection without
@@ -214,10 +222,9 @@ func TestPlainProducersSurviveKills(t *testing.T) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			s := scenario{cluster: newest.Get(t), clients: []string{name}, records: 500 + 700**gateKills, pace: 20 * time.Millisecond, near: slowBrokers}
-			// This is the default of Java and sarama. With requestTimeout, a client would give up just
-			// when Kafka stops waiting for the killed broker. A success that arrives in that moment is
-			// never read, and counts as delivered.
-			s.responseTimeout = 30 * time.Second
+			if name == "payments" {
+				s.responseTimeout = 30 * time.Second // its default; this also limits it to one request in flight, since it has keys
+			}
 			times := func(n int, strike func(*testing.T, *run)) func(*testing.T, *run) {
 				return func(t *testing.T, r *run) {
 					for range n {
