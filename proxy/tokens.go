@@ -1,14 +1,16 @@
 package proxy
 
 import (
+	"fmt"
+
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 )
 
 // expectTokens prepares the session for the tokens after a SaslHandshake of version 0.
-func (s *requests) expectTokens(mechanism string) (err error) {
-	if s.tokens, err = wire.NewTokens(mechanism); err != nil {
-		return &frame.Error{Reason: err.Error()}
+func (s *requests) expectTokens(mechanism string) error {
+	if s.tokens = wire.NewTokens(mechanism); s.tokens == nil {
+		return &frame.Error{Reason: fmt.Sprintf("SaslHandshake v0 for %q is not supported; use a client that sends version 1 (Kafka 1.0 or later)", mechanism)}
 	}
 	s.in.Short = s.tokensDue
 	return nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"strings"
 )
 
@@ -26,13 +25,13 @@ const (
 	prefixScram     = "SCRAM-"
 )
 
-// NewTokens returns an error if the number of tokens is not known for the mechanism.
-func NewTokens(mechanism string) (*Tokens, error) {
+// NewTokens prepares for the tokens of a mechanism. It returns nil if their number is not known.
+func NewTokens(mechanism string) *Tokens {
 	switch {
 	case mechanism == mechanismPlain, mechanism == mechanismOAuth, mechanism == mechanismGSSAPI, strings.HasPrefix(mechanism, prefixScram):
-		return &Tokens{mechanism: mechanism}, nil
+		return &Tokens{mechanism: mechanism}
 	}
-	return nil, fmt.Errorf("SaslHandshake v0 for %q is not supported; use a client that sends version 1 (Kafka 1.0 or later)", mechanism)
+	return nil
 }
 
 // Due reports whether a frame of size bytes is a token. With size −1, it reports whether a
