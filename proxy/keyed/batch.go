@@ -13,7 +13,7 @@ type Batch struct {
 	ID        [16]byte // of the topic
 	Identity  records.Identity
 	Records   []keys.Record
-	Values    []keys.Record // see OtherValues; nil unless the rule is about record keys
+	Values    []keys.Record // see Keys.OtherValues; nil unless the rule is about record keys
 	Timestamp int64         // the newest of its records
 	Looked    bool          // the next four are set
 	Claimed   bool          // keys are pending in the slot Mine, in the shared store

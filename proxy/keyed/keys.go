@@ -39,7 +39,7 @@ type Keys struct {
 	Config
 
 	rules      atomic.Pointer[Rules]
-	changed    atomic.Bool // SetKeyRules was called
+	changed    atomic.Bool // SetRules was called
 	rebuilding atomic.Bool // keys are being read from the topics
 
 	mu      sync.Mutex
@@ -62,7 +62,7 @@ type Keys struct {
 	endsBefore map[topics.Partition]int64
 }
 
-// New returns nil if no topic ever has keys.
+// New loads the keys that the journal holds. It returns nil if no topic ever has keys.
 func New(cfg Config) (k *Keys, err error) {
 	if cfg.Rules == nil {
 		return nil, nil
@@ -131,7 +131,7 @@ func (k *Keys) Look(all []*Batch) {
 }
 
 // Claim claims the keys of some batches in the shared store. Each batch gets a table that knows
-// the answers. If the store is down, all its records may be stored without asking; claim returns
+// the answers. If the store is down, all its records may be stored without asking; Claim returns
 // their number.
 func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err error) {
 	now := time.Now().UnixMilli()
@@ -147,7 +147,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 		held := batches[i].Held
 		for n := range kb.Records {
 			if err != nil && !held[n].Stored && kb.Records[n].Key != (keys.Key{}) {
-				kb.Records[n].Key = keys.Key{} // all such records are written, since any may be pending in the slot
+				kb.Records[n].Key = keys.Key{} // all of them are written: any may be pending in the slot
 				forwarded++
 			}
 		}
@@ -371,7 +371,7 @@ type Stats struct {
 	StoreLost       uint64        // keys that it had lost, and got back
 }
 
-// Stats returns zeros if k is nil.
+// Stats returns how many keys are known. It returns zeros if k is nil.
 func (k *Keys) Stats() (stats Stats) {
 	if k == nil {
 		return stats
@@ -394,7 +394,8 @@ func (k *Keys) Stats() (stats Stats) {
 const longestUnderWay = time.Hour
 
 // Sweep forgets what is older than the window, and producers that have been idle for longer
-// than any batch can be in flight. now is the time at, on the proxy's coarse clock.
+// than any batch can be in flight. at is the current time. now is the same on the proxy's coarse
+// clock, and idle is in its seconds.
 func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	if k == nil {
 		return

@@ -59,7 +59,7 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 	var left []*unreadTopic
 	listed := r.insist(func() bool {
 		all, err := cluster.Topics()
-		left = r.keyed(all)
+		left = r.withKeys(all)
 		return r.isOver("all topics", err)
 	})
 	if listed && r.insist(func() bool {
@@ -86,8 +86,8 @@ func (r *reader) insist(f func() bool) bool {
 	return true
 }
 
-// keyed returns the topics whose records have keys.
-func (r *reader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
+// withKeys returns the topics whose records have keys.
+func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
 	for name, partitions := range all {
 		rule := r.k.rules.Load().Of(name)
 		if !rule.Enforced() {
@@ -98,9 +98,9 @@ func (r *reader) keyed(all map[string][]int32) (keyed []*unreadTopic) {
 		for _, index := range partitions {
 			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since.UnixMilli()})
 		}
-		keyed = append(keyed, t)
+		unread = append(unread, t)
 	}
-	return keyed
+	return unread
 }
 
 // use makes the keys known that were read so far. Only the producers of the topics in left still
@@ -175,7 +175,7 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, identity *records.Identi
 	for i, one := range all {
 		place := keys.Place{Partition: index, Offset: h.BaseOffset + int64(i), Sum: one.Sum}
 		if !whole {
-			place.Offset = -1
+			place.Offset = -1 // unknown
 		}
 		if one.Key != (keys.Key{}) {
 			r.all = append(r.all, keys.Stored{Key: one.Key, Place: place, At: at})

@@ -40,6 +40,9 @@ func newRules(all []Rule) *Rules {
 	return r
 }
 
+// Observes reports whether one of the rules only observes.
+func (r *Rules) Observes() bool { return r.observes }
+
 // Of returns the rule for a topic, nil if there is none.
 func (r *Rules) Of(topic string) *Rule {
 	for i := range r.all {
@@ -50,7 +53,7 @@ func (r *Rules) Of(topic string) *Rule {
 	return nil
 }
 
-// OfName is of for a name that is part of a request. It remembers the names.
+// OfName is like Of, for a name that is part of a request. It remembers the names.
 func (r *Rules) OfName(name []byte) *Rule {
 	r.mu.RLock()
 	rule, known := r.named[string(name)]
@@ -71,7 +74,7 @@ func (r *Rules) OfName(name []byte) *Rule {
 // mostNamed limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
 const mostNamed = 10_000
 
-// SetRules replaces Config.Rules.
+// SetRules replaces the rules that hold.
 func (k *Keys) SetRules(all []Rule) {
 	k.changed.Store(true)
 	k.rules.Store(newRules(all))
@@ -82,6 +85,3 @@ func (k *Keys) Rules() *Rules { return k.rules.Load() }
 
 // RulesChanged reports whether SetRules was ever called.
 func (k *Keys) RulesChanged() bool { return k.changed.Load() }
-
-// Observes reports whether a rule only observes.
-func (r *Rules) Observes() bool { return r.observes }
