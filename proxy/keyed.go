@@ -194,9 +194,9 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 				return nil, err
 			}
 			switch now := s.topics.ID([]byte(topic), [16]byte{}); {
-			case now == kb.ID:
+			case now == kb.TopicID:
 				sure = true
-			case part.TopicID == kb.ID: // the client means the old topic, and the broker will tell it
+			case part.TopicID == kb.TopicID: // the client means the old topic, and the broker will tell it
 				st.leave()
 				return nil, nil
 			default:
@@ -240,8 +240,8 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 // be used.
 func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), ID: s.topics.ID(part.Topic, part.TopicID)}
-	if kb.ID == [16]byte{} { // a topic that was created again would look like the old one
+	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), TopicID: s.topics.ID(part.Topic, part.TopicID)}
+	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet
 			return nil, sarama.ErrUnknownTopicOrPartition
@@ -253,7 +253,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	}
 	if rule.By == records.ByKey {
 		s.flush()
-		compacted, err := s.proxy.keys.Compacts(kb.ID, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
+		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
 		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 			if _, logged := s.proxy.deniedLogged.LoadOrStore(topic, true); !logged {
 				s.log().Error("producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic", zap.String("topic", topic))
@@ -267,7 +267,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 			return nil, nil
 		}
 	}
-	kb.Identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.ID[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
+	kb.Identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.TopicID[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
 	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
 		p.batches[i].answerLocally(failure(codeCorruptMessage))

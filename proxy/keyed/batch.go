@@ -10,7 +10,7 @@ type Batch struct {
 	Index     int // its index in the request
 	Topic     string
 	Rule      *Rule
-	ID        [16]byte // of the topic
+	TopicID   [16]byte
 	Identity  records.Identity
 	Records   []keys.Record
 	Values    []keys.Record // see Keys.OtherValues; nil unless the rule is about record keys
