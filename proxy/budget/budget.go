@@ -91,9 +91,11 @@ func (b *Budget) use(n int64, of *Share) {
 	}
 }
 
-// Acquire waits until n bytes are free, or ctx ends. holder is nil, or names a frame that holds
-// some memory already. Such a frame doesn't wait behind those that hold none. It may also
-// become the favoured one, until Done.
+// Acquire takes n bytes. It waits until they are free, or ctx ends.
+//
+// holder is nil, or stands for a frame that holds some memory already. Such a frame doesn't wait
+// behind those that hold none. It may also become the favoured one, until Done. Holders are
+// compared with ==, so a nil pointer counts as a holder.
 func (b *Budget) Acquire(ctx context.Context, n int64, of *Share, holder any) error {
 	c := &claim{need: n, of: of, holder: holder, granted: make(chan struct{})}
 	b.mu.Lock()

@@ -1,8 +1,6 @@
 package budget
 
-import (
-	"sync"
-)
+import "sync"
 
 // Share is what the clients of one other machine use of the resources that all clients share.
 // No machine can use all of them. Clients on Oncegate's own machine have no share (nil) and no
@@ -18,8 +16,9 @@ type Shares struct {
 	byHost map[string]*Share
 }
 
-// Join counts a connection. It returns false if the machine has most connections already.
-func (all *Shares) Join(host string, most int) (*Share, bool) {
+// Join counts a connection, and returns the share of its machine. It returns false if the machine
+// has reached the limit. A limit of 0 means none.
+func (all *Shares) Join(host string, limit int) (*Share, bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	of := all.byHost[host]
@@ -30,7 +29,7 @@ func (all *Shares) Join(host string, most int) (*Share, bool) {
 		of = new(Share)
 		all.byHost[host] = of
 	}
-	if most > 0 && of.connections >= most {
+	if limit > 0 && of.connections >= limit {
 		return nil, false
 	}
 	of.connections++

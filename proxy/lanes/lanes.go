@@ -95,17 +95,17 @@ func (p *Producer) remove(l *lane) {
 
 // Turn is the use of a lane by one batch. The zero value has no lane.
 type Turn struct {
-	Records  int32 // how many the batch has; the caller sets it
+	Records  int32 // how many the batch has; the caller must set it before Free
 	producer *Producer
 	lane     *lane
 }
 
-// Take gives a batch its slot, unless another one of its partition is in flight. It checks
-// spoiled under the lock, since a batch spoils its producer before it frees its lane.
+// Take gives a batch its slot, unless another one of its partition is in flight, or the producer is
+// spoiled. by, now and keyed are only for Look.
 func (p *Producer) Take(at topics.Partition, by dedup.Link, now uint32, keyed bool) (t Turn, slot stamp.Slot, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.spoiled.Load() {
+	if p.spoiled.Load() { // under the lock, since a batch spoils its producer before it frees its lane
 		return t, slot, false
 	}
 	l := p.lane(at)
@@ -119,8 +119,8 @@ func (p *Producer) Take(at topics.Partition, by dedup.Link, now uint32, keyed bo
 	return Turn{producer: p, lane: l}, stamp.Slot{ProducerID: p.id, Epoch: p.epoch, First: l.next}, true
 }
 
-// Free records that a stamped batch is no longer in flight. stored reports whether the broker
-// has it.
+// Free records that a stamped batch is no longer in flight. If the broker has stored it, the lane
+// moves on by t.Records. So Free must be called only once.
 func (t *Turn) Free(stored bool) {
 	if t.producer == nil {
 		return // it was written into the slot of an older batch

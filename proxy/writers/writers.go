@@ -143,7 +143,7 @@ func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 }
 
 // Moves records at which broker the client writes to a partition. If that may be another one than
-// before, it returns the partition's connections.
+// before, it returns the partition's connections. Brokers are compared with ==.
 func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
