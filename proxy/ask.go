@@ -60,8 +60,8 @@ func (s *requests) ask(i int, b []byte) (*kmsg.ProduceResponseTopicPartition, er
 	if err != nil {
 		return nil, err
 	}
-	if topics := resp.(*kmsg.ProduceResponse).Topics; len(topics) == 1 && len(topics[0].Partitions) == 1 {
-		return &topics[0].Partitions[0], nil
+	if told := resp.(*kmsg.ProduceResponse).Topics; len(told) == 1 && len(told[0].Partitions) == 1 {
+		return &told[0].Partitions[0], nil
 	}
 	return nil, sarama.ErrIncompleteResponse
 }
@@ -140,11 +140,11 @@ func (s *requests) confirmTopics(p *pending) error {
 	return nil
 }
 
-func (s *requests) confirm(topics []string) {
+func (s *requests) confirm(names []string) {
 	if s.confirmed == nil || len(s.confirmed) >= mostConfirmed {
 		s.confirmed = make(map[uint32]struct{})
 	}
-	for _, name := range topics {
+	for _, name := range names {
 		s.confirmed[s.topics.Handle([]byte(name), [16]byte{})] = struct{}{}
 	}
 }

@@ -130,7 +130,8 @@ func (s *requests) decided(p *pending, i int, rule *keyed.Rule, err error) error
 		p.batches[i].answerLocally(failure(code))
 	}
 	if b := &p.batches[i]; b.fate == fateLocal && b.answer.ErrorCode != codeNone {
-		s.checkOrder(i, &keyed.Batch{Rule: rule}) // so that those behind it fail as well, even if it was the producer's first
+		// Those behind it must fail as well, even if it was the producer's first.
+		s.checkOrder(i, &keyed.Batch{Rule: rule})
 	}
 	return nil
 }

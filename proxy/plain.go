@@ -245,13 +245,13 @@ func (s *requests) stamp(p *pending, i int) error {
 
 // takeLane finds a lane for a batch. It waits while too many batches for the same partition are
 // in flight.
-func (s *requests) takeLane(st *stamped, keyed bool) error {
+func (s *requests) takeLane(st *stamped, hasKeys bool) error {
 	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
 	for {
 		for range s.producers {
 			s.inTurn %= len(s.producers)
-			if turn, slot, ok := s.producers[s.inTurn].Take(at, s.link, s.proxy.seconds(), keyed); ok {
-				st.turn, st.Slot = turn, slot
+			if t, slot, ok := s.producers[s.inTurn].Take(at, s.link, s.proxy.seconds(), hasKeys); ok {
+				st.turn, st.Slot = t, slot
 				return nil
 			}
 			s.inTurn++

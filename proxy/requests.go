@@ -31,7 +31,7 @@ type requests struct {
 
 	writer    *writers.Writer   // the client that the connection belongs to; nil before its first request
 	producers []*lanes.Producer // they stamp this session's batches; changed under its mu
-	inTurn    int               // the producer that had a free lane last; it is likely to have the next one, too
+	inTurn    int               // the producer that had a free lane last; it is tried first
 	looked    look              // see isNewest
 	solo      solo              // the last one that begins has found
 	handlesAt uint64            // the version of the topics' handles at the last request

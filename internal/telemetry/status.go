@@ -98,12 +98,12 @@ func (s *status) look() (all []proxy.ProducerState, more bool) {
 }
 
 func (s *status) state(q question) *State {
-	stats, now := s.proxy.Stats(), take(s.proxy.Stats())
+	counters, now := s.proxy.Stats(), take(s.proxy.Stats())
 	all, more := s.look()
 	t := &State{
 		Version: s.version, Started: s.started, Now: time.Now(), NotReady: s.notReady(), Bootstrap: s.proxy.Bootstrap(), Known: len(all), Partial: more,
 		Totals: Totals{
-			DuplicatesStopped: now.stopped, SentAgain: stats.Rescued.Load(), RecordsProtected: now.protected, BatchesUnprotected: stats.Unprotected.Load(),
+			DuplicatesStopped: now.stopped, SentAgain: counters.Rescued.Load(), RecordsProtected: now.protected, BatchesUnprotected: counters.Unprotected.Load(),
 		},
 		Stopped: []Stopped{}, Brokers: []Broker{},
 	}
@@ -114,7 +114,7 @@ func (s *status) state(q question) *State {
 		t.Stopped = append(t.Stopped, Stopped{one.At, one.Client, one.Topic, one.Partition, one.Offset, hows[one.How]})
 	}
 	if k := s.proxy.KeyStats(); k.Rules != 0 {
-		t.Keys = &Keys{k.Stored, k.Pending, stats.KeysLeftOut.Load(), k.Whole.Seconds(), k.Rebuilding, stats.KeysRepeated.Load(), k.StoreDown}
+		t.Keys = &Keys{k.Stored, k.Pending, counters.KeysLeftOut.Load(), k.Whole.Seconds(), k.Rebuilding, counters.KeysRepeated.Load(), k.StoreDown}
 	}
 	for _, b := range s.proxy.Brokers() {
 		t.Brokers = append(t.Brokers, Broker(b))
