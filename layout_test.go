@@ -42,7 +42,7 @@ var allowed = map[string][]string{
 	"internal/check":       {"internal/wire", "upstream"},
 	"internal/credentials": {"internal/certs"},
 	"dedup/cold":           {"dedup"},
-	"proxy":                {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/credentials", "internal/peer"},
+	"proxy":                {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/credentials", "internal/peer"},
 	"internal/journal":     {"dedup/stamp", "dedup/keys", "proxy/frame", "internal/wire"},
 	"proxy/outcome":        {"dedup/stamp", "upstream", "proxy/frame", "internal/wire", "internal/records", "internal/journal"},
 	"internal/records":     {"dedup/stamp", "dedup/keys", "internal/wire"},
