@@ -39,8 +39,11 @@ func TestMessagesAreExplained(t *testing.T) {
 	added := messages(t)
 	gone := make(map[string]string)
 	for _, m := range explained.FindAllStringSubmatch(page, -1) {
-		if _, ok := added[m[1]]; !ok {
+		if file, ok := added[m[1]]; !ok {
 			gone[m[1]] = m[2]
+		} else if file != m[2] {
+			t.Logf("%s: moved to %s: %s", m[2], file, m[1])
+			page = strings.ReplaceAll(page, m[0], "`"+m[1]+"`<!-- "+file+" -->")
 		}
 	}
 	for text := range added {
