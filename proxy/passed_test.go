@@ -43,17 +43,37 @@ func (r *rig) as(t *testing.T, user, password string) *testClient {
 }
 
 // The broker's answer is lost, and with it the connection that only the client can log in to.
-// The client's retry is stored once.
+// The client's retry is stored once. That is also so if the broker has closed another connection
+// before.
 func TestLostAnswerOfClientsOwnLogin(t *testing.T) {
-	r, cut := passingRig(t)
-	c := r.as(t, "alice", "apple")
-	cut.nextAnswers(1)
-	c.send(produceRequest(9, 1, plain(0, "ab", 2)))
-	c.mustBeClosed()
-	c = r.dial(t).as("alice", "apple")
-	expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 3))), []answerOf{{0, 0, 0}})
-	expect(t, "an equal message", c.produce(produceRequest(9, 1, plain(0, "ab", 3))), []answerOf{{0, 0, 2}})
-	expect(t, "unprotected", r.Stats().Unprotected.Load(), 0)
+	for _, other := range []string{"", "alice", "bob"} {
+		for _, idempotent := range []bool{false, true} {
+			t.Run(fmt.Sprintf("closed before=%s, idempotent=%v", other, idempotent), func(t *testing.T) {
+				r, cut := passingRig(t)
+				lose := func(c *testClient, b testBatch) {
+					cut.nextAnswers(1)
+					c.send(produceRequest(9, 1, b))
+					c.mustBeClosed()
+				}
+				c := r.as(t, "alice", "apple")
+				original, retry, equal := plain(0, "ab", 2), plain(0, "ab", 3), plain(0, "ab", 3)
+				if idempotent {
+					original = testBatch{pid: c.producerID(), values: "ab"}
+					retry, equal = original, original
+					equal.first = 2
+				}
+				if other != "" {
+					lose(r.as(t, other, map[string]string{"alice": "apple", "bob": "banana"}[other]), plain(2, "z", 1))
+				}
+				lose(c, original)
+				c = r.dial(t).as("alice", "apple")
+				expect(t, "retry", c.produce(produceRequest(9, 1, retry)), []answerOf{{0, 0, 0}})
+				expect(t, "an equal message", c.produce(produceRequest(9, 1, equal)), []answerOf{{0, 0, 2}})
+				expect(t, "log end", c.end(0), 4)
+				expect(t, "unprotected", r.Stats().Unprotected.Load(), 0)
+			})
+		}
+	}
 }
 
 // A retry may be grouped differently. If it holds only a part of a batch that nobody knows to be
