@@ -7,6 +7,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -62,7 +63,7 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 			case nil:
 				sure, s.sureOf = true, part.TopicIndex
 			case errNoTopic: // a broker that has just started may not know its topics yet
-				p.batches[i].answerLocally(failure(codeRequestTimedOut))
+				p.batches[i].answerLocally(unknownTopic(part))
 				return nil, nil
 			case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
 				p.batches[i].answerLocally(failure(codeTopicAuthorization))
@@ -167,6 +168,15 @@ func (s *requests) confirmTopic(p *pending, i int) error {
 	}
 	st.Place.Topic = s.topics.Handle(part.Topic, part.TopicID)
 	return nil
+}
+
+// unknownTopic returns the answer of a broker that doesn't know a batch's topic. After it, clients
+// ask for the topic again.
+func unknownTopic(part *wire.ProducePartition) wire.PartitionAnswer {
+	if len(part.Topic) == 0 {
+		return failure(dedup.CodeUnknownTopicID)
+	}
+	return failure(dedup.CodeUnknownTopicOrPartition)
 }
 
 // hasTopicID reports whether the brokers have told the id of batch i's topic.
