@@ -28,6 +28,9 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
 	if name, err := s.nameOf(part); name == "" {
+		if err == nil { // the broker that was asked may lag, and the leader would store a retry again
+			p.batches[i].answerLocally(unknownTopic(part))
+		}
 		return nil, err
 	}
 	b := s.produce.Records(p.request[frame.LengthPrefix:], i)
