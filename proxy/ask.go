@@ -129,6 +129,9 @@ func (s *requests) confirmTopics(p *pending) error {
 	s.flush()
 	var err error
 	onOwnStack(func() { err = s.askTopics(names...) })
+	if err == errNoTopic && s.saslSeen.Load() {
+		s.refuseRetries(p)
+	}
 	switch err {
 	case nil:
 	case errNoTopic, sarama.ErrTopicAuthorizationFailed, errUnstampable: // the broker will tell the client

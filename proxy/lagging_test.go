@@ -61,9 +61,6 @@ func TestRetryWhileTopicIsUnknown(t *testing.T) {
 	for _, unknownTo := range []string{"Produce", "both", "Metadata"} {
 		for _, by := range []string{"name", "id", "new id"} { // Oncegate has never seen the name of a new id
 			for _, login := range []bool{false, true} {
-				if login && unknownTo == "Metadata" {
-					continue
-				}
 				for _, idempotent := range []bool{false, true} {
 					t.Run(fmt.Sprintf("to %s, by %s, login=%v, idempotent=%v", unknownTo, by, login, idempotent), func(t *testing.T) {
 						retryWhileTopicIsUnknown(t, unknownTo, by, login, idempotent)

@@ -182,6 +182,19 @@ func unknownTopic(part *wire.ProducePartition) wire.PartitionAnswer {
 	return failure(dedup.CodeUnknownTopicOrPartition)
 }
 
+// refuseRetries answers the batches that may be retries, if the broker has just said that it doesn't
+// know their topic. With a client's own login, they would pass without a stamp. The broker may know
+// the topic by the time they arrive.
+func (s *requests) refuseRetries(p *pending) {
+	for i := range s.produce.Partitions {
+		part := &s.produce.Partitions[i]
+		at := stamp.Place{Client: s.who.Load().place, Topic: s.topics.Known(part.Topic, part.TopicID), Partition: part.Index}
+		if _, ok := s.confirmed[at.Topic]; !ok && s.stampable(p, i) && s.proxy.receipts.Knows(at) {
+			p.batches[i].answerLocally(unknownTopic(part))
+		}
+	}
+}
+
 // hasTopicID reports whether the brokers have told the id of batch i's topic.
 func (s *requests) hasTopicID(i int) bool {
 	part := &s.produce.Partitions[i]
