@@ -202,6 +202,12 @@ const manyProducers = 10_000
 
 // askKnown asks the broker whether it knows the producers of these batches.
 func (s *requests) askKnown(p *pending, about []int) {
+	if s.proxy.cfg.Dialer.Emulates() { // the broker knows no producer, even if it can't say so
+		for _, i := range about {
+			p.batches[i].tracked.Known = dedup.No
+		}
+		return
+	}
 	s.flush()
 	select {
 	case s.endpoint.asking <- struct{}{}:
