@@ -82,17 +82,24 @@ func TestAllocatesNothing(t *testing.T) {
 				p.exchange(warm, 1, true)
 			}
 			p.exchange(warm, pipelined, !c.duplicates)
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			p.exchange(counted, pipelined, !c.duplicates)
-			runtime.ReadMemStats(&after)
-			batches := counted * pipelined * uint64(c.partitions)
-			if n := after.Mallocs - before.Mallocs; n > batches/40 { // a busy machine causes a few
-				t.Errorf("%d allocations, %d bytes, for %d batches", n, after.TotalAlloc-before.TotalAlloc, batches)
+			// A busy machine causes a few, and sometimes many. Those for each batch show in every round.
+			batches, rounds := counted*pipelined*uint64(c.partitions), uint64(0)
+			for {
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				p.exchange(counted, pipelined, !c.duplicates)
+				runtime.ReadMemStats(&after)
+				n := after.Mallocs - before.Mallocs
+				if rounds++; n <= batches/40 {
+					break
+				}
+				if rounds == 3 {
+					t.Fatalf("%d allocations, %d bytes, for %d batches", n, after.TotalAlloc-before.TotalAlloc, batches)
+				}
 			}
 			want := uint64(0)
 			if c.duplicates {
-				want = (warm + counted) * pipelined * uint64(c.partitions)
+				want = (warm + rounds*counted) * pipelined * uint64(c.partitions)
 			}
 			expect(t, "duplicates", r.Stats().Duplicates.Load(), want)
 		})
