@@ -73,3 +73,28 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 	c.mustBeClosed()
 	r.logged(t, "needs more memory than MEMORY_BUDGET_BYTES")
 }
+
+// A request has arrived, and waits for more memory for its keys. Meanwhile it still counts. Otherwise
+// each connection could hold one more request than there is memory for.
+func TestWaitingRequestKeepsItsMemory(t *testing.T) {
+	const count, size, free = 10_000, 800_000, 1 << 20
+	r := newKeyedRig(t, func(c *Config) { c.FrameTimeout = time.Minute })
+	others := r.budget.Size() - free
+	r.budget.TryAcquire(others, nil)
+	// Another frame has taken more than there is, and still arrives.
+	another := new(int)
+	expect(t, "another frame", r.budget.Acquire(t.Context(), 2*free, nil, another), nil)
+	r.budget.Release(2*free, nil)
+
+	c, req := r.dial(t), produceRequest(9, 1, plain(0, strings.Repeat("a", count), recent))
+	c.conn.SetDeadline(time.Now().Add(time.Minute))
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: bigBatch(-1, size)})
+	id := c.send(req)
+	eventually(t, "it waits", r.budget.IsAwaited)
+	expect(t, "it is counted", r.budget.Used() > others+size, true)
+	r.budget.Done(another)
+	expect(t, "answer", answersOf(c.receive(req, id))[0].code, 0)
+	r.budget.Release(others, nil)
+	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+	expect(t, "the next frame may take more than there is", r.budget.Acquire(t.Context(), 2*r.budget.Size(), nil, another), nil)
+}

@@ -60,18 +60,9 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		s.passed(cost)
 		return nil
 	}
-	if extra := int64(max(0, len(req.Partitions)-fewPartitions))*partitionBytes + s.memoryForKeys(); extra > 0 || cost == 0 {
-		// The memory is given back first. If two requests held some and waited for more, they
-		// could wait for each other for ever.
-		s.release(cost)
-		need := int64(len(request)) + extra
-		if need > s.proxy.cfg.MemoryBudget {
-			return &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", len(req.Partitions), s.proxy.cfg.MemoryBudget)}
-		}
-		var err error
-		if cost, err = s.reserve(int(need)); err != nil {
-			return err
-		}
+	cost, err := s.reserveProduce(len(request), cost)
+	if err != nil {
+		return err
 	}
 	p := s.newPending(h)
 	p.reply = replyProduce
@@ -79,7 +70,7 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 	for i := range req.Partitions {
 		p.batches = append(p.batches, batch{partition: req.Partitions[i].Index})
 	}
-	err := s.haveUpstream()
+	err = s.haveUpstream()
 	if err == nil {
 		err = s.confirmLogin()
 	}
@@ -107,6 +98,27 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		s.letGo(p)
 	}
 	return err
+}
+
+// reserveProduce takes the memory that a Produce request of size bytes needs until it is answered.
+// held is what its frame has taken already. After an error it holds nothing.
+func (s *requests) reserveProduce(size int, held int64) (cost int64, err error) {
+	defer s.doneTaking()
+	partitions := len(s.produce.Partitions)
+	more := int64(max(0, partitions-fewPartitions))*partitionBytes + s.memoryForKeys()
+	if held == 0 {
+		more += int64(size)
+	}
+	if held+more > s.proxy.cfg.MemoryBudget {
+		err = &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", partitions, s.proxy.cfg.MemoryBudget)}
+	} else if more > 0 {
+		err = s.take(more, held > 0)
+	}
+	if err != nil {
+		s.release(held)
+		return 0, err
+	}
+	return held + more, nil
 }
 
 // raisedTimeout is the time that the followers get to acknowledge a batch if its client asked

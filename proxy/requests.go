@@ -40,12 +40,15 @@ type requests struct {
 	loginConfirmed bool                // see confirmLogin
 	sureOf         int                 // the topic of this request that was just confirmed for a retry, by its index; −1 for none
 
+	taking     bool // the current frame has waited for more memory; see doneTaking
 	localReady bool // one of Oncegate's own answers may be next
 }
 
 // read handles the client's requests until the client or Oncegate ends the connection.
 func (s *requests) read() error {
+	defer s.doneTaking()
 	for {
+		s.doneTaking()
 		if err := s.awaitRoom(); err != nil {
 			return err
 		}
@@ -120,7 +123,6 @@ func (s *requests) takeInSteps(size int64) (cost int64, err error) {
 	if size <= memory.Size()/smallShare && memory.TryWithin(size, memory.Size()/2, s.share) {
 		return size, nil
 	}
-	defer memory.Done(s.session)
 	for come := int64(frame.MinChunk); cost < size; come = cost {
 		next := come * stepUp
 		if size < 2*next {
@@ -200,12 +202,21 @@ func (s *requests) take(n int64, more bool) error {
 	s.proxy.stats.BudgetWaits.Add(1)
 	var holder any
 	if more {
-		holder = s.session
+		holder, s.taking = s.session, true
 	}
 	began := time.Now()
 	err := s.proxy.budget.Acquire(s.ctx, n, s.share, holder)
 	s.in.Excuse(time.Since(began))
 	return err
+}
+
+// doneTaking tells the budget that the current frame needs no more memory. Until then it may be the
+// one frame that can take more than there is.
+func (s *requests) doneTaking() {
+	if s.taking {
+		s.taking = false
+		s.proxy.budget.Done(s.session)
+	}
 }
 
 // route decides by the api key what to do with a request. It is responsible for giving cost
