@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,7 +111,7 @@ func (w *world) sample(t *testing.T, at time.Duration) sample {
 	filepath.WalkDir(w.state, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			if info, err := d.Info(); err == nil {
-				s.Journal += info.Size()
+				s.Journal += 512 * info.Sys().(*syscall.Stat_t).Blocks // its length never changes
 			}
 		}
 		return nil
