@@ -1,9 +1,15 @@
 package proxy
 
 import (
+	"context"
+	"encoding/binary"
+	"io"
+	"net"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -38,4 +44,47 @@ func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 	}
 	sending.Wait()
 	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+}
+
+// A frame with acks=0 has taken more memory than there is, and its broker stops reading. That write
+// has no time limit. Frames for other brokers must not wait for it.
+func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
+	const size = 16 << 20 // more than the sockets hold
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	hangs, goOn := make(chan struct{}), make(chan struct{})
+	defer close(goOn)
+	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+		go io.Copy(client, server)
+		for length := make([]byte, frame.LengthPrefix); ; {
+			if _, err := io.ReadFull(client, length); err != nil {
+				return
+			}
+			n := int64(binary.BigEndian.Uint32(length))
+			if n > size {
+				close(hangs)
+				<-goOn
+				return
+			}
+			server.Write(length)
+			io.CopyN(server, client, n)
+		}
+	})
+	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 2*size, 2*size, time.Minute })
+	r.addr = r.Addr().String()
+	const others = size * 3 / 2
+	r.budget.TryAcquire(others, nil)
+	c, req := r.dial(t), produceRequest(9, 0, plain(0, "a", 1))
+	c.conn.SetDeadline(time.Now().Add(time.Minute))
+	req.Topics[0].Partitions[0].Records = bigBatch(-1, size)
+	c.send(req)
+	<-hangs
+	r.budget.Release(others, nil)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	expect(t, "the rest of another frame", r.budget.Acquire(ctx, others, nil, new(int)), nil)
 }

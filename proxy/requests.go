@@ -270,6 +270,7 @@ func (s *requests) route(request []byte, c *frame.Chunk, cost int64) error {
 // passed gives a request's memory back after the request was written.
 func (s *requests) passed(cost int64) {
 	if cost > 0 {
+		s.doneTaking() // the write takes as long as the broker hangs
 		s.flush()
 		s.release(cost)
 	}
