@@ -11,11 +11,8 @@ import (
 // some clients that the earlier ones are stored, too.
 func (s *requests) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
 	s.readStamp(i, kb)
-	for kb.Producer.ID >= 0 && s.hasInFlight(kb.Producer) {
-		if !s.lanesWanted.Swap(true) {
-			continue // it may have been settled before anybody knew that somebody waits
-		}
-		if err := s.await(nil, nil); err != nil {
+	if kb.Producer.ID >= 0 {
+		if err := s.awaitKeyed(func(other *keyed.Batch) bool { return other.Producer == kb.Producer }); err != nil {
 			return codeNone, err
 		}
 	}
@@ -52,14 +49,27 @@ func (s *requests) readStamp(i int, kb *keyed.Batch) {
 	kb.Epoch, kb.First, kb.Last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 
-// hasInFlight reports whether a batch of the producer awaits its answer in this session.
-func (s *session) hasInFlight(by keys.Producer) bool {
+// awaitKeyed waits until the broker has answered those of the session's batches with keys that match.
+func (s *requests) awaitKeyed(matches func(*keyed.Batch) bool) error {
+	for s.hasInFlight(matches) {
+		if !s.lanesWanted.Swap(true) {
+			continue // it may have been settled before anybody knew that somebody waits
+		}
+		if err := s.await(nil, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasInFlight reports whether a batch that matches awaits its answer in this session.
+func (s *session) hasInFlight(matches func(*keyed.Batch) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.pending.size {
 		p := s.pending.at(i)
 		for j := range p.stamps {
-			if kb := p.stamps[j].keyed; kb != nil && kb.Producer == by && p.batches[j].fate == fateKeyed {
+			if kb := p.stamps[j].keyed; kb != nil && p.batches[j].fate == fateKeyed && matches(kb) {
 				return true
 			}
 		}

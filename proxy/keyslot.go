@@ -77,6 +77,13 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed.Batch) (code int16, err error) {
 	k, v, cluster := s.proxy.keys, &kb.Verdict, s.proxy.cfg.Cluster
 	slot := v.Claim.Slot
+	// These records take another connection. They must not overtake the client's earlier batches.
+	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
+		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == slot.Partition
+	})
+	if err != nil {
+		return codeNone, err
+	}
 	some, err := kb.ToWrite(s.produce.Records(p.request[frame.LengthPrefix:], kb.Index))
 	if err != nil {
 		return codeNone, err
