@@ -47,17 +47,21 @@ SUITES = $$($(GO) list ./packaging ./test/... | grep -v '/test/e2e$$')
 # -vet=off: `make lint` does that, and it would have to read all libraries again for -race.
 TEST = $(GO) test -count=1 -vet=off
 RACE = $(TEST) -race -timeout 25m
+# Some tests build the binary. On a new machine, they would all compile the same libraries at once.
+BUILD_FIRST = $(GO) build -o /dev/null
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
 unit suites long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 unit:
 	@rm -f $(NOT_RUN_FILE)
 	@$(TEST) -skip '$(LONG)' $(CORES)
+	@$(BUILD_FIRST) -race ./cmd/oncegate
 	@$(RACE) -p 3 -skip '$(LONG)' $(UNITS)
 	@$(NOT_RUN)
 
 suites: ## the simulation, attacks, logins, the documentation, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
+	@$(BUILD_FIRST) ./cmd/oncegate
 	@$(RACE) -skip '$(LONG)' $(SUITES)
 	$(TEST) -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
 	@$(NOT_RUN)

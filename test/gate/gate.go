@@ -189,7 +189,7 @@ func Build(flags ...string) (binary string, remove func(), err error) {
 		return "", nil, err
 	}
 	binary = filepath.Join(dir, "oncegate")
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
 	args := append([]string{"build", "-o", binary}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, "github.com/oncegate/oncegate/cmd/oncegate")...).CombinedOutput(); err != nil {
