@@ -15,10 +15,10 @@ test: tools unit ## Oncegate's own packages with the race detector, and the comm
 
 test-all: test more ## all that CI runs, except the image
 
-# The linters and the chart only compute, and the tests mostly wait. So they run side by side.
-more: tools
+# The linters and the chart only compute, and the long cases mostly wait. So they run side by side.
+more: tools suites
 	@log=$$(mktemp); nice -n 19 $(MAKE) lint chart >$$log 2>&1 & checks=$$!; \
-		$(MAKE) suites long; failed=$$?; \
+		$(MAKE) long; failed=$$?; \
 		wait $$checks || failed=$$?; cat $$log; rm $$log; exit $$failed
 
 tools: ## installs what the tests need and this machine lacks, on Debian and Ubuntu
