@@ -15,11 +15,7 @@ test: tools unit ## Oncegate's own packages with the race detector, and the comm
 
 test-all: test more ## all that CI runs, except the image
 
-# The linters and the chart only compute, and the long cases mostly wait. So they run side by side.
-more: tools suites
-	@log=$$(mktemp); nice -n 19 $(MAKE) lint chart >$$log 2>&1 & checks=$$!; \
-		$(MAKE) long; failed=$$?; \
-		wait $$checks || failed=$$?; cat $$log; rm $$log; exit $$failed
+more: lint chart suites long
 
 tools: ## installs what the tests need and this machine lacks, on Debian and Ubuntu
 	@test/install.sh java=default-jdk-headless mvn=maven kcat=kcat krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 redis-server=redis-server gcc=gcc curl=curl jq=jq npm=npm chromium=chromium zsh=zsh fish=fish
