@@ -81,16 +81,11 @@ func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) 
 	}
 }
 
-// holds reports whether the log has a batch at an offset. content may be nil. If the log has other
-// records under the batch's mark, its client has used the sequences again, and the batch is new.
+// holds reports whether the log has a batch at an offset. content may be nil.
 func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there bool, err error) {
 	_, err = r.scan(offset, func(h *wire.BatchHeader, raw []byte) bool {
 		marked, unmarked := compare(b, content, h, raw)
 		there = h.BaseOffset == offset && (marked || unmarked)
-		if there && marked && content != nil {
-			same, known := sameRecords(content, raw)
-			there = same || !known
-		}
 		return false
 	})
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
@@ -139,11 +134,7 @@ func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (
 	if h.ProducerID >= 0 || h.BaseSequence >= 0 {
 		return false, false
 	}
-	if content == nil {
-		return false, true
-	}
-	same, _ := sameRecords(content, raw)
-	return false, same
+	return false, content == nil || sameRecords(content, raw)
 }
 
 // isMarked reports whether a stored batch has the mark of b.
@@ -152,17 +143,13 @@ func isMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
 }
 
-// sameRecords reports whether two batches hold the same records, whatever their timestamps. known is
-// false if one can't be decoded, as after compaction.
-func sameRecords(a, b []byte) (same, known bool) {
+// sameRecords reports whether two batches hold the same records, whatever their timestamps.
+func sameRecords(a, b []byte) bool {
 	one, err := records.Decode(a)
 	if err != nil {
-		return false, false
+		return false
 	}
 	other, err := records.Decode(b)
-	if err != nil {
-		return false, false
-	}
 	seed := rand.Uint64()
-	return slices.EqualFunc(one.Digests(seed), other.Digests(seed), func(x, y stamp.Record) bool { return x.Sum == y.Sum }), true
+	return err == nil && slices.EqualFunc(one.Digests(seed), other.Digests(seed), func(x, y stamp.Record) bool { return x.Sum == y.Sum })
 }
