@@ -190,7 +190,7 @@ func crashAndRepeat(t *testing.T, topic string, bootstraps ...[]string) {
 			}
 			succeeded := make([]atomic.Bool, (*crashes+1)*perRun)
 			for run := range *crashes + 1 {
-				client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(bootstraps[rand.IntN(len(bootstraps))]...))...)
+				client, err := kgo.NewClient(append(opts, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(bootstraps[rand.IntN(len(bootstraps))]...))...)
 				if err != nil {
 					t.Error(err)
 					return
