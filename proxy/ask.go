@@ -377,6 +377,9 @@ func (s *requests) askNames(ids [][16]byte) (names []string, err error) {
 // for a block of them from the controller. Brokers call that COORDINATOR_LOAD_IN_PROGRESS, and
 // the first releases of Kafka 3 REQUEST_TIMED_OUT.
 func (s *requests) askProducerID() (id int64, epoch int16, err error) {
+	if s.proxy.cfg.Dialer.Emulates() {
+		return s.proxy.cfg.Cluster.LeaseProducerID("")
+	}
 	if s.endpoint.mute.is() {
 		s.stopStamping("they give no answer to InitProducerId")
 		return 0, 0, errUnstampable

@@ -14,15 +14,16 @@ func TestKeysAfterAKillWithoutIdempotence(t *testing.T) {
 		withoutIdempotence(c)
 		c.Cluster = upstream.NewCluster(upstream.Config{Brokers: c.Bootstrap, DialTimeout: 2 * time.Second, RefreshInterval: time.Minute, Log: c.Log}, c.Dialer)
 	}
-	for _, again := range []string{"ab", "abc"} {
-		for _, stored := range []bool{true, false} {
+	// "ac" fits into the slot of "ab". Written there, it must store nothing.
+	for again, ifStored := range map[string]string{"ab": "ab", "abc": "abc", "ac": "abc"} {
+		for stored, want := range map[bool]string{true: ifStored, false: again} {
 			dir := t.TempDir()
 			first, c, handled := newUnanswered(t, []bool{stored}, keysIn(dir), emulating)
 			c.send(produceRequest(9, 1, plain(0, "ab", recent-time.Minute.Milliseconds())))
 			eventually(t, "it is sent", handled)
 			second, _ := killed(t, first.broker, dir, emulating)
 			expect(t, "again", second.insist(t, plain(0, again, recent)).code, 0)
-			expect(t, "log", second.values(t), again)
+			expect(t, "log", second.values(t), want)
 		}
 	}
 }

@@ -202,6 +202,19 @@ func TestEmulateLostAnswers(t *testing.T) {
 	}
 }
 
+// A client uses a sequence again for another message, as kafkajs does after an error. Kafka would
+// acknowledge it and store nothing. Oncegate must store it.
+func TestEmulateSequenceUsedAgain(t *testing.T) {
+	k := startPlain(t)
+	client := through(t, NewDialer(lossy(k, new(atomic.Bool))), k)
+	produce(t, client, "a")
+	client.PurgeTopicsFromProducing("orders") // it begins with sequence 0 again
+	produce(t, client, "b", "c")
+	if got := stored(t, k); got != "a b c" {
+		t.Errorf("stored %q", got)
+	}
+}
+
 // A broker stands still longer than a search waits for a lost batch. When it answers again, it still has
 // to store the batch.
 func TestEmulateBrokerStandsStill(t *testing.T) {

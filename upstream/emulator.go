@@ -56,7 +56,7 @@ func newEmulator(cfg *Config) *emulator {
 	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), earlier: make(map[leftSlot]int64)}
 	// Other processes give out ids for the same cluster. Numbers of 52 bits are exact in every
 	// language.
-	first := 1<<40 + rand.Int64N(1<<52-1<<41)
+	first := (1<<40 + rand.Int64N(1<<52-1<<41)) &^ 1
 	e.lastID.Store(first)
 	e.forgotten.Store(first)
 	return e
@@ -65,7 +65,14 @@ func newEmulator(cfg *Config) *emulator {
 // now returns the time since the start, in milliseconds.
 func (e *emulator) now() int64 { return time.Since(e.started).Milliseconds() }
 
-func (e *emulator) newID() int64 { return e.lastID.Add(1) }
+// newID returns a producer id for a client. It is even.
+func (e *emulator) newID() int64 { return e.lastID.Add(2) }
+
+// leaseID returns a producer id for Oncegate's own stamps. It is odd, so that later processes can tell,
+// too.
+func (e *emulator) leaseID() int64 { return e.newID() - 1 }
+
+func isLeased(id int64) bool { return id%2 == 1 }
 
 // isNew reports whether a producer can't have written anything that isn't known.
 func (e *emulator) isNew(id int64) bool { return id > e.forgotten.Load() && id <= e.lastID.Load() }

@@ -21,7 +21,7 @@ func TestEmulateClientThatDoesNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	deaf := &byHand{t, e.wrap(broker), e.newID()}
+	deaf := &byHand{t: t, conn: e.wrap(broker), id: e.newID()}
 	defer deaf.conn.Close()
 	for range 2 { // the first is being written, and the second waits
 		deaf.conn.(*emulated).standIn.client.Write(make([]byte, mostWaiting+1))

@@ -81,11 +81,17 @@ func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) 
 	}
 }
 
-// holds reports whether the log has a batch at an offset. content may be nil.
+// holds reports whether the log has a batch at an offset. content may be nil. If the log has other
+// records under the batch's mark, its client has used the sequences again, and the batch is new.
+// Not so for Oncegate's own stamps: it writes other records into a slot to learn what fills it.
 func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there bool, err error) {
 	_, err = r.scan(offset, func(h *wire.BatchHeader, raw []byte) bool {
 		marked, unmarked := compare(b, content, h, raw)
 		there = h.BaseOffset == offset && (marked || unmarked)
+		if there && marked && content != nil && !isLeased(b.ProducerID) {
+			same, known := sameRecords(content, raw)
+			there = same || !known
+		}
 		return false
 	})
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
@@ -134,7 +140,11 @@ func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (
 	if h.ProducerID >= 0 || h.BaseSequence >= 0 {
 		return false, false
 	}
-	return false, content == nil || sameRecords(content, raw)
+	if content == nil {
+		return false, true
+	}
+	same, _ := sameRecords(content, raw)
+	return false, same
 }
 
 // isMarked reports whether a stored batch has the mark of b.
@@ -143,13 +153,17 @@ func isMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
 }
 
-// sameRecords reports whether two batches hold the same records, whatever their timestamps.
-func sameRecords(a, b []byte) bool {
+// sameRecords reports whether two batches hold the same records, whatever their timestamps. known is
+// false if one can't be decoded, as after compaction.
+func sameRecords(a, b []byte) (same, known bool) {
 	one, err := records.Decode(a)
 	if err != nil {
-		return false
+		return false, false
 	}
 	other, err := records.Decode(b)
+	if err != nil {
+		return false, false
+	}
 	seed := rand.Uint64()
-	return err == nil && slices.EqualFunc(one.Digests(seed), other.Digests(seed), func(x, y stamp.Record) bool { return x.Sum == y.Sum })
+	return slices.EqualFunc(one.Digests(seed), other.Digests(seed), func(x, y stamp.Record) bool { return x.Sum == y.Sum }), true
 }

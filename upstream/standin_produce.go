@@ -26,7 +26,6 @@ type checked struct {
 	batch   emulate.Batch
 	header  *wire.BatchHeader
 	records []byte
-	found   int64                 // the offset at which the log has just shown a batch; −1 for none
 	own     *wire.PartitionAnswer // Oncegate's own answer; nil if the batch goes to the broker
 }
 
@@ -198,7 +197,6 @@ func (s *standIn) reached(p *partition, end int64) {
 // later. An error may be a sarama.KError, which the client gets.
 func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	core, log := &c.part.core, s.log(c.at)
-	c.found = -1
 	if c.header.Transactional() {
 		return 0, sarama.ErrInvalidTxnState
 	}
@@ -250,9 +248,6 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 
 // holds reports whether the log still has what an Answer verdict depends on.
 func (s *standIn) holds(c *checked, log *logReader, v emulate.Verdict) (bool, error) {
-	if c.found >= 0 && c.found == v.Offset {
-		return true, nil
-	}
 	there, err := log.holds(v.Batch, v.Offset, c.contentOf(v.Batch))
 	switch {
 	case !errors.Is(err, sarama.ErrTopicAuthorizationFailed):
@@ -304,7 +299,6 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 	case found.offset < 0:
 		core.Absent(v.Batch, found.behind, began, s.now())
 	default:
-		c.found = found.offset
 		v.Batch.Last = found.last
 		core.Found(v.Batch, found.offset, s.now())
 	}

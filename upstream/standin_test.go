@@ -58,9 +58,11 @@ func TestEmulateWithOtherFetchVersions(t *testing.T) {
 
 // byHand is a producer whose batches the test numbers.
 type byHand struct {
-	t    *testing.T
-	conn net.Conn
-	id   int64
+	t      *testing.T
+	dialer *Dialer
+	conn   net.Conn
+	id     int64
+	value  string // of each record
 }
 
 // newByHand starts a broker with so many partitions, and connects through a standIn.
@@ -72,12 +74,12 @@ func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &byHand{t, conn, d.emulator.newID()}, k
+	return &byHand{t: t, dialer: d, conn: conn, id: d.emulator.newID()}, k
 }
 
 // request returns a request with a record for each partition.
 func (p *byHand) request(sequence int32, partitions ...int32) *kmsg.ProduceRequest {
-	record, now := kmsg.Record{Length: 6}, time.Now().UnixMilli()
+	record, now := kmsg.Record{Length: int32(6 + len(p.value)), Value: []byte(p.value)}, time.Now().UnixMilli()
 	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: p.id, FirstSequence: sequence, NumRecords: 1, Records: record.AppendTo(nil)}
 	b.Length = int32(len(b.AppendTo(nil)) - 12)
 	b.CRC = int32(wire.SumBatch(b.AppendTo(nil)))
@@ -88,8 +90,8 @@ func (p *byHand) request(sequence int32, partitions ...int32) *kmsg.ProduceReque
 	return req
 }
 
-// write sends such a request, and expects an error code for all partitions.
-func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
+// write sends such a request, and expects an error code for all partitions. It returns the last one's offset.
+func (p *byHand) write(sequence int32, want int16, partitions ...int32) (offset int64) {
 	p.t.Helper()
 	answer, err := roundTrip(p.t.Context(), p.conn, "test", p.request(sequence, partitions...))
 	if err != nil {
@@ -98,6 +100,26 @@ func (p *byHand) write(sequence int32, want int16, partitions ...int32) {
 	for _, told := range answer.(*kmsg.ProduceResponse).Topics[0].Partitions {
 		if told.ErrorCode != want {
 			p.t.Errorf("sequence %d, partition %d: code %d, want %d", sequence, told.Partition, told.ErrorCode, want)
+		}
+		offset = told.BaseOffset
+	}
+	return offset
+}
+
+// Oncegate writes other records into one of its slots, to learn what fills it. That must store
+// nothing. A client that does the same has used a sequence again, and its records are new.
+func TestEmulateOtherRecordsInASlot(t *testing.T) {
+	p, _ := newByHand(t, 1)
+	leased, _, err := NewCluster(Config{}, p.dialer).LeaseProducerID("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id, further := range map[int64]int64{leased: 0, p.id: 1} {
+		p.id, p.value = id, "a"
+		first := p.write(0, 0, 0)
+		p.value = "b"
+		if second := p.write(0, 0, 0); second != first+further {
+			t.Errorf("leased: %t; offsets %d and %d", id == leased, first, second)
 		}
 	}
 }
