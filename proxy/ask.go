@@ -116,7 +116,7 @@ func (s *requests) confirmTopics(p *pending) error {
 			unnamed = append(unnamed, part.TopicID)
 		}
 	}
-	if len(unnamed) > 0 && s.saslSeen.Load() {
+	if len(unnamed) > 0 {
 		more, err := s.askNames(unnamed)
 		if err != nil && err != errUnstampable {
 			return err

@@ -218,3 +218,13 @@ func TestKilledWhileAPartIsStored(t *testing.T) {
 	expect(t, "the other", c.produce(produceRequest(9, 1, plain(0, "b", 7)))[0].code, 0)
 	expect(t, "log end", c.end(0), 2)
 }
+
+// The client names its topic by an id that it has learnt before Oncegate was started. Its batch
+// in flight is sent again after a kill, like any other.
+func TestBatchByTopicIDIsSentAfterAKill(t *testing.T) {
+	first, c, handled := newUnanswered(t, []bool{false})
+	c.send(first.byID(produceRequest(13, 1, plain(0, "a", 7))))
+	eventually(t, "it is on its way", handled)
+	second := first.kill(t)
+	expect(t, "a newer message", second.dial(t).produce(produceRequest(9, 1, plain(0, "x", 20))), []answerOf{{0, 0, 1}})
+}
