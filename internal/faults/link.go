@@ -119,7 +119,7 @@ func (l *link) requests() {
 		if errors.Is(err, io.EOF) {
 			// The client's own kernel would do the same: data that was sent still
 			// arrives, and later answers are refused, not acknowledged.
-			l.closeBoth()
+			l.hangUp()
 			return
 		}
 		if err != nil {
@@ -179,10 +179,7 @@ func (l *link) answers() {
 			}
 			return
 		}
-		asked, ok := <-l.asked
-		if asked.produce && l.plan.Received != nil {
-			l.plan.Received(asked.frame[4:], frame[4:])
-		}
+		asked, ok := l.received(frame)
 		switch fate := asked.fate; fate {
 		case LoseAck, ResetAck:
 			l.plan.happened(fate)
@@ -190,7 +187,7 @@ func (l *link) answers() {
 				l.client.SetLinger(0)
 			}
 			l.cut()
-			io.Copy(io.Discard, in)
+			l.discard(in)
 			return
 		case Freeze:
 			l.plan.happened(fate)
@@ -222,9 +219,25 @@ func (l *link) answers() {
 		}
 		if !ok || err != nil {
 			l.cut()
-			io.Copy(io.Discard, in)
+			l.discard(in)
 			return
 		}
+	}
+}
+
+// received returns the request that an answer belongs to, and tells the plan.
+func (l *link) received(answer []byte) (asked request, ok bool) {
+	asked, ok = <-l.asked
+	if asked.produce && l.plan.Received != nil {
+		l.plan.Received(asked.frame[4:], answer[4:])
+	}
+	return asked, ok
+}
+
+// discard reads the answers that can't be passed on any more.
+func (l *link) discard(in *bufio.Reader) {
+	for answer, err := readFrame(in); err == nil; answer, err = readFrame(in) {
+		l.received(answer)
 	}
 }
 

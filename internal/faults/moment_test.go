@@ -2,6 +2,7 @@ package faults
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -125,5 +126,35 @@ func TestPace(t *testing.T) {
 	p.SetLag(0)
 	if got := client.outcome(); got != "answer 3" {
 		t.Errorf("%q after a long lag", got)
+	}
+}
+
+// The client gives up while the proxy is behind with its answers. The proxy's kernel has
+// acknowledged them, so the plan has to hear of each.
+func TestReceivedAfterTheClientHasGone(t *testing.T) {
+	b := startBroker(t)
+	var received atomic.Int32
+	behind := make(chan struct{})
+	p, err := Listen("127.0.0.1:0", b.listener.Addr().String(), &Plan{Received: func(_, _ []byte) {
+		received.Add(1)
+		<-behind
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	client := dial(t, p)
+	for range 3 {
+		client.send(produce(9, -1))
+	}
+	client.send(produce(9, 0))
+	b.await(4) // the three answers are written
+	client.conn.Close()
+	time.Sleep(50 * time.Millisecond)
+	close(behind)
+	for until := time.Now().Add(5 * time.Second); received.Load() < 3; time.Sleep(time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatalf("%d of 3 answers were counted", received.Load())
+		}
 	}
 }
