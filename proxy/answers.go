@@ -339,6 +339,10 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 		return 0, false
 	}
 	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, b.tracked.ProducerID, b.tracked.Epoch, b.tracked.First, from, time.UnixMilli(part.Batch.BaseTimestamp))
+	if err != nil && s.ctx.Err() == nil && s.proxy.gapLogged.first(b.tracked.ProducerID) {
+		s.log().Warn("can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",
+			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
+	}
 	if err != nil || found == nil {
 		return 0, false
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -63,4 +64,28 @@ func TestForgottenBatchIsFoundAtOnce(t *testing.T) {
 	c = r.dial(t)
 	expect(t, "retry", send(0), []answerOf{{0, 0, much}})
 	expect(t, "reads", reads.Load(), 1)
+}
+
+// If the log can't be read, the broker's refusal stands. The client may then store the batch twice,
+// so the log says it, once for each producer.
+func TestForgottenBatchThatCantBeRead(t *testing.T) {
+	r := newRig(t)
+	c, now := r.dial(t), time.Now().UnixMilli()
+	send := func(first int32) []answerOf {
+		return c.produce(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1, timestamp: now}))
+	}
+	send(0)
+	send(1)
+	c.conn.Close()
+	eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		return nil, errors.New("the connection breaks"), true
+	})
+	r.refusePartition0(2)
+	c = r.dial(t)
+	for range 2 {
+		expect(t, "retry", send(0), []answerOf{{0, 45, -1}})
+	}
+	expect(t, "warnings", r.logs.FilterMessageSnippet("calls out of order").Len(), 1)
 }

@@ -108,6 +108,7 @@ type Proxy struct {
 	stats     stats.Counters
 
 	reuseLogged     onceEach
+	gapLogged       onceEach
 	changedLogged   onceEach // by a hash of the client id
 	valuesLogged    onceEach // the same
 	unstampedLogged atomic.Bool
