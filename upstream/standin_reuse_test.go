@@ -1,0 +1,32 @@
+package upstream
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A retry is damaged on its way. That is no sequence that is used again: the batch stays known, and so
+// do those behind it.
+func TestEmulateDamagedRetry(t *testing.T) {
+	p, k := newByHand(t, 1)
+	p.value = "a"
+	p.write(0, 0, 0)
+	p.write(1, 0, 0)
+	damaged := p.request(0, 0)
+	batch := damaged.Topics[0].Partitions[0].Records
+	batch[len(batch)-2]++ // the value
+	answer, err := roundTrip(t.Context(), p.conn, "test", damaged)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if code := answer.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != kerr.CorruptMessage.Code {
+		t.Errorf("code %d for the damaged batch", code)
+	}
+	p.write(0, 0, 0)
+	p.write(1, 0, 0)
+	if end := k.PartitionInfo("orders", 0).HighWatermark; end != 2 {
+		t.Errorf("%d records are stored, want 2", end)
+	}
+}
