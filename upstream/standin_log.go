@@ -81,17 +81,11 @@ func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) 
 	}
 }
 
-// holds reports whether the log has a batch at an offset. content may be nil. If the log has other
-// records under the batch's mark, its client has used the sequences again, and the batch is new.
-// Not so for Oncegate's own stamps: it writes other records into a slot to learn what fills it.
+// holds reports whether the log has a batch at an offset. content may be nil.
 func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there bool, err error) {
 	_, err = r.scan(offset, func(h *wire.BatchHeader, raw []byte) bool {
 		marked, unmarked := compare(b, content, h, raw)
-		there = h.BaseOffset == offset && (marked || unmarked)
-		if there && marked && content != nil && !isLeased(b.ProducerID) {
-			same, known := sameRecords(content, raw)
-			there = same || !known
-		}
+		there = h.BaseOffset == offset && (marked && !isUsedAgain(b, content, raw) || unmarked)
 		return false
 	})
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
@@ -108,10 +102,14 @@ type finding struct {
 	unmarked bool  // there is an equal batch without any mark
 }
 
-// search looks for a batch from an offset on. content may be nil.
-func (r *logReader) search(b emulate.Batch, from int64, content []byte) (found finding, err error) {
+// search looks for a batch from an offset on. content may be nil. If orEqual is set, it also looks at
+// batches without its mark.
+func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual bool) (found finding, err error) {
 	found = finding{offset: -1, last: b.Last}
 	each := func(h *wire.BatchHeader, raw []byte) bool {
+		if !orEqual && !isMarked(h, b) {
+			return true
+		}
 		marked, unmarked := compare(b, content, h, raw)
 		if marked {
 			sequences := wire.BatchHeader{BaseSequence: b.First, LastOffsetDelta: h.LastOffsetDelta}
@@ -119,7 +117,7 @@ func (r *logReader) search(b emulate.Batch, from int64, content []byte) (found f
 		} else if unmarked && content != nil {
 			found.unmarked = true
 		}
-		return !marked
+		return !marked || isUsedAgain(b, content, raw) // then its own copy may lie further on
 	}
 	found.behind, err = r.scan(from, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
@@ -145,6 +143,17 @@ func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (
 	}
 	same, _ := sameRecords(content, raw)
 	return false, same
+}
+
+// isUsedAgain reports whether a stored batch with the mark of b has other records than content. Then
+// its client has used the sequences again, and b is another batch. Not so for Oncegate's own stamps: it
+// writes other records into a slot to learn what fills it.
+func isUsedAgain(b emulate.Batch, content, raw []byte) bool {
+	if content == nil || isLeased(b.ProducerID) {
+		return false
+	}
+	same, known := sameRecords(content, raw)
+	return known && !same
 }
 
 // isMarked reports whether a stored batch has the mark of b.

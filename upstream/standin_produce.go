@@ -285,11 +285,7 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 			return err
 		}
 	}
-	var content []byte
-	if s.cfg.FailAmbiguous {
-		content = c.contentOf(v.Batch)
-	}
-	found, err := log.search(v.Batch, from, content)
+	found, err := log.search(v.Batch, from, c.contentOf(v.Batch), s.cfg.FailAmbiguous)
 	core := &c.part.core
 	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed), errors.Is(err, errTooMuch), err == nil && found.unmarked && found.offset < 0:

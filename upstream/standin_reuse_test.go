@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,5 +29,28 @@ func TestEmulateDamagedRetry(t *testing.T) {
 	p.write(1, 0, 0)
 	if end := k.PartitionInfo("orders", 0).HighWatermark; end != 2 {
 		t.Errorf("%d records are stored, want 2", end)
+	}
+}
+
+// A client has used a sequence again, so the log has its mark twice. After a restart, a retry must find
+// its own batch.
+func TestEmulateSequenceUsedAgainBeforeARestart(t *testing.T) {
+	p, k := newByHand(t, 1)
+	write := func(sequence int32, value string) {
+		p.value = value
+		p.write(sequence, 0, 0)
+	}
+	write(0, "a")
+	write(0, "b")
+	write(1, "c")
+	var err error
+	if p.conn, err = dial(t, NewDialer(lossy(k, new(atomic.Bool))), k.ListenAddrs()[0]); err != nil {
+		t.Fatal(err)
+	}
+	write(0, "b")
+	write(1, "c")
+	write(2, "d")
+	if got := stored(t, k); got != "a b c d" {
+		t.Errorf("stored %q", got)
 	}
 }
