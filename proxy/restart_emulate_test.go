@@ -11,6 +11,7 @@ import (
 func withoutIdempotence(c *Config) {
 	c.GiveUp = time.Minute
 	c.Dialer = upstream.NewDialer(upstream.Config{Brokers: c.Bootstrap, DialTimeout: 2 * time.Second, Idempotence: upstream.ByOncegate, Log: c.Log})
+	c.Cluster = upstream.NewCluster(upstream.Config{Brokers: c.Bootstrap, DialTimeout: 2 * time.Second, RefreshInterval: time.Minute, Log: c.Log}, c.Dialer)
 }
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The retry has
