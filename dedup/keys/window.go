@@ -100,9 +100,7 @@ func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 			w.Sweep(at, 0)
 			at = s.At
 		}
-		if _, known := w.Find(s.Key); !known {
-			w.Add(s.Key, s.Place)
-		}
+		w.Add(s.Key, s.Place)
 	}
 	w.Sweep(at, 0)
 	return all

@@ -94,3 +94,13 @@ func TestRefill(t *testing.T) {
 		}
 	}
 }
+
+// A key was stored again after its window had ended. The newer copy has a window of its own.
+func TestRefillWithTwoCopies(t *testing.T) {
+	w, key := NewWindow(10, 9000), Key{1, 1}
+	w.Refill(0, []Stored{{key, Place{Offset: 1}, 1000}, {key, Place{Offset: 2}, 8000}})
+	w.Sweep(9000, 5000)
+	if at, ok := w.Find(key); !ok || at.Offset != 2 {
+		t.Errorf("the key is at %v, %v", at, ok)
+	}
+}
