@@ -53,6 +53,11 @@ func (s *start) over(b *Batch) bool {
 	return i >= 0 && (s.held[i].n >= MaxInFlight || s.held[i].first == b.First)
 }
 
+// mayLieBefore reports whether there may be a batch before b that the table has not seen.
+func (s *start) mayLieBefore(b *Batch) bool {
+	return b.First > 0 && (b.Epoch != s.epoch || ahead(s.first, b.First) < 0)
+}
+
 func (s *start) heldOn(link Link) int {
 	return slices.IndexFunc(s.held, func(one heldBack) bool { return one.link == link })
 }

@@ -272,6 +272,7 @@ func (s *requests) askProducers(p *pending, about []int) (listed int) {
 				continue
 			}
 			listed += len(told.ActiveProducers)
+			p.batches[i].notLeader = told.ErrorCode == codeNotLeader
 			known := slices.ContainsFunc(told.ActiveProducers, func(one kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
 				return one.ProducerID == p.batches[i].tracked.ProducerID
 			})

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -42,7 +43,7 @@ func TestSecondBatchComesFirst(t *testing.T) {
 			send := func(first int32) int16 {
 				return client.produce(r.byID(produceRequest(c.version, -1, testBatch{pid: 7, first: first, count: 1})))[0].code
 			}
-			expect(t, "the second batch", send(1), codeRequestTimedOut)
+			expect(t, "the second batch", send(1), cmp.Or(c.answer, codeRequestTimedOut))
 			expect(t, "the first batch", send(0), 0)
 			expect(t, "the second batch again", send(1), 0)
 		})

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // changingRig has three brokers, and ports for ten.
@@ -300,7 +302,9 @@ func TestBootstrapThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer hangs.Close()
-	r := newRigBefore(t, broker, []string{hangs.Addr().String(), broker.ListenAddrs()[0]})
+	r := newRigBefore(t, broker, []string{hangs.Addr().String(), broker.ListenAddrs()[0]}, func(c *Config) {
+		c.Dialer = upstream.NewDialer(upstream.Config{Brokers: c.Bootstrap, DialTimeout: time.Minute, Log: c.Log}) // nobody may wait for it
+	})
 	r.addr = r.Addr().String()
 	for range 3 {
 		c := r.dial(t)

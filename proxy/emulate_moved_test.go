@@ -43,6 +43,9 @@ func TestNoBatchOvertakesARetryAfterARestart(t *testing.T) {
 			r := newRigBefore(t, broker, broker.ListenAddrs(), change...)
 			client = r.dial(t)
 			t.Log(client.produce(batch(2, "c")))
+			if c.emulate { // there may be a batch before this one, too
+				expect(t, "held back", client.produce(batch(1, "b"))[0].code, codeRequestTimedOut)
+			}
 			expect(t, "retry", client.produce(batch(1, "b")), []answerOf{{0, 0, 1}})
 			expect(t, "the next batch", client.produce(batch(2, "c")), []answerOf{{0, 0, 2}})
 			expect(t, "log", r.values(t), "abc")

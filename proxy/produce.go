@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"fmt"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -175,10 +174,15 @@ func (s *requests) track(p *pending) error {
 	if s.producerID.Load() != producerID+1 {
 		s.producerID.Store(producerID + 1)
 	}
-	if s.decide(p) {
-		return nil
+	// If the broker stays silent, the session ends. An error for a waiting batch would leave a gap.
+	for !s.decide(p) {
+		p.waited = true
+		s.proxy.stats.Waits.Add(1)
+		if err := s.await(nil, nil); err != nil {
+			return err
+		}
 	}
-	return s.trackLater(p)
+	return nil
 }
 
 // isUndecided reports whether the batch has a sequence, and the core has given no verdict yet.
@@ -203,12 +207,12 @@ func (s *requests) decide(p *pending) bool {
 		s.askKnown(p, unknown)
 		for _, i := range unknown {
 			b := &p.batches[i]
-			if b.fate == fateLocal && b.tracked.Known != dedup.Yes {
-				continue // it stays held back
+			if b.fate != fateLocal || b.tracked.Known == dedup.Yes { // otherwise it stays held back
+				b.fate, b.own = fateUntracked, false
+				done = s.submit(p, i) != dedup.Wait && done
 			}
-			b.fate, b.own = fateUntracked, false
-			if s.submit(p, i) == dedup.Wait {
-				done = false
+			if b.fate == fateLocal && b.answer.ErrorCode != codeNone && b.notLeader {
+				b.reword(codeNotLeader)
 			}
 		}
 	}
@@ -241,43 +245,6 @@ func (s *requests) submit(p *pending, i int) dedup.Kind {
 		b.answerLocally(wire.PartitionAnswer{BaseOffset: v.Offset, LogAppendTime: unknownTimestamp, LogStartOffset: unknownOffset})
 	}
 	return v.Kind
-}
-
-// trackLater waits for the verdicts on the undecided batches. It is a function of its own to
-// keep the stack small, since every session has one.
-func (s *requests) trackLater(p *pending) error {
-	p.waited = true
-	timer := time.NewTimer(s.proxy.cfg.GiveUp)
-	defer timer.Stop()
-	for heard := s.answersHeard(); ; {
-		s.proxy.stats.Waits.Add(1)
-		err := s.await(nil, timer.C)
-		for err == errGaveUp && heard != s.answersHeard() { // the broker is slow, not silent
-			heard = s.answersHeard()
-			timer.Reset(s.proxy.cfg.GiveUp)
-			err = s.await(nil, timer.C)
-		}
-		if err != nil && err != errGaveUp {
-			return err
-		}
-		if err == errGaveUp {
-			for i := range p.batches {
-				if b := &p.batches[i]; b.isUndecided() {
-					b.answerLocally(failure(codeRequestTimedOut))
-				}
-			}
-		}
-		if s.decide(p) {
-			return nil
-		}
-	}
-}
-
-// answersHeard returns how many answers the broker has given in this session.
-func (s *session) answersHeard() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.heard
 }
 
 // dispatch sends p to the broker, answers it, or does both in two parts, as its batches' fates

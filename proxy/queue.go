@@ -97,6 +97,7 @@ type batch struct {
 	partition int32 // its number
 	own       bool  // the client gets answer, not the broker's
 	retry     bool  // it is known to be a retry, and goes upstream all the same
+	notLeader bool  // asked about its producer, the broker said that it does not lead the partition
 	answer    wire.PartitionAnswer
 	tracked   windows.Batch // fateTracked
 }
