@@ -67,6 +67,9 @@ func TestFullDisk(t *testing.T) {
 	}
 	j, logs := open(t, dir)
 	defer j.Close()
+	if logs.FilterMessageSnippet("too small").Len() != 1 {
+		t.Errorf("no warning at the start: %v", logs.All())
+	}
 	for range 3 {
 		var all []*frame.Chunk
 		for len(all) < 1000 {

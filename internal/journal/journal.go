@@ -62,6 +62,10 @@ func Open(cfg Config) (*Journal, error) {
 		j.memory.file.Close()
 		return nil, errors.Join(err, lock.Close())
 	}
+	if room, err := roomFor(j.memory.file); err == nil && room < int64(len(j.memory.all)) {
+		cfg.Log.Warn("STATE_DIR is too small for all that can be in flight; give it more room, or lower MEMORY_BUDGET_BYTES",
+			zap.String("STATE_DIR", cfg.Dir), zap.Int64("has_bytes", room), zap.Int("needs_bytes", len(j.memory.all)))
+	}
 	return j, nil
 }
 

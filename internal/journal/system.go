@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -29,4 +30,15 @@ func lockDir(dir, name string) (*os.File, error) {
 func mapFile(f *os.File, size int) ([]byte, error) {
 	all, err := syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	return all, os.NewSyscallError("mmap", err)
+}
+
+// roomFor returns how many bytes a file can take on its disk, with those that it has taken already.
+func roomFor(f *os.File) (int64, error) {
+	var disk syscall.Statfs_t
+	var file syscall.Stat_t
+	err := errors.Join(syscall.Fstatfs(int(f.Fd()), &disk), syscall.Fstat(int(f.Fd()), &file))
+	if err == nil && disk.Blocks == 0 { // it has no limit
+		return math.MaxInt64, nil
+	}
+	return int64(disk.Bavail)*int64(disk.Bsize) + 512*file.Blocks, err
 }
