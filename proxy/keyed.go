@@ -43,11 +43,11 @@ func (s *requests) storeByKey(p *pending) error {
 		}
 		topic := s.topics.Name(part.Topic, part.TopicID)
 		if s.saslSeen.Load() {
-			s.noteKeyless(topic, "the clients log in to the brokers themselves, and Oncegate has no login of its own (UPSTREAM_SASL_MECHANISM)")
+			s.noteKeyless(part, "the clients log in to the brokers themselves, and Oncegate has no login of its own (UPSTREAM_SASL_MECHANISM)")
 			continue
 		}
 		if part.Batch.Transactional() { // a record of a transaction that is aborted was never stored
-			s.proxy.stats.Keyless.Add(uint64(part.Batch.RecordCount))
+			s.countKeyless(part)
 			continue
 		}
 		if k.IsUnread(topic) {
@@ -179,7 +179,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 		if !kb.Looked {
 			err := s.look(p, kb)
 			if err == errUnstampable {
-				s.noteKeyless(topic, "the brokers give Oncegate no producer ids")
+				s.noteKeyless(part, "the brokers give Oncegate no producer ids")
 				k.Forget(kb) // the broker checks the client's own sequences
 				return nil, nil
 			}
@@ -248,7 +248,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 			return nil, sarama.ErrUnknownTopicOrPartition
 		}
 		if err == nil {
-			s.noteKeyless(topic, "the brokers give topics no ids, which needs Kafka 2.8")
+			s.noteKeyless(part, "the brokers give topics no ids, which needs Kafka 2.8")
 		}
 		return nil, err
 	}
@@ -264,7 +264,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 			return nil, err
 		}
 		if compacted {
-			s.noteKeyless(topic, "it is compacted, so an equal record may be meant to replace a newer one")
+			s.noteKeyless(part, "it is compacted, so an equal record may be meant to replace a newer one")
 			return nil, nil
 		}
 	}
@@ -277,12 +277,14 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	decoded, err := records.Decode(raw)
 	if err != nil {
 		if part.Batch.ProducerID < 0 {
-			return nil, nil // the broker will refuse it
+			s.countKeyless(part)
+			return nil, nil // it is too large, or the broker will refuse it
 		}
 		if part.Batch.RecordCount > records.MaxRecords {
 			p.batches[i].answerLocally(failure(codeMessageTooLarge)) // some clients then split it
 			return nil, nil
 		}
+		s.countKeyless(part)
 		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
@@ -339,9 +341,17 @@ func (p *pending) hasKeys() bool {
 	return false
 }
 
-// noteKeyless logs, once for each topic, why its records are not stored by their keys.
-func (s *requests) noteKeyless(topic, why string) {
+// noteKeyless counts the records of a batch that are not stored by their keys. It logs why, once for
+// each topic.
+func (s *requests) noteKeyless(part *wire.ProducePartition, why string) {
+	s.countKeyless(part)
+	topic := s.topics.Name(part.Topic, part.TopicID)
 	if _, logged := s.proxy.keylessLogged.LoadOrStore(topic, true); !logged {
 		s.log().Error("the keys of a topic's records are not used: "+why, zap.String("topic", topic))
 	}
+}
+
+// countKeyless counts the records of a batch that is stored without a look at its keys.
+func (s *session) countKeyless(part *wire.ProducePartition) {
+	s.proxy.stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 }

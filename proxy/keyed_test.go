@@ -210,6 +210,7 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 			}
 		}
 		expect(t, policy, r.direct(t).end(0), want)
+		expect(t, "records without a key", r.Stats().Keyless.Load(), map[int64]uint64{6: 6, 5: 3}[want])
 		if policy == "delete" {
 			expect(t, "other values", r.Stats().OtherValues.Load(), 1)
 			r.logged(t, "a client sends other values under record keys")

@@ -129,3 +129,18 @@ func TestRebuildBehindAFutureTimestamp(t *testing.T) {
 	eventually(t, "the old key is forgotten", func() bool { return r.KeyStats().Stored == 1 })
 	expect(t, "after its window", r.insist(t, plain(0, "b", now.UnixMilli())), answerOf{0, 0, 2})
 }
+
+// A broker does not know a partition for a moment. The topic is still there, so its keys must be read.
+func TestRebuildAfterAnUnknownPartition(t *testing.T) {
+	before := newRig(t)
+	before.insist(t, plain(0, "a", recent))
+	before.broker.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		a := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+		index := req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Partition
+		a.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: testTopic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Partition: index, ErrorCode: 3}}}}
+		return a, nil, true
+	})
+	r := newRigBefore(t, before.broker, before.broker.ListenAddrs(), byContent, func(c *Config) { c.Keys.Rebuild = true })
+	eventually(t, "the keys are read", func() bool { return !r.KeyStats().Rebuilding })
+	expect(t, "again", r.insist(t, plain(0, "a", recent)), answerOf{0, 0, 0})
+}

@@ -40,7 +40,7 @@ func (s *requests) ruleAtStart(part *wire.ProducePartition, now *keyed.Rule) *ke
 		if !without {
 			k.BeganWithout(by)
 		}
-		s.proxy.stats.Keyless.Add(uint64(part.Batch.RecordCount))
+		s.countKeyless(part)
 		return nil
 	}
 	return now

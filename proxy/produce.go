@@ -54,6 +54,9 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		s.notePassing(notAnswered)
 		for i := range req.Partitions {
 			s.replaceValues(request, i)
+			if part := &req.Partitions[i]; s.proxy.keys != nil && s.keyRule(part.Topic, part.TopicID) != nil {
+				s.countKeyless(part)
+			}
 		}
 		s.forward(nil, request)
 		s.passed(cost)

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"go.uber.org/zap"
@@ -28,7 +29,9 @@ type Config struct {
 	Size int64
 	// Fsync makes Keys survive a crash of the machine, not only of the process.
 	Fsync bool
-	Log   *zap.Logger
+	// Window is how long Keys count a stored key; 0 for ever.
+	Window time.Duration
+	Log    *zap.Logger
 }
 
 // Journal is a file for what this process has in flight. It is safe for concurrent use.

@@ -1,10 +1,12 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -74,7 +76,7 @@ func (k *Keys) restore() error {
 	if err != nil || len(numbers) == 0 {
 		return err
 	}
-	r := keyReader{table: k.table, stored: k.stored, claims: make(map[keys.Slot]*keys.Claim)}
+	r := keyReader{table: k.table, stored: k.stored, window: cmp.Or(k.cfg.Window, math.MaxInt64).Milliseconds(), claims: make(map[keys.Slot]*keys.Claim)}
 	for _, n := range numbers {
 		if k.number > 0 {
 			k.closed = append(k.closed, closedFile{k.number, k.stored.Next()})
@@ -308,6 +310,7 @@ func appendClaim(b []byte, c *keys.Claim) []byte {
 type keyReader struct {
 	table  *keys.Table
 	stored *keys.Window
+	window int64 // Config.Window in milliseconds
 	claims map[keys.Slot]*keys.Claim
 	whole  int64
 	boot   string
@@ -389,8 +392,8 @@ func (r *keyReader) apply(item []byte) error {
 			delete(r.claims, slot)
 		}
 		if at/1000 > r.at/1000 { // the window notes times; one for each second is enough
-			r.stored.Sweep(r.at, 0) // the keys so far must not get the new time
-			r.stored.Sweep(at, 0)
+			r.stored.Sweep(r.at, 0)         // the keys so far must not get the new time
+			r.stored.Sweep(at, at-r.window) // keys that were over by then must not fill the room
 		}
 		for _, stored := range records {
 			r.stored.Add(stored.Key, keys.Place{Partition: slot.Partition, Offset: int64(stored.Mark)})

@@ -81,6 +81,7 @@ func New(cfg Config) (k *Keys, err error) {
 		return k, nil
 	}
 	if cfg.Journal.Dir != "" {
+		cfg.Journal.Window = cfg.Window
 		if k.log, err = journal.OpenKeys(cfg.Journal, k.table, k.known); err != nil {
 			return nil, err
 		}

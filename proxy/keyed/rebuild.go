@@ -64,7 +64,10 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 	})
 	if listed && r.insist(func() bool {
 		before := len(left)
-		left = slices.DeleteFunc(left, func(t *unreadTopic) bool { return r.isOver(t.name, r.readTopic(t)) })
+		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
+			err := r.readTopic(t)
+			return r.isDeleted(t, err) || r.isOver(t.name, err)
+		})
 		if len(left) == 0 || len(left) < before {
 			r.use(left)
 		}
@@ -145,11 +148,25 @@ func (r *reader) readTopic(t *unreadTopic) error {
 	return nil
 }
 
+// isDeleted reports whether an error means that a topic was deleted. A broker that has just started
+// gives the same error, so the list of all topics has to confirm it.
+func (r *reader) isDeleted(t *unreadTopic, err error) bool {
+	if !errors.Is(err, sarama.ErrUnknownTopicOrPartition) {
+		return false
+	}
+	all, err := r.cluster.Topics()
+	if err != nil {
+		return false
+	}
+	id := r.idOf(t.name)
+	return all[t.name] == nil || string(id[:]) != t.identity.Scope
+}
+
 // isOver reports whether nothing more is to be read from a topic. If Oncegate may not read, it
 // goes on without these keys.
 func (r *reader) isOver(topic string, err error) bool {
 	switch {
-	case err == nil, errors.Is(err, sarama.ErrUnknownTopicOrPartition): // it was deleted
+	case err == nil:
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.whole = time.Now().UnixMilli()

@@ -1,0 +1,55 @@
+package proxy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// Enforce stores the records of a transaction as usual. So observe must not count them as repeated.
+func TestTransactionsAreNotObserved(t *testing.T) {
+	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = true })
+	client := r.client(t, kgo.TransactionalID("t"))
+	for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
+		if err := client.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: []byte("a")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if err := client.EndTransaction(t.Context(), end); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect(t, "repeated", r.Stats().KeysRepeated.Load(), 0)
+	expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
+}
+
+// Messages with acks=0 are stored without a look at their keys. A counter has to show that.
+func TestUnansweredMessagesCountAsKeyless(t *testing.T) {
+	r := newKeyedRig(t)
+	c := r.dial(t)
+	c.send(produceRequest(9, 0, plain(0, "aa", recent)))
+	expect(t, "log end", c.end(0), 2)
+	expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
+}
+
+// The files also hold keys whose window is over. After a restart, they must not count as dropped for
+// want of room: that raises an alert.
+func TestOldKeysAreNotDroppedAtARestart(t *testing.T) {
+	dir := t.TempDir()
+	small := func(c *Config) {
+		keysIn(dir)(c)
+		c.Keys.Window, c.Keys.Bytes = time.Millisecond, 3*keys.KeyBytes
+	}
+	r := newRig(t, small)
+	expect(t, "first", r.insist(t, plain(0, "ab", recent)).code, 0)
+	time.Sleep(time.Second) // the files know times to the second
+	eventually(t, "their window is over", func() bool { return r.KeyStats().Stored == 0 })
+	expect(t, "second", r.insist(t, plain(0, "cd", recent)).code, 0)
+	r.keys.Close()
+	expect(t, "dropped", newRigBefore(t, r.broker, r.broker.ListenAddrs(), small).KeyStats().Dropped, 0)
+}
