@@ -69,22 +69,19 @@ func Last(conn net.Conn, written int64) int64 {
 	if s, ok := conn.(simulated); ok {
 		return written - int64(s.Unacknowledged())
 	}
-	received, missing := written, int64(-1)
+	received := written
 	for since := time.Now(); time.Since(since) < lastWithin; time.Sleep(time.Millisecond) {
 		settled := true
 		_ = control(inner(conn), func(fd int) error {
-			left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
-			if missing < 0 {
-				missing = payload(conn, left)
-			}
 			info, unknown := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+			left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // after the state, so that it is final if that is
 			switch {
 			case err != nil || unknown != nil:
 			case info.State != tcpClose:
 				settled = left == 0
 			case !endedInOrder(fd):
 			case inner(conn) != conn:
-				received = written - missing
+				received = written - payload(conn, left)
 			default:
 				received = min(written, int64(info.Bytes_acked))
 			}

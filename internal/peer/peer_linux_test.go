@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"io"
 	"net"
 	"testing"
 	"time"
@@ -213,5 +214,43 @@ func TestNoMultipathTCP(t *testing.T) {
 	defer s.Close()
 	if several, err := s.(*net.TCPConn).MultipathTCP(); several || err != nil {
 		t.Errorf("Multipath TCP: %v, %v", several, err)
+	}
+}
+
+// encrypted stands for a TLS connection.
+type encrypted struct{ net.Conn }
+
+func (e encrypted) NetConn() net.Conn { return e.Conn }
+
+// A client with TLS closes its half of the connection while many answers wait. It reads most of
+// them, and then closes the other half. What it has read counts as received.
+func TestLastWhileAHalfClosedClientReads(t *testing.T) {
+	client, server := pair(t)
+	client.SetReadBuffer(64 << 10)
+	server.SetWriteBuffer(1 << 20)
+	written, answers := 0, make([]byte, 8<<20)
+	for written == 0 {
+		server.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+		written, _ = server.Write(answers)
+	}
+	client.CloseWrite()
+	last := make(chan int64)
+	go func() { last <- Last(encrypted{server}, int64(written)) }()
+	time.Sleep(50 * time.Millisecond) // so that Last sees all of them wait
+	read, _ := io.CopyN(io.Discard, client, int64(written)*8/10)
+	client.Close()
+	if got := <-last; got < read {
+		t.Errorf("%d of %d bytes are received, and the client has read %d", got, written, read)
+	}
+}
+
+// A client with TLS has closed the connection before an answer is written. It doesn't have the answer.
+func TestLastWithTLSAfterAClose(t *testing.T) {
+	client, server := pair(t)
+	client.Close()
+	server.Read(make([]byte, 1)) // until the end has arrived
+	server.Write(make([]byte, 100))
+	if got := Last(encrypted{server}, 100); got == 100 {
+		t.Error("the answer counts as received")
 	}
 }
