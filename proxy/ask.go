@@ -376,7 +376,8 @@ func (s *requests) askNames(ids [][16]byte) (names []string, err error) {
 
 // askProducerID gets a producer id with the client's login. It asks again while the broker waits
 // for a block of them from the controller. Brokers call that COORDINATOR_LOAD_IN_PROGRESS, and
-// the first releases of Kafka 3 REQUEST_TIMED_OUT.
+// the first releases of Kafka 3 REQUEST_TIMED_OUT. If Kafka has no idempotence, Oncegate gives out
+// the id itself.
 func (s *requests) askProducerID() (id int64, epoch int16, err error) {
 	if s.proxy.cfg.Dialer.Emulates() {
 		return s.proxy.cfg.Cluster.LeaseProducerID("")

@@ -230,12 +230,9 @@ func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 		if rule == nil || !rule.Observe {
 			continue
 		}
-		if part := &s.asked.Partitions[i]; part.Batch.Transactional() { // enforce stores it as usual
-			s.countKeyless(part)
-			continue
-		}
 		decoded, err := records.Decode(s.asked.Records(p.request[frame.LengthPrefix:], i))
-		if err != nil {
+		if part := &s.asked.Partitions[i]; err != nil || part.Batch.Transactional() { // enforce stores it as usual
+			s.countKeyless(part)
 			continue
 		}
 		id := s.topics.ID(told.Topic, told.TopicID)

@@ -68,8 +68,8 @@ func (e *emulator) now() int64 { return time.Since(e.started).Milliseconds() }
 // newID returns a producer id for a client. It is even.
 func (e *emulator) newID() int64 { return e.lastID.Add(2) }
 
-// leaseID returns a producer id for Oncegate's own stamps. It is odd, so that later processes can tell,
-// too.
+// leaseID returns a producer id for Oncegate's own stamps. It is odd, so a later process can tell it
+// from a client's id.
 func (e *emulator) leaseID() int64 { return e.newID() - 1 }
 
 func isLeased(id int64) bool { return id%2 == 1 }

@@ -133,7 +133,7 @@ func (c *checked) mark() {
 // question about its partition.
 func reword(refusal sarama.KError) int16 {
 	switch refusal {
-	case sarama.ErrUnknownTopicOrPartition, sarama.ErrTopicAuthorizationFailed, sarama.ErrInvalidTxnState, sarama.ErrInvalidMessage:
+	case sarama.ErrUnknownTopicOrPartition, sarama.ErrTopicAuthorizationFailed, sarama.ErrInvalidTxnState:
 		return int16(refusal)
 	}
 	return int16(sarama.ErrNotLeaderForPartition) // the client looks for the leader, and tries again
@@ -216,7 +216,8 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	for {
 		v := core.Submit(c.batch, s.isNew(c.batch.ProducerID), s.now())
 		if (v.Kind == emulate.Answer || v.Kind == emulate.Search) && wire.SumBatch(c.records) != c.header.CRC {
-			return 0, sarama.ErrInvalidMessage // in the log, it would look like another batch
+			c.refuse(int16(sarama.ErrInvalidMessage)) // in the log, it would look like another batch
+			return 0, nil
 		}
 		switch v.Kind {
 		case emulate.Write:

@@ -141,7 +141,7 @@ var metrics = []metric{
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Records of topics in IDEMPOTENCY_KEYS that were not simply stored by their key. left_out: the key was stored already; repeated: the same, but the topic is only observed, so the record was stored again; other_value: stored, since its record key had another value before; no_key: stored without a key; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic.",
+		help: "Records of topics in IDEMPOTENCY_KEYS that were not simply stored by their key. left_out: the key was stored already; repeated: the same, but the topic is only observed, so the record was stored again; other_value: stored, since its record key had another value before; no_key: stored without a key, or its key was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic.",
 		values: func(r *reading, say say) {
 			say(float64(r.stats.KeysLeftOut.Load()), "left_out")
 			say(float64(r.stats.KeysRepeated.Load()), "repeated")

@@ -30,7 +30,7 @@ type Counters struct {
 	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's
 	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
 	OtherValues        atomic.Uint64 // stored records whose record key had another value before
-	Keyless            atomic.Uint64 // records without a key, on topics whose records have keys
+	Keyless            atomic.Uint64 // records without a key that is used, on topics whose records have keys
 	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down or their slot could not be read
 	Connections        atomic.Int64  // client connections open now
 	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit

@@ -53,7 +53,7 @@ const ownRenumbered = 2 // for each producer
 // before the old leader's thread has put the refused one back. Kafka then skips a batch or reports a
 // gap, and the producer stops for good. On a busy machine this harms about one producer in twenty,
 // mostly right after a connection has broken.
-const ownRace = 3 // one of so many producers may be harmed
+const ownRace = 3 // at most one producer in three may be harmed
 
 // Idempotent producers write while leaders move all the time and a broker restarts. Brokers
 // often refuse all five batches in flight at once. Through Oncegate there must not be more
