@@ -326,7 +326,7 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 	b := &p.batches[i]
 	from, may := s.proxy.windows.MayBeStored(&b.tracked)
-	if !may || s.saslSeen.Load() || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
+	if !may || s.saslSeen.Load() || s.out.gone.Load() || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
 		return 0, false
 	}
 	s.flushClient()
