@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // answers is the half of a session that reads the broker's answers. Its fields are used by its
@@ -225,7 +226,10 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 		if p.resent && code == codeNone && b.fate == fateStamped && offset >= 0 && !s.keepsOrder(p, i, offset) {
 			return nil, errCopyRefused
 		}
-		if s.settleBatch(p, i, told); b.own {
+		if err := s.settleBatch(p, i, told); err != nil {
+			return nil, err
+		}
+		if b.own {
 			reworded, code, offset = true, b.answer.ErrorCode, b.answer.BaseOffset
 		}
 		if code != codeNone {
@@ -274,20 +278,21 @@ func (p *pending) isSplit() bool {
 }
 
 // settleBatch records the broker's answer for a batch.
-func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponsePartition) {
-	b := &p.batches[i]
-	switch b.fate {
+func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponsePartition) error {
+	switch p.batches[i].fate {
 	case fateStamped:
 		s.settleStamped(p, i, told)
-		return
 	case fateKeyed:
 		s.settleKeyed(p, i, told)
-		return
 	case fateTracked:
-	default:
-		return
+		return s.settleTracked(p, i, told)
 	}
-	b.fate = fateSettled
+	return nil
+}
+
+// settleTracked records the broker's answer for a batch with its client's own sequences.
+func (s *answers) settleTracked(p *pending, i int, told *wire.ProduceResponsePartition) error {
+	b := &p.batches[i]
 	table, now := s.proxy.windows, s.proxy.seconds()
 	switch told.ErrorCode {
 	case codeNone:
@@ -306,10 +311,13 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 		}
 		table.Failed(&b.tracked, told.ErrorCode, now)
 	case dedup.CodeOutOfOrderSequence:
-		offset, ok := s.findForgotten(p, i)
+		offset, ok, err := s.findForgotten(p, i)
+		if err != nil {
+			return err
+		}
 		if !ok {
 			table.Failed(&b.tracked, told.ErrorCode, now)
-			return
+			break
 		}
 		table.Stored(&b.tracked, offset, now)
 		b.retry = true
@@ -318,16 +326,19 @@ func (s *answers) settleBatch(p *pending, i int, told *wire.ProduceResponseParti
 	default:
 		table.Failed(&b.tracked, told.ErrorCode, now)
 	}
+	b.fate = fateSettled
+	return nil
 }
 
 // findForgotten looks in the log for batch i, which a broker called out of order. After a
 // restart, a broker remembers only the newest batch of each producer, and takes retries of
-// older ones for gaps. If the batch can't be found, the broker's answer counts.
-func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
+// older ones for gaps. If the batch isn't there, the broker's answer counts. If that can't be told
+// just now, the session ends, and the client sends the batch again.
+func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool, err error) {
 	b := &p.batches[i]
 	from, may := s.proxy.windows.MayBeStored(&b.tracked)
 	if !may || s.saslSeen.Load() || s.out.gone.Load() || s.asked.Peek(p.request[frame.LengthPrefix:]) != nil {
-		return 0, false
+		return 0, false, nil
 	}
 	s.flushClient()
 	// The client waits meanwhile, also for the answers of its other partitions.
@@ -336,22 +347,26 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool) {
 	part, cluster := &s.asked.Partitions[i], s.proxy.cfg.Cluster
 	topic := s.topics.Name(part.Topic, part.TopicID)
 	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.tracked.ProducerID, b.tracked.Epoch, b.tracked.Last) {
-		return 0, false
+		return 0, false, nil
 	}
 	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, b.tracked.ProducerID, b.tracked.Epoch, b.tracked.First, from, time.UnixMilli(part.Batch.BaseTimestamp))
+	if upstream.IsTemporary(err) {
+		s.log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again", zap.Error(err))
+		return 0, false, errCopyRefused
+	}
 	if err != nil && s.ctx.Err() == nil && s.proxy.gapLogged.first(b.tracked.ProducerID) {
 		s.log().Warn("can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
 	}
 	if err != nil || found == nil {
-		return 0, false
+		return 0, false, nil
 	}
 	// The client may use a sequence again for an equal message. A retry has its old timestamp.
 	old, _ := wire.PeekBatch(found)
 	if !old.LogAppendTime() && old.BaseTimestamp != part.Batch.BaseTimestamp {
-		return 0, false
+		return 0, false, nil
 	}
-	return offset, s.proxy.receipts.SameRecords(found, s.asked.Records(p.request[frame.LengthPrefix:], i))
+	return offset, s.proxy.receipts.SameRecords(found, s.asked.Records(p.request[frame.LengthPrefix:], i)), nil
 }
 
 // topicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been

@@ -89,3 +89,26 @@ func TestForgottenBatchThatCantBeRead(t *testing.T) {
 	}
 	expect(t, "warnings", r.logs.FilterMessageSnippet("calls out of order").Len(), 1)
 }
+
+// All brokers have restarted. The leader is back, but a follower isn't, so the batch that the leader
+// has forgotten can't be read yet. After the broker's error, the client would store it again.
+func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
+	c, now := r.dial(t), time.Now().UnixMilli()
+	batch := func(first int32) *kmsg.ProduceRequest {
+		return produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1, timestamp: now})
+	}
+	c.produce(batch(0))
+	c.produce(batch(1))
+	c.conn.Close()
+	eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+	var lags atomic.Bool
+	lags.Store(true)
+	r.lagsWhile(&lags)
+	r.refusePartition0(2)
+	c = r.dial(t)
+	c.send(batch(0))
+	c.mustBeClosed()
+	lags.Store(false)
+	expect(t, "retry", r.dial(t).produce(batch(0)), []answerOf{{0, 0, 0}})
+}

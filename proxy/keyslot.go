@@ -114,14 +114,7 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed.Batch) (c
 		return code, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
-	last := false
-	if err == nil && !found && k.SearchedInVain(v.Claim) {
-		// While a follower lags, no number of searches shows that the slot is empty.
-		if last, err = cluster.AwaitFollowers(ctx, kb.Topic, slot.Partition); last {
-			found, err = s.readSlot(ctx, kb, from, false)
-		}
-	}
-	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || last && err == nil && !found {
+	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
 		s.log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", slot.Partition), zap.Error(err))
 		s.proxy.stats.KeysUnchecked.Add(uint64(len(v.Write)))
@@ -130,7 +123,7 @@ func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed.Batch) (c
 		return codeNone, nil
 	}
 	if err == nil && !found {
-		err = outcome.ErrNotCommitted
+		err = outcome.ErrNotFound
 	}
 	return codeNone, err
 }

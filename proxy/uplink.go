@@ -261,7 +261,8 @@ func (s *session) pause(attempt int, deadline time.Time) bool {
 
 // errCopyRefused ends a session if the broker refuses what Oncegate has sent again for an
 // idempotent client. The first copy may be stored, so the client gets no answer; see answerAll.
-// It also ends a session if a broker may have refused an earlier copy unheard; see keepsOrder.
+// It also ends a session if a broker may have refused an earlier copy unheard (see keepsOrder), or
+// may have forgotten one (see findForgotten).
 var errCopyRefused = errors.New("the broker refused a batch that may be stored")
 
 // isRefusedForNow reports whether an answer means "not stored, try again" to a client.

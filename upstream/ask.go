@@ -1,10 +1,12 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -72,9 +74,23 @@ const (
 	searchSlack = time.Minute
 )
 
-// FindBatch looks for the batch of a producer that begins with a sequence. It sees only
-// batches that all in-sync replicas have. It returns the batch and its base offset, or nil if
-// there is none. It searches from an offset on, or from a time on if the offset is negative.
+// ErrNotCommitted means that a batch can't be read yet.
+var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
+
+// IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
+// restart. Such a search says nothing, however often it fails.
+func IsTemporary(err error) bool {
+	var dial *DialError
+	return errors.As(err, &dial) && (dial.Step == StepResolve || dial.Step == StepConnect) || slices.ContainsFunc([]error{
+		ErrNotCommitted, errSilent, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
+		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
+	}, func(one error) bool { return errors.Is(err, one) })
+}
+
+// FindBatch looks for the batch of a producer that begins with a sequence. It returns the batch and
+// its base offset, or nil if it is not found. It can read only what all in-sync replicas have; if
+// they lag, the error is ErrNotCommitted. It searches from an offset on, or from a time on if the offset
+// is negative.
 func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
 	if from < 0 {
 		if from, err = c.offsetSince(topic, index, since.Add(-searchSlack)); err != nil {
@@ -103,7 +119,12 @@ func FindBatchBy(ctx context.Context, ask Ask, topic string, index int32, produc
 
 // find searches the log from an offset on (see FindBatch).
 func (r *logReader) find(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	for attempt, reads := 0, 0; attempt < searchAttempts && reads < searchReads; reads++ {
+	end := int64(-1) // of the leader's log, when the search first reached the end of what can be read
+	for attempt, reads := 0, 0; attempt < searchAttempts; reads++ {
+		if reads == searchReads {
+			return 0, nil, nil
+		}
+		before := r.end
 		behind, err := r.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
 			if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first || isMarked(h, emulate.Batch{ProducerID: producerID, Epoch: epoch, First: first}) {
 				offset, batch = h.BaseOffset, raw
@@ -120,15 +141,29 @@ func (r *logReader) find(ctx context.Context, producerID int64, epoch int16, fir
 		if err != nil || batch != nil {
 			return offset, batch, err
 		}
-		if behind == from || behind >= r.end { // the end was reached, though others may keep writing
-			attempt++
-			select {
-			case <-time.After(searchPause):
-			case <-ctx.Done():
-				return 0, nil, ctx.Err()
+		atEnd := behind == from || behind >= r.end // though others may keep writing
+		if from = behind; !atEnd {
+			continue
+		}
+		if end < 0 {
+			if end, err = r.offset(ctx, aReplica, newest); IsTemporary(err) || ctx.Err() != nil { // not every service tells
+				return 0, nil, cmp.Or(err, ctx.Err())
 			}
 		}
-		from = behind
+		if catchingUp := before < r.end && r.end < end; !catchingUp {
+			attempt++
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
+			break
+		}
+		select {
+		case <-time.After(searchPause):
+		case <-ctx.Done():
+			return 0, nil, ctx.Err()
+		}
+	}
+	if r.end < end {
+		return 0, nil, ErrNotCommitted
 	}
 	return 0, nil, nil
 }

@@ -61,27 +61,6 @@ func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [1
 	return topics[0].TopicID == id, kerr.ErrorForCode(topics[0].ErrorCode)
 }
 
-// AwaitFollowers waits a short time until all in-sync replicas have what the leader of a partition
-// has now. It reports whether they do.
-func (c *Cluster) AwaitFollowers(ctx context.Context, topic string, index int32) (bool, error) {
-	log, err := c.readLog(ctx, topic, index)
-	if err != nil {
-		return false, err
-	}
-	defer log.close()
-	end, err := log.offset(ctx, aReplica, newest)
-	if err != nil {
-		return false, err
-	}
-	for range searchAttempts {
-		if committed, err := log.offset(ctx, aConsumer, newest); err != nil || committed >= end {
-			return err == nil, err
-		}
-		time.Sleep(searchPause)
-	}
-	return false, nil
-}
-
 // End returns the offset of a partition's next record. What is written from now on has this
 // offset or a later one.
 func (c *Cluster) End(topic string, index int32) (int64, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // AboutSequences reports whether an error is about producer ids or sequences. It means nothing
@@ -67,8 +68,8 @@ func writeClaimed(v stamp.Verdict, batch []byte, write Writer) (*kmsg.ProduceRes
 // Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
 type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
 
-// ErrNotCommitted means that a batch can't be read yet.
-var ErrNotCommitted = errors.New("the leader has the batch, but not all in-sync replicas have it yet")
+// ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
+var ErrNotFound = errors.New("the log does not show what fills a slot")
 
 // Search looks in the log for what fills a copy's slot. If no broker answers, it returns an error,
 // and the client has to send its batch again. If the log can't be read at all, the records count as
@@ -79,14 +80,14 @@ func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find
 	r.mu.Unlock()
 	offset, batch, err := find(ctx, topic, c.Place.Partition, c.Slot.ProducerID, c.Slot.Epoch, c.Slot.First, from, time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp))
 	if err != nil {
-		if ctx.Err() != nil || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !r.searchedInVain(c) {
+		if ctx.Err() != nil || upstream.IsTemporary(err) || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !r.searchedInVain(c) {
 			return err
 		}
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(err))
 	}
 	if err == nil && batch == nil && state == stamp.Taken && !r.searchedInVain(c) {
-		return ErrNotCommitted
+		return ErrNotFound
 	}
 	var held []stamp.Record
 	if batch != nil {
