@@ -37,7 +37,7 @@ var allowed = map[string][]string{
 	"internal/config":      {"internal/wire"},
 	"internal/audit":       {"internal/wire"},
 	"internal/faults":      {"internal/wire"},
-	"upstream":             {"dedup/emulate", "dedup/stamp", "internal/wire", "internal/records", "internal/certs"},
+	"upstream":             {"dedup/emulate", "internal/wire", "internal/records", "internal/certs"},
 	"internal/certs":       {},
 	"internal/check":       {"internal/wire", "upstream"},
 	"internal/credentials": {"internal/certs"},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -366,7 +367,8 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool, err e
 	if !old.LogAppendTime() && old.BaseTimestamp != part.Batch.BaseTimestamp {
 		return 0, false, nil
 	}
-	return offset, s.proxy.receipts.SameRecords(found, s.asked.Records(p.request[frame.LengthPrefix:], i)), nil
+	same, _ := records.Same(found, s.asked.Records(p.request[frame.LengthPrefix:], i))
+	return offset, same, nil
 }
 
 // topicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been

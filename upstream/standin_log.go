@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
-	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 )
@@ -141,7 +138,7 @@ func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (
 	if content == nil {
 		return false, true
 	}
-	same, _ := sameRecords(content, raw)
+	same, _ := records.Same(content, raw)
 	return false, same
 }
 
@@ -152,7 +149,7 @@ func isUsedAgain(b emulate.Batch, content, raw []byte) bool {
 	if content == nil || isLeased(b.ProducerID) {
 		return false
 	}
-	same, known := sameRecords(content, raw)
+	same, known := records.Same(content, raw)
 	return known && !same
 }
 
@@ -160,19 +157,4 @@ func isUsedAgain(b emulate.Batch, content, raw []byte) bool {
 func isMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	epoch, sequence := b.Mark()
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
-}
-
-// sameRecords reports whether two batches hold the same records, whatever their timestamps. known is
-// false if one can't be decoded, as after compaction.
-func sameRecords(a, b []byte) (same, known bool) {
-	one, err := records.Decode(a)
-	if err != nil {
-		return false, false
-	}
-	other, err := records.Decode(b)
-	if err != nil {
-		return false, false
-	}
-	seed := rand.Uint64()
-	return slices.EqualFunc(one.Digests(seed), other.Digests(seed), func(x, y stamp.Record) bool { return x.Sum == y.Sum }), true
 }

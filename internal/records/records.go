@@ -4,8 +4,10 @@
 package records
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/minio/highwayhash"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -128,6 +130,21 @@ func (b *Batch) Digests(seed uint64) []stamp.Record {
 		}
 	}
 	return digests
+}
+
+// Same reports whether two batches hold the same records. It ignores timestamps: a log may set its
+// own, and some clients set new ones for each attempt. known is false if a batch can't be decoded, as
+// after compaction.
+func Same(a, b []byte) (same, known bool) {
+	one, err := Decode(a)
+	if err != nil {
+		return false, false
+	}
+	other, err := Decode(b)
+	if err != nil {
+		return false, false
+	}
+	return slices.EqualFunc(one.records, other.records, func(x, y record) bool { return bytes.Equal(x.content, y.content) }), true
 }
 
 // key returns the record's key, or nil if it has none.

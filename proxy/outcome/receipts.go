@@ -7,7 +7,6 @@ package outcome
 
 import (
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -219,17 +218,6 @@ func (r *Receipts) Digest(batch []byte) ([]stamp.Record, error) {
 		return nil, err
 	}
 	return decoded.Digests(r.seed), nil
-}
-
-// SameRecords reports whether two batches hold the same records. It ignores timestamps: a log
-// may set its own, and some clients set new ones for each attempt.
-func (r *Receipts) SameRecords(a, b []byte) bool {
-	one, err := r.Digest(a)
-	if err != nil {
-		return false
-	}
-	other, err := r.Digest(b)
-	return err == nil && slices.EqualFunc(one, other, func(x, y stamp.Record) bool { return x.Sum == y.Sum })
 }
 
 // Told ends the receipts that paid for a success: the client has it, as far as anyone can know.
