@@ -46,11 +46,13 @@ func (s *start) is(b *Batch) bool {
 // second replica of Oncegate. The same holds if the client opens a new connection for each
 // attempt.
 func (s *start) over(b *Batch) bool {
-	if s.gone || b.Epoch != s.epoch || ahead(s.first, b.First) <= 0 || len(s.held) >= MaxInFlight {
+	if s.gone || b.Epoch != s.epoch || ahead(s.first, b.First) <= 0 {
 		return true
 	}
-	i := s.heldOn(b.Link)
-	return i >= 0 && (s.held[i].n >= MaxInFlight || s.held[i].first == b.First)
+	if i := s.heldOn(b.Link); i >= 0 {
+		return s.held[i].n >= MaxInFlight || s.held[i].first == b.First
+	}
+	return len(s.held) >= MaxInFlight
 }
 
 // mayLieBefore reports whether there may be a batch before b that the table has not seen.
