@@ -228,3 +228,19 @@ func TestNothingIsLostWithTLSAndWithoutAcks(t *testing.T) {
 		}
 	}
 }
+
+// Oncegate counts the bytes that a client has not received, to learn which successes it has missed.
+// So nothing may follow the answers if Oncegate ends the connection while the client may be closing it.
+func TestKillWritesNothingWithTLS(t *testing.T) {
+	dir := t.TempDir()
+	_, _, pair := writePair(t, dir, "gate")
+	r := encrypted(t, dir, "")
+	c, err := r.dialTLS(t, trusting(pair))
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	r.theSession(t).kill()
+	c.conn = c.conn.(*tls.Conn).NetConn()
+	c.mustBeClosed()
+}

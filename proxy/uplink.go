@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 )
@@ -114,7 +115,7 @@ func (s *session) connect() error {
 // kill ends the session from outside.
 func (s *session) kill() {
 	s.cancel()
-	s.client.Close()
+	peer.Cut(s.client)
 	if up := s.upstream(); up != nil {
 		up.Close()
 	}

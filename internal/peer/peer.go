@@ -15,6 +15,10 @@ func inner(conn net.Conn) net.Conn {
 	return conn
 }
 
+// Cut closes a connection without the last message of TLS. If the other side refused that message,
+// Last would take its bytes for those of an answer.
+func Cut(conn net.Conn) { inner(conn).Close() }
+
 // simulated is a connection in a simulated network. It answers these questions itself,
 // instead of the kernel.
 type simulated interface {
