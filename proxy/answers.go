@@ -352,7 +352,8 @@ func (s *answers) findForgotten(p *pending, i int) (offset int64, ok bool, err e
 	}
 	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, b.tracked.ProducerID, b.tracked.Epoch, b.tracked.First, from, time.UnixMilli(part.Batch.BaseTimestamp))
 	if upstream.IsTemporary(err) {
-		s.log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again", zap.Error(err))
+		s.log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
+			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
 		return 0, false, errCopyRefused
 	}
 	if err != nil && s.ctx.Err() == nil && s.proxy.gapLogged.first(b.tracked.ProducerID) {

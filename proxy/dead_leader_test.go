@@ -38,6 +38,11 @@ func TestLeaderDies(t *testing.T) {
 			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
 			if name == old {
 				c.ask(upstream.AboutTopics(withTopicIDs-1, []string{testTopic}))
+				eventually(t, "Oncegate knows the leader", func() bool {
+					r.cfg.Cluster.Refresh()
+					_, known := r.cfg.Cluster.Leader(testTopic, 0)
+					return known
+				})
 			}
 			id := c.send(req)
 			<-held

@@ -90,10 +90,9 @@ func TestForgottenBatchThatCantBeRead(t *testing.T) {
 	expect(t, "warnings", r.logs.FilterMessageSnippet("calls out of order").Len(), 1)
 }
 
-// All brokers have restarted. The leader is back, but a follower isn't, so the batch that the leader
-// has forgotten can't be read yet. After the broker's error, the client would store it again.
-func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
+// forgottenBatch returns a stored batch that the broker calls out of order.
+func (r *rig) forgottenBatch(t *testing.T) *kmsg.ProduceRequest {
+	t.Helper()
 	c, now := r.dial(t), time.Now().UnixMilli()
 	batch := func(first int32) *kmsg.ProduceRequest {
 		return produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1, timestamp: now})
@@ -102,13 +101,46 @@ func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
 	c.produce(batch(1))
 	c.conn.Close()
 	eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+	r.refusePartition0(2)
+	return batch(0)
+}
+
+// All brokers have restarted. The leader is back, but a follower isn't, so the batch that the leader
+// has forgotten can't be read yet. After the broker's error, the client would store it again.
+func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
+	retry := r.forgottenBatch(t)
 	var lags atomic.Bool
 	lags.Store(true)
 	r.lagsWhile(&lags)
-	r.refusePartition0(2)
-	c = r.dial(t)
-	c.send(batch(0))
+	c := r.dial(t)
+	c.send(retry)
 	c.mustBeClosed()
 	lags.Store(false)
-	expect(t, "retry", r.dial(t).produce(batch(0)), []answerOf{{0, 0, 0}})
+	expect(t, "retry", r.dial(t).produce(retry), []answerOf{{0, 0, 0}})
+}
+
+// The connection to the leader breaks while Oncegate looks for a forgotten batch.
+func TestForgottenBatchWhenTheSearchBreaksOff(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
+	retry := r.forgottenBatch(t)
+	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
+	expect(t, "retry", r.dial(t).produce(retry), []answerOf{{0, 0, 0}})
+}
+
+// A follower hangs, so a new producer's first batch times out. Oncegate needs to know nothing about
+// its retry, and must not delay it with questions that would hang, too.
+func TestRetryOfAFirstBatchAsksNothing(t *testing.T) {
+	r := newRig(t)
+	c := r.dial(t)
+	first := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
+	for _, key := range []kmsg.Key{kmsg.Fetch, kmsg.ListOffsets, kmsg.DescribeProducers} {
+		r.broker.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {
+			t.Errorf("Oncegate sent %s", key.Name())
+			return nil, nil, false
+		})
+	}
+	expect(t, "answer", c.produce(first), []answerOf{{0, 7, -1}})
+	expect(t, "retry", r.dial(t).produce(first), []answerOf{{0, 0, 0}})
 }

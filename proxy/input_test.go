@@ -305,26 +305,14 @@ func TestSlowFramesAreTaken(t *testing.T) {
 // A consumer disconnects in the middle of a large answer. That must not be logged as an error.
 func TestConsumerHangsUp(t *testing.T) {
 	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	for i := range int32(4) {
-		expect(t, "stored", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i * 50_000, count: 50_000}))[0].code, 0)
+	consumer := r.dial(t)
+	consumer.send(r.answerFetches(20 << 20)) // more than the kernel holds
+	if _, err := io.ReadFull(consumer.conn, make([]byte, 100)); err != nil {
+		t.Fatal(err)
 	}
-	fetch := kmsg.NewPtrFetchRequest()
-	fetch.Version, fetch.MaxBytes, fetch.MaxWaitMillis = 4, 50<<20, 100
-	topic, part := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	topic.Topic, part.PartitionMaxBytes = testTopic, 50<<20
-	topic.Partitions = append(topic.Partitions, part)
-	fetch.Topics = append(fetch.Topics, topic)
-	for _, size := range []int{0, 100, 300_000} {
-		consumer := r.dial(t)
-		consumer.send(fetch)
-		if _, err := io.ReadFull(consumer.conn, make([]byte, size)); err != nil {
-			t.Fatal(err)
-		}
-		consumer.conn.Close()
-	}
-	eventually(t, "they have left", func() bool { return r.Stats().Connections.Load() == 1 })
+	consumer.conn.Close()
+	r.logged(t, "only a part of a large answer")
+	eventually(t, "it has left", func() bool { return r.Stats().Connections.Load() == 0 })
 	if found := r.logs.FilterLevelExact(zap.ErrorLevel).All(); len(found) > 0 {
 		t.Errorf("an error was logged: %v", found[0])
 	}

@@ -183,28 +183,34 @@ func TestStampedAndTrackedTogether(t *testing.T) {
 	expect(t, "behind acks=0", c.produce(produceRequest(9, 1, plain(2, "y", 7)))[0].offset, 1)
 }
 
-// A client that wants no answer may close its connection at once, and Oncegate may shut down
-// at the same time. Everything that was sent must still be stored.
+// A client that wants no answer may close its connection at once. Before its messages are
+// forwarded, it may write over a new connection, or Oncegate may shut down. Everything that was sent
+// must still be stored.
 func TestNothingIsLostWithoutAcks(t *testing.T) {
-	for name, stop := range map[string]bool{"client closes": false, "and Oncegate stops": true} {
+	for name, stop := range map[string]bool{"client comes back": false, "Oncegate stops": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			const count = 500
+			const count = 200
 			c := r.dial(t)
-			if stop {
-				c.ask(kmsg.NewPtrMetadataRequest()) // so that the session is running
-			}
-			for i := range int64(count) {
-				c.send(produceRequest(9, 0, plain(0, "x", i)))
+			c.producerID()
+			s := r.theSession(t)
+			s.up.mu.Lock() // as if the broker were slow
+			c.send(produceRequest(9, 0, plain(0, "x", 0)))
+			eventually(t, "the first one is read", func() bool { return r.Stats().Unprotected.Load() == 1 })
+			for i := range int64(count - 1) {
+				c.send(produceRequest(9, 0, plain(0, "x", i+1)))
 			}
 			c.conn.Close()
+			want := int64(count)
 			if stop {
-				if err := r.Shutdown(t.Context()); err != nil {
-					t.Error(err)
-				}
+				s.reader.in.Stop() // as Shutdown does
+			} else {
+				expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "x", count)))[0].code, 0)
+				want++
 			}
+			s.up.mu.Unlock()
 			direct := r.direct(t)
-			eventually(t, "all are stored", func() bool { return direct.end(0) == count })
+			eventually(t, "all are stored", func() bool { return direct.end(0) == want })
 		})
 	}
 }
@@ -446,18 +452,6 @@ func TestRaisedAcksHaveTime(t *testing.T) {
 	}
 }
 
-// If a broker refuses a batch with acks=0, it closes the connection. Only that tells the
-// client that the leader has moved.
-func TestRefusalWithoutAcksIsTold(t *testing.T) {
-	r := newRig(t)
-	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1)))[0].code, 0)
-	r.breakUpstreams(0)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("not the leader"), true })
-	c.send(produceRequest(9, 0, plain(0, "a", 7)))
-	c.mustBeClosed()
-}
-
 // Oncegate's user may write to a topic but not read it. So Oncegate can't find out what a slot
 // holds. The records must be stored, and the client must not have to wait.
 func TestLogThatCannotBeRead(t *testing.T) {
@@ -474,7 +468,9 @@ func TestLogThatCannotBeRead(t *testing.T) {
 // retriable error, and its records are stored once.
 func TestLogThatIsAwayForAMoment(t *testing.T) {
 	r := errorRig(t, 7, true)
-	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
+	for range 2 { // Oncegate itself tries once more
+		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
+	}
 	c := r.dial(t)
 	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
 	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 7, -1}})

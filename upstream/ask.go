@@ -97,12 +97,18 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 			return 0, nil, err
 		}
 	}
-	log, err := c.readLog(ctx, topic, index)
-	if err != nil {
-		return 0, nil, err
+	search := func() (int64, []byte, error) {
+		log, err := c.readLog(ctx, topic, index)
+		if err != nil {
+			return 0, nil, err
+		}
+		defer log.close()
+		return log.find(ctx, producerID, epoch, first, from)
 	}
-	defer log.close()
-	return log.find(ctx, producerID, epoch, first, from)
+	if offset, batch, err = search(); closed(err) {
+		return search() // this shows whether the leader has stopped, or closes the connection every time
+	}
+	return offset, batch, err
 }
 
 // FindBatchBy does the same as FindBatch, but with the rights of somebody else. ask must ask
