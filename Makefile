@@ -99,13 +99,13 @@ modelcheck: ## checks every state of small worlds in the cores, and that planted
 
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails
-	$(GO) test ./test/simulate -count=1 -v -timeout 60m -run 'TestSeeds|TestControl|TestPlanted' -seeds $(SEEDS) -results $(CURDIR)/docs/results
+	$(GO) test ./test/simulate -count=1 -v -timeout 120m -run 'TestSeeds|TestControl|TestPlanted' -seeds $(SEEDS) -for 50m -results $(CURDIR)/docs/results
 
 security: ## each way to authenticate, on either side, with right, wrong, expired and replaced secrets
 	$(GO) test ./test/security -count=1 -v -timeout 30m -full -results $(CURDIR)/docs/results/security.md
 
 stamp: ## producers without a producer id, of six client libraries, on real Kafka: equal messages, lost answers and kills
-	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqualMessages|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
+	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqual|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
 
 keys: ## programs that crash 50 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move; then every client library
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 10

@@ -18,6 +18,8 @@
 // library's defaults, except that batches are small, so that there are many.
 //
 // Some programs can log in. They use SASL PLAIN if the variables SASL_USER and SASL_PASSWORD are set.
+// Those of librdkafka, kafka-go, kafkajs and Java give each record the time in TIMESTAMP, in
+// milliseconds, if that is set.
 //
 // Not all programs have click. With it, each worker opens a producer with the library's
 // default settings and client id, but without idempotence. It sends the message "click" to
@@ -64,6 +66,12 @@ type Library struct {
 // As returns the library with a program that logs in.
 func (l Library) As(user, password string) Library {
 	l.env = []string{"SASL_USER=" + user, "SASL_PASSWORD=" + password}
+	return l
+}
+
+// At returns the library with a program that gives all records this time.
+func (l Library) At(t time.Time) Library {
+	l.env = []string{fmt.Sprint("TIMESTAMP=", t.UnixMilli())}
 	return l
 }
 

@@ -59,6 +59,9 @@ func (w *world) runTwice(t *testing.T, g *gate.Gate, c *cell, topic string) (sto
 // sendEvery sends every nth record. Each must get a success.
 func sendEvery(t *testing.T, nth int64, l Library, j Job) {
 	t.Helper()
+	if _, err := l.Installed(); err != nil { // the first time, this can take longer than produceLimit
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), produceLimit)
 	defer cancel()
 	var acked atomic.Int64

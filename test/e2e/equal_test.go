@@ -3,14 +3,12 @@ package e2e
 import (
 	"context"
 	"flag"
-	"fmt"
 	"sync"
 	"testing"
 	"time"
 
-	kafkago "github.com/segmentio/kafka-go"
-
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
 )
@@ -22,13 +20,12 @@ var clickTime = flag.Duration("clicks", 2*time.Second, "how long TestEqualMessag
 
 // Sixteen workers of a website each open a producer, send "click", close the producer, and
 // start again. Their client ids are the library's default. There are no faults, except that
-// the processes of one library are killed and started again. Every acknowledged click must
+// the processes of one library (with -clients, of all) are killed and started again. Every acknowledged click must
 // be stored, directly with Kafka and through Oncegate.
 func TestEqualMessages(t *testing.T) {
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
-	killed := foreign.Librdkafka.Name
 	for _, l := range []foreign.Library{foreign.Librdkafka, foreign.KafkaGo, foreign.KafkaJS, foreign.Java, foreign.Sarama, foreign.FranzGo} {
 		t.Run(l.Name, func(t *testing.T) {
 			kafka.RequireTools(t, l.Missing())
@@ -44,13 +41,14 @@ func TestEqualMessages(t *testing.T) {
 				{"directly to Kafka", cluster.Bootstrap(), newTopicOf(t, cluster, 1), audit.NewHistory()},
 				{"through Oncegate", []string{gate.Bootstrap()}, newTopicOf(t, cluster, 1), audit.NewHistory()},
 			}
+			killed := *allClients || l.Name == foreign.Librdkafka.Name
 			var work sync.WaitGroup
 			for _, w := range ways {
-				work.Go(func() { click(t, l, w.bootstrap, w.topic, w.history, l.Name == killed) })
+				work.Go(func() { click(t, l, w.bootstrap, w.topic, w.history, killed) })
 			}
 			work.Wait()
 			unanswered := int64(0)
-			if l.Name == killed {
+			if killed {
 				unanswered = clickers
 			}
 			for _, w := range ways {
@@ -65,30 +63,94 @@ func TestEqualMessages(t *testing.T) {
 	}
 }
 
+// shortLived returns the libraries of the tests whose programs run several times.
+func shortLived() []foreign.Library {
+	if *allClients {
+		return []foreign.Library{foreign.KafkaGo, foreign.Librdkafka, foreign.KafkaJS, foreign.Java}
+	}
+	return []foreign.Library{foreign.KafkaGo}
+}
+
+// sendOnce starts a program that sends the records 0 to count−1. wait returns how many were
+// acknowledged. The end of ctx kills the program.
+func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Job, count int64) (wait func() int) {
+	t.Helper()
+	acked := 0
+	p, err := l.Start(ctx, j, func(a foreign.Answer) {
+		if a.Err == nil {
+			acked++
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for seq := range count {
+		if p.Send(0, j.Client, seq) != nil {
+			break // Close tells why
+		}
+	}
+	return func() int {
+		if err := p.Close(); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+		return acked
+	}
+}
+
 // A program sends five payments, each with the time of its event. It runs three times, and means
 // every payment. So all fifteen must be stored.
 func TestEqualRuns(t *testing.T) {
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
-	topic, history, event := newTopicOf(t, cluster, 1), audit.NewHistory(), time.Now().Truncate(time.Second)
-	const runs, payments = 3, 5
-	for run := range runs {
-		connections := &kafkago.Transport{}
-		writer := &kafkago.Writer{Addr: kafkago.TCP(gate.Bootstrap()), Topic: topic, RequiredAcks: kafkago.RequireOne, BatchSize: 1, Transport: connections}
-		for i := range payments {
-			r, value := audit.Record{Client: "kafka-go", Seq: int64(run*payments + i)}, fmt.Sprint("payment ", i)
-			history.SentEqual(r, "", value)
-			if err := writer.WriteMessages(t.Context(), kafkago.Message{Value: []byte(value), Time: event}); err != nil {
-				t.Fatal(err)
+	for _, l := range shortLived() {
+		t.Run(l.Name, func(t *testing.T) {
+			kafka.RequireTools(t, l.Missing())
+			const runs, payments = 3, 5
+			job := foreign.Job{Bootstrap: []string{gate.Bootstrap()}, Topic: newTopicOf(t, cluster, 1), Client: "payments"}
+			acked, event := 0, time.Now().Truncate(time.Second)
+			for range runs {
+				acked += sendOnce(t.Context(), t, l.At(event), job, payments)()
 			}
-			history.Ack(audit.Ack{Client: r.Client, Seq: r.Seq, Offset: -1})
-		}
-		writer.Close()
-		connections.CloseIdleConnections()
+			if stored := len(readAll(t, cluster, job.Topic)); acked != runs*payments || stored != acked {
+				t.Errorf("%d payments are acknowledged and %d are stored, want %d", acked, stored, runs*payments)
+			}
+		})
 	}
-	if r := checkLog(t, cluster, topic, history); !r.OK() || r.Stored != runs*payments {
-		t.Error(r)
+}
+
+// Each heartbeat has a process of its own. The first one is killed before it has its answer. Its
+// stored copy pays for the next heartbeat, but for no further one.
+func TestEqualHeartbeats(t *testing.T) {
+	t.Parallel()
+	cluster := newest.Get(t)
+	for _, l := range shortLived() {
+		t.Run(l.Name, func(t *testing.T) {
+			kafka.RequireTools(t, l.Missing())
+			first, kill := context.WithCancel(t.Context())
+			defer kill()
+			answer := make(chan struct{})
+			cluster.Break(t, &faults.Plan{Watch: func(p faults.Passage) {
+				if p.Moment == faults.Answered {
+					kill()
+					select {
+					case <-answer:
+					case <-t.Context().Done():
+					}
+				}
+			}})
+			gate := startOncegate(t, cluster.FaultyBootstrap(), "127.0.0.1")
+			job := foreign.Job{Bootstrap: []string{gate.Bootstrap()}, Topic: newTopicOf(t, cluster, 1), Client: "heartbeat"}
+			acked := sendOnce(first, t, l, job, 1)()
+			close(answer)
+			const later = 3
+			for range later {
+				acked += sendOnce(t.Context(), t, l, job, 1)()
+			}
+			if stored := len(readAll(t, cluster, job.Topic)); acked != later || stored != acked {
+				t.Errorf("%d heartbeats are acknowledged and %d are stored, want %d", acked, stored, later)
+			}
+		})
 	}
 }
 

@@ -140,16 +140,18 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	}
 	t.Logf("%d records are stored twice, and %d successes were never read", report.TooMany(), unread)
 	tooMany := max(0, report.TooMany()-max(0, unread))
-	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= int64(s.records/50) {
+	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= int64(oneWrite+*gateKills) {
 		// Successes that were being sent at the moment of the kill count as delivered: the
-		// journal notes them before they are sent, and Java closes a broken connection without
-		// reading the answers on it.
+		// journal notes them before they are sent. Few kills come at such a moment.
 		tooMany = 0
 	}
 	if report.Missing()+tooMany+report.WrongOffset > 0 || report.Acked+report.Failed != int64(s.records) || report.Failed > 0 && !strings.Contains(struck, "leader") {
 		t.Errorf("not every record is stored once:\n%v", report)
 	}
 }
+
+// oneWrite is how many records one write to a client acknowledges, as a rule: five batches of five.
+const oneWrite = 25
 
 var lost = flag.Int("lost", 40, "number of faults on each hop of TestPlainProducers, for each client")
 

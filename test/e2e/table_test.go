@@ -56,7 +56,7 @@ func writeResults(c string) error {
 
 ## Equal messages
 
-Sixteen workers each open a producer, send "click", close the producer, and start again. There are no faults, except that librdkafka's process is killed once and started again. Messages that were on their way then may be stored without an acknowledgement.
+Sixteen workers each open a producer, send "click", close the producer, and start again. There are no faults, except that each process is killed once and started again. Messages that were on their way then may be stored without an acknowledgement.
 
 | client | way | acknowledged | stored | acknowledged without their own copy | copies beyond the messages sent |
 |---|---|---|---|---|---|

@@ -55,13 +55,14 @@ public final class Client {
         p.put("retry.backoff.ms", "20");
         p.put("reconnect.backoff.ms", "10");
         p.put("reconnect.backoff.max.ms", "100");
+        Long timestamp = System.getenv("TIMESTAMP") == null ? null : Long.valueOf(System.getenv("TIMESTAMP"));
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(p, new StringSerializer(), new StringSerializer())) {
             BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
             for (String line; (line = in.readLine()) != null; ) {
                 int blank = line.indexOf(' ');
                 String value = line.substring(blank + 1);
                 String seq = value.substring(value.indexOf(':') + 1);
-                producer.send(new ProducerRecord<>(topic, Integer.valueOf(line.substring(0, blank)), null, value), (m, e) ->
+                producer.send(new ProducerRecord<>(topic, Integer.valueOf(line.substring(0, blank)), timestamp, null, value), (m, e) ->
                         System.out.println(e == null ? "ack " + seq + " " + m.partition() + " " + m.offset() : "error " + seq + " " + e));
             }
             producer.flush();

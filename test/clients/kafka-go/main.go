@@ -4,6 +4,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -48,7 +50,7 @@ func produce(j lines.Job) error {
 		var messages []kafka.Message
 		for _, r := range batch {
 			// With its own time, a message is the same in every attempt.
-			messages = append(messages, kafka.Message{Value: r.Value, Time: time.Now()})
+			messages = append(messages, kafka.Message{Value: r.Value, Time: timestamp()})
 		}
 		mu.Lock()
 		waiting[partition] = batch
@@ -62,6 +64,13 @@ func produce(j lines.Job) error {
 			answer(partition, messages[len(messages)-left:], err)
 		}
 	})
+}
+
+func timestamp() time.Time {
+	if millis, err := strconv.ParseInt(os.Getenv("TIMESTAMP"), 10, 64); err == nil {
+		return time.UnixMilli(millis)
+	}
+	return time.Now()
 }
 
 func click(j lines.Job) (partition int32, offset int64, err error) {

@@ -58,7 +58,7 @@ async function produce(bootstrap, topic, client, idempotent, codec) {
   }
   for await (const line of readline.createInterface({ input: process.stdin })) {
     const [partition, value] = line.split(' ')
-    const message = { value, partition: Number(partition), timestamp: String(Date.now()) }
+    const message = { value, partition: Number(partition), timestamp: process.env.TIMESTAMP ?? String(Date.now()) }
     if (waiting.has(partition)) {
       waiting.get(partition).push(message)
       continue

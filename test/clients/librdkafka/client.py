@@ -51,9 +51,10 @@ def produce(bootstrap, topic, client, idempotent, codec):
 
     server = threading.Thread(target=serve)
     server.start()
+    timestamp = int(os.environ.get("TIMESTAMP", 0))  # 0 means now
     for line in sys.stdin:
         partition, value = line.split()
-        producer.produce(topic, value=value, partition=int(partition), on_delivery=report(value.split(":")[1]))
+        producer.produce(topic, value=value, partition=int(partition), timestamp=timestamp, on_delivery=report(value.split(":")[1]))
     ended.set()
     server.join()
     producer.flush(180)
