@@ -36,7 +36,7 @@ var allowed = map[string][]string{
 	"internal/wire":        {},
 	"internal/config":      {"internal/wire"},
 	"internal/audit":       {"internal/wire"},
-	"internal/faults":      {"internal/wire"},
+	"internal/faults":      {"internal/wire", "internal/peer"},
 	"upstream":             {"dedup/emulate", "internal/wire", "internal/records", "internal/certs"},
 	"internal/certs":       {},
 	"internal/check":       {"internal/wire", "upstream"},

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -79,7 +80,11 @@ func (l *link) hangUp() {
 	l.hungUp.Store(true)
 	l.server.CloseWrite()
 	// The end of the stream must arrive first. If the kernel's refusal arrived earlier, it
-	// would look like a reset, and nobody would know what the client has read.
+	// would look like a reset, and nobody would know what the client has read. After a burst of
+	// requests, TCP holds the end back for a while.
+	for until := time.Now().Add(drainTime); peer.Sending(l.server) && time.Now().Before(until); {
+		time.Sleep(time.Millisecond)
+	}
 	time.Sleep(time.Millisecond)
 	l.server.CloseRead()
 }

@@ -2,9 +2,14 @@ package faults
 
 import (
 	"fmt"
+	"io"
+	"net"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // While Watch holds a request at Asked, it hasn't reached the broker. While Watch
@@ -156,5 +161,39 @@ func TestReceivedAfterTheClientHasGone(t *testing.T) {
 		if time.Now().After(until) {
 			t.Fatalf("%d of 3 answers were counted", received.Load())
 		}
+	}
+}
+
+// The target is slow to read, so the end of the stream waits behind a large request. If the proxy
+// refused an answer before that end has left, the target would see a reset.
+func TestCutAfterEndsInOrder(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux tells what has not been sent yet")
+	}
+	target, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.Close()
+	plan := new(Plan)
+	plan.Next(CutAfter)
+	p, err := Listen("127.0.0.1:0", target.Addr().String(), plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	large := produce(9, -1).(*kmsg.ProduceRequest)
+	large.Topics = []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, 300<<10)}}}}
+	dial(t, p).send(large)
+	conn, err := target.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	time.Sleep(50 * time.Millisecond)
+	conn.Write([]byte{0}) // the beginning of an answer
+	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	if n, err := io.Copy(io.Discard, conn); err != nil || n < 300<<10 {
+		t.Errorf("the target has read %d bytes, and then: %v", n, err)
 	}
 }

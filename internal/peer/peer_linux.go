@@ -31,6 +31,16 @@ func Received(conn net.Conn, written int64) int64 {
 	return received
 }
 
+// Sending reports whether written bytes, or the end of the stream, have not left this machine yet.
+func Sending(conn net.Conn) bool {
+	unsent := 0
+	_ = control(inner(conn), func(fd int) (err error) {
+		unsent, err = unix.IoctlGetInt(fd, unix.SIOCOUTQNSD)
+		return err
+	})
+	return unsent > 0
+}
+
 // The next two calls come often and never wait. So they don't tell Go's scheduler, which would
 // wake a thread.
 

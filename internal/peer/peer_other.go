@@ -19,6 +19,9 @@ func Received(conn net.Conn, written int64) int64 {
 	return written
 }
 
+// Sending can't ask the kernel on this system: nothing counts as waiting.
+func Sending(net.Conn) bool { return false }
+
 // Last can't ask the kernel on this system either.
 func Last(conn net.Conn, written int64) int64 { return Received(conn, written) }
 
