@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -194,7 +195,11 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 			c := r.dial(t)
 			c.producerID()
 			s := r.theSession(t)
+			var stopping sync.WaitGroup
+			defer stopping.Wait()
 			s.up.mu.Lock() // as if the broker were slow
+			goOn := sync.OnceFunc(s.up.mu.Unlock)
+			defer goOn()
 			c.send(produceRequest(9, 0, plain(0, "x", 0)))
 			eventually(t, "the first one is read", func() bool { return r.Stats().Unprotected.Load() == 1 })
 			for i := range int64(count - 1) {
@@ -203,12 +208,22 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 			c.conn.Close()
 			want := int64(count)
 			if stop {
-				s.reader.in.Stop() // as Shutdown does
+				stopping.Go(func() {
+					if err := r.Shutdown(t.Context()); err != nil {
+						t.Error(err)
+					}
+				})
+				eventually(t, "Oncegate drains", func() bool {
+					r.mu.Lock()
+					defer r.mu.Unlock()
+					return r.draining
+				})
+				s.reader.in.Stop() // Shutdown is about to do that
 			} else {
 				expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "x", count)))[0].code, 0)
 				want++
 			}
-			s.up.mu.Unlock()
+			goOn()
 			direct := r.direct(t)
 			eventually(t, "all are stored", func() bool { return direct.end(0) == want })
 		})

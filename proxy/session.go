@@ -174,8 +174,8 @@ func (s *session) awaitsProduce() bool {
 func (s *session) tearDown() {
 	s.cancel()
 	s.unwatch()
+	s.clientEnds(anything) // first, since Close may write; see peer.Cut
 	s.client.Close()
-	s.clientEnds(anything)
 	s.awaitRenewal()
 	s.reader.login.end()
 	if s.up.conn != nil {
