@@ -241,7 +241,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 // be used.
 func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	part := &s.produce.Partitions[i]
-	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: max(part.Batch.BaseTimestamp, part.Batch.MaxTimestamp), TopicID: s.topics.ID(part.Topic, part.TopicID)}
+	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: part.Batch.BaseTimestamp, TopicID: s.topics.ID(part.Topic, part.TopicID)}
 	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
 		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet
@@ -292,6 +292,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	if rule.By == records.ByKey {
 		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
+	kb.Timestamp = decoded.Oldest()
 	declared := 0
 	kb.Records, declared = decoded.Keys(&kb.Identity)
 	s.proxy.stats.Keyless.Add(uint64(len(kb.Records) - declared))

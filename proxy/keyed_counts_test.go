@@ -9,23 +9,27 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Enforce stores the records of a transaction as usual. So observe must not count them as repeated.
-func TestTransactionsAreNotObserved(t *testing.T) {
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = true })
-	client := r.client(t, kgo.TransactionalID("t"))
-	for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
-		if err := client.BeginTransaction(); err != nil {
-			t.Fatal(err)
+// A record of an aborted transaction was never stored, so it must be stored when it comes again.
+// Therefore enforce stores all records of transactions, and observe must not count them as repeated.
+func TestTransactionsHaveNoKeys(t *testing.T) {
+	for _, observe := range []bool{false, true} {
+		r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = observe })
+		client := r.client(t, kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
+			if err := client.BeginTransaction(); err != nil {
+				t.Fatal(err)
+			}
+			if err := client.ProduceSync(t.Context(), &kgo.Record{Value: []byte("a")}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			if err := client.EndTransaction(t.Context(), end); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: []byte("a")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		if err := client.EndTransaction(t.Context(), end); err != nil {
-			t.Fatal(err)
-		}
+		expect(t, "records and markers in the log", r.direct(t).end(0), 4)
+		expect(t, "repeated", r.Stats().KeysRepeated.Load(), 0)
+		expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
 	}
-	expect(t, "repeated", r.Stats().KeysRepeated.Load(), 0)
-	expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
 }
 
 // Messages with acks=0 are stored without a look at their keys. A counter has to show that.

@@ -46,6 +46,18 @@ func TestKeysWithOldTimestamps(t *testing.T) {
 	expect(t, "Produce requests", produced(), 0)
 }
 
+// The same holds if the old record comes again beside a new one.
+func TestOldKeyBesideANewOne(t *testing.T) {
+	r, doubt := newDoubtingRig(t)
+	doubt(plain(0, "a", 1000))
+	retry := plain(0, "ba", recent)
+	retry.older = recent - 1000
+	produced := r.countProduces()
+	expect(t, "retry", r.insist(t, retry).code, 0)
+	expect(t, "Produce requests", produced(), 1) // for b
+	expect(t, "log end", r.dial(t).end(0), 2)
+}
+
 // Kafka has deleted the records at which the search for a slot begins. The slot is still there.
 func TestKeysBehindDeletedRecords(t *testing.T) {
 	r, doubt := newDoubtingRig(t)

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -227,6 +228,26 @@ func (r *rig) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	}
 	t.Cleanup(client.Close)
 	return client
+}
+
+// A key counts only in its own topic.
+func TestKeyInTwoTopics(t *testing.T) {
+	r := newKeyedRig(t)
+	client, topics := r.client(t), []string{testTopic, testTopic + "2"}
+	admin := kadm.NewClient(client)
+	if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, topics[1]); err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range slices.Repeat(topics, 2) {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("a")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ends, err := admin.ListEndOffsets(t.Context(), topics...)
+	expect(t, "error", err, nil)
+	stored := make(map[string]int64)
+	ends.Each(func(end kadm.ListedOffset) { stored[end.Topic] += end.Offset })
+	expect(t, "records", stored, map[string]int64{topics[0]: 1, topics[1]: 1})
 }
 
 // A topic that is only observed stores everything. Oncegate counts what came again.

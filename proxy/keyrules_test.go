@@ -83,3 +83,15 @@ func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	}
 	expect(t, "log end", r.direct(t).end(0), 2)
 }
+
+// Observe sees a key whose message is refused. Enforce must not take it for stored.
+func TestObservedKeysAreNotEnforced(t *testing.T) {
+	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = true })
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
+	expect(t, "observed", r.insist(t, plain(0, "a", recent)).code, 10)
+	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
+	for range 2 {
+		expect(t, "enforced", r.insist(t, plain(0, "a", recent)), answerOf{0, 0, 0})
+	}
+	expect(t, "log end", r.dial(t).end(0), 1)
+}

@@ -237,6 +237,7 @@ type testBatch struct {
 	epoch     int16
 	first     int32
 	count     int32
+	older     int64  // by how much the records behind the first are older
 	values    string // one record for each letter; replaces count
 	ids       string // words: one record for each, with this header "id", and an equal value if values is empty
 	keyed     bool   // every record has the key "k"
@@ -276,6 +277,9 @@ func (b testBatch) encode() []byte {
 		r := kmsg.Record{OffsetDelta: i, Value: []byte{byte(i)}}
 		if b.values != "" {
 			r.Value = []byte{b.values[i]}
+		}
+		if i > 0 {
+			r.TimestampDelta64 = -b.older
 		}
 		if b.keyed {
 			r.Key = []byte("k")

@@ -112,7 +112,7 @@ type news struct {
 	since  time.Time
 }
 
-// mostUnsent is how many claims may wait until the store learns of them. If there are more, the
+// mostUnsent is how many news may wait until the store learns of them. If there are more, the
 // store is down, and their keys stay pending. Whoever sends such a record again finds out whether
 // it is stored.
 const mostUnsent = 10_000
@@ -120,21 +120,24 @@ const mostUnsent = 10_000
 // Settle records what became of the keys of a claim. mine reports whether they were claimed by
 // this process.
 func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool) {
-	n := &news{claim: pending(c.Slot, c.At), since: time.Now()}
+	var names []string
+	var values []any
 	t.Settled(c, func(key keys.Key, at keys.Place, is bool) {
 		value := ""
 		if is {
 			value = stored(at)
 		}
-		n.names, n.values = append(n.names, nameOf(key)), append(n.values, value)
+		names, values = append(names, nameOf(key)), append(values, value)
 		if is && mine {
 			s.remember(key, at, c.At)
 		}
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.unsent) < mostUnsent {
-		s.unsent = append(s.unsent, n)
+	// News are sent whole, so they must be short enough to be sent in time.
+	for i := 0; i < len(names) && len(s.unsent) < mostUnsent; i += most {
+		end := min(i+most, len(names))
+		s.unsent = append(s.unsent, &news{pending(c.Slot, c.At), names[i:end], values[i:end], time.Now()})
 	}
 }
 

@@ -346,7 +346,49 @@ func TestFailover(t *testing.T) {
 	expect(t, "at the replica", direct.claim(t, 4, "ac"), "@5", "#3")
 }
 
-// The keys of a batch lie on several nodes of a cluster.
+// A key is kept for the window, a pending one for a day longer. A duplicate does not extend that.
+func TestKeysExpire(t *testing.T) {
+	server := redis.Start(t)
+	s, name := open(t, nil, server.Addr), nameOf(keys.Key{'a', 1})
+	hours := func(name string) time.Duration {
+		return s.client.PTTL(t.Context(), name).Val().Round(time.Hour) / time.Hour
+	}
+	s.claim(t, 1, "p")
+	if left := hours(nameOf(keys.Key{'p', 1})); left != 25 {
+		t.Errorf("a pending key is kept for %d hours, want 25", left)
+	}
+	s.store(t, 2, "a", 5)
+	await(t, "the stored key is kept for an hour", func() bool { return hours(name) == 1 })
+	s.client.PExpire(t.Context(), name, 10*time.Minute)
+	expect(t, "duplicate", open(t, nil, server.Addr).claim(t, 3, "a"), "@5")
+	if hours(name) != 0 {
+		t.Error("a duplicate has extended the window")
+	}
+
+	short := open(t, func(c *Config) { c.Window = 100 * time.Millisecond }, server.Addr)
+	short.store(t, 4, "b", 6)
+	await(t, "neither the store nor the cache knows the key", func() bool { return short.claim(t, 5, "b")[0] == "mine" })
+}
+
+// If the news of a large batch were sent at once, they might never be sent in time.
+func TestNewsOfALargeBatch(t *testing.T) {
+	b := batch(1, "")
+	for i := range uint64(2*most + 1) {
+		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Mark: i}), append(b.Held, keys.Held{Slot: b.Slot})
+	}
+	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	v := table.Submit(b.Records, b.Slot)
+	table.Acknowledged(&v, b.Records, 0)
+	var s Store
+	s.Settle(table, v.Claim, false)
+	for _, want := range []int{most, most, 1} {
+		if some := s.takeNews(most); len(some) != 1 || len(some[0].names) != want {
+			t.Fatalf("the next news don't have %d keys", want)
+		}
+	}
+}
+
+// A cluster refuses a command with keys of several hash slots, even if it has only one node.
 func TestCluster(t *testing.T) {
 	// By default, the port of the cluster's bus lies among those that outgoing connections get.
 	bus, err := kafka.FreePorts(1)

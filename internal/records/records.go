@@ -132,6 +132,15 @@ func (b *Batch) Digests(seed uint64) []stamp.Record {
 	return digests
 }
 
+// Oldest returns the earliest timestamp of the records.
+func (b *Batch) Oldest() int64 {
+	delta := int64(0)
+	for i := range b.records {
+		delta = min(delta, b.records[i].timestampDelta)
+	}
+	return b.header.BaseTimestamp + delta
+}
+
 // Same reports whether two batches hold the same records. It ignores timestamps: a log may set its
 // own, and some clients set new ones for each attempt. known is false if a batch can't be decoded, as
 // after compaction.

@@ -14,7 +14,7 @@ type Batch struct {
 	Identity  records.Identity
 	Records   []keys.Record
 	Values    []keys.Record // see Keys.OtherValues; nil unless the rule is about record keys
-	Timestamp int64         // the newest of its records
+	Timestamp int64         // the oldest of its records
 	Looked    bool          // the next four are set
 	Claimed   bool          // keys are pending in the slot Mine, in the shared store
 	Mine      keys.Slot     // a new slot for the batch
