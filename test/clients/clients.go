@@ -33,6 +33,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,13 +66,13 @@ type Library struct {
 
 // As returns the library with a program that logs in.
 func (l Library) As(user, password string) Library {
-	l.env = []string{"SASL_USER=" + user, "SASL_PASSWORD=" + password}
+	l.env = append(slices.Clip(l.env), "SASL_USER="+user, "SASL_PASSWORD="+password)
 	return l
 }
 
 // At returns the library with a program that gives all records this time.
 func (l Library) At(t time.Time) Library {
-	l.env = []string{fmt.Sprint("TIMESTAMP=", t.UnixMilli())}
+	l.env = append(slices.Clip(l.env), fmt.Sprint("TIMESTAMP=", t.UnixMilli()))
 	return l
 }
 

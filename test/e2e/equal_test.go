@@ -20,8 +20,8 @@ var clickTime = flag.Duration("clicks", 2*time.Second, "how long TestEqualMessag
 
 // Sixteen workers of a website each open a producer, send "click", close the producer, and
 // start again. Their client ids are the library's default. There are no faults, except that
-// the processes of one library (with -clients, of all) are killed and started again. Every acknowledged click must
-// be stored, directly with Kafka and through Oncegate.
+// the processes of one library (in long runs, of all) are killed and started again. Every
+// acknowledged click must be stored, directly with Kafka and through Oncegate.
 func TestEqualMessages(t *testing.T) {
 	t.Parallel()
 	cluster := newest.Get(t)
@@ -41,7 +41,7 @@ func TestEqualMessages(t *testing.T) {
 				{"directly to Kafka", cluster.Bootstrap(), newTopicOf(t, cluster, 1), audit.NewHistory()},
 				{"through Oncegate", []string{gate.Bootstrap()}, newTopicOf(t, cluster, 1), audit.NewHistory()},
 			}
-			killed := *allClients || l.Name == foreign.Librdkafka.Name
+			killed := *clickTime >= 10*time.Second || l.Name == foreign.Librdkafka.Name
 			var work sync.WaitGroup
 			for _, w := range ways {
 				work.Go(func() { click(t, l, w.bootstrap, w.topic, w.history, killed) })

@@ -73,6 +73,9 @@ func TestKeysOutliveKills(t *testing.T) {
 		if twice+missing > 0 {
 			t.Errorf("%d messages are stored more than once, and %d are lost", twice, missing)
 		}
+		if killed == 0 {
+			t.Error("the programs ended before the first kill, so the test has shown nothing")
+		}
 		t.Logf("%d crashes; Oncegate was killed %d times and frozen %d times, and left out %d records since the last kill", programs**crashes, killed, frozen, o.Metric(t, `oncegate_keyed_records_total{result="left_out"}`))
 	})
 	t.Run("shared", func(t *testing.T) { shareKeys(t, cluster) })
@@ -148,6 +151,9 @@ func shareKeys(t *testing.T, cluster *kafka.Cluster) {
 	twice, missing := count(t, cluster, topic)
 	if twice+missing > 0 {
 		t.Errorf("%d messages are stored more than once, and %d are lost", twice, missing)
+	}
+	if frozen == 0 {
+		t.Error("the programs ended before the first fault, so the test has shown nothing")
 	}
 	leftOut := 0
 	for _, o := range all {

@@ -140,9 +140,9 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	}
 	t.Logf("%d records are stored twice, and %d successes were never read", report.TooMany(), unread)
 	tooMany := max(0, report.TooMany()-max(0, unread))
-	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= int64(oneWrite+*gateKills) {
+	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= 2*oneWrite {
 		// Successes that were being sent at the moment of the kill count as delivered: the
-		// journal notes them before they are sent. Few kills come at such a moment.
+		// journal notes them before they are sent. A kill rarely comes at such a moment.
 		tooMany = 0
 	}
 	if report.Missing()+tooMany+report.WrongOffset > 0 || report.Acked+report.Failed != int64(s.records) || report.Failed > 0 && !strings.Contains(struck, "leader") {
