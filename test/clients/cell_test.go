@@ -32,8 +32,9 @@ type cell struct {
 	back      <-chan struct{} // closed when the broker that was killed is back
 
 	report   *audit.Report
-	faults   int  // between client and Oncegate
-	consumed bool // whether the library's consumer read exactly what the log holds
+	faults   int             // between client and Oncegate
+	arrived  kafka.Successes // at the side of a client without idempotence, if Oncegate is killed
+	consumed bool            // whether the library's consumer read exactly what the log holds
 	answered atomic.Int64
 	mu       sync.Mutex
 	trouble  string // the library's first error
@@ -79,6 +80,8 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 			near = kafka.Plan(t, limited)
 		} else if c.losesAcks() {
 			near = kafka.Plan(t, hungUp)
+		} else if c.strike == sidecarKill && !c.idempotent {
+			near.Received = c.arrived.Add
 		}
 		for port := g.Port; port <= g.Port+gate.BrokerPorts; port++ {
 			kafka.Break(t, port, near)
@@ -275,7 +278,16 @@ func (c *cell) check(t *testing.T, history *audit.History, log []audit.Entry) {
 	if !c.idempotent && !c.library.InOrder {
 		reordered = 0 // it changes the order itself when it retries
 	}
-	if r.Missing()+r.TooMany()+r.WrongOffset+r.Corrupt+r.NeverSent+reordered > 0 {
+	// Some libraries throw a success away if they read it together with the connection's end. Their
+	// retry is then stored again.
+	unread := -r.Acked
+	for _, n := range c.arrived.Take() {
+		unread += n
+	}
+	if unread > 0 {
+		t.Logf("%d records are stored twice, and %d successes were never read", r.TooMany(), unread)
+	}
+	if r.Missing()+max(0, r.TooMany()-max(0, unread))+r.WrongOffset+r.Corrupt+r.NeverSent+reordered > 0 {
 		t.Errorf("not every record is stored once, in order, at the acknowledged offset:\n%v", r)
 	}
 	// A library may give up while a partition has no leader. Then its program gets an
