@@ -69,7 +69,7 @@ func (s *answers) read() {
 // (acks=0), and still have to reach the broker.
 func (s *answers) hangUp() {
 	s.cancel()
-	s.clientEnds(anything)
+	s.clientEnds(anything) // first, since Close may write; see peer.Cut
 	s.client.Close()
 	s.upstream().Close()
 }

@@ -2,7 +2,6 @@ package keystore
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -67,7 +66,7 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	if err := s.down.Load(); err != nil {
 		return *err
 	}
-	err := s.send(ctx, s.takeNews(math.MaxInt), func(pipe redis.Pipeliner) {
+	err := s.send(ctx, s.takeNews(max(most, len(asked))), func(pipe redis.Pipeliner) {
 		claim, of := "", (*Batch)(nil)
 		for n := range asked {
 			q := &asked[n]

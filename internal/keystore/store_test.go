@@ -361,8 +361,8 @@ func TestKeysExpire(t *testing.T) {
 	await(t, "the stored key is kept for an hour", func() bool { return hours(name) == 1 })
 	s.client.PExpire(t.Context(), name, 10*time.Minute)
 	expect(t, "duplicate", open(t, nil, server.Addr).claim(t, 3, "a"), "@5")
-	if hours(name) != 0 {
-		t.Error("a duplicate has extended the window")
+	if left := s.client.PTTL(t.Context(), name).Val(); left <= 0 || left > 10*time.Minute {
+		t.Errorf("after a duplicate, the key is kept for %v, want at most 10 minutes", left)
 	}
 
 	short := open(t, func(c *Config) { c.Window = 100 * time.Millisecond }, server.Addr)

@@ -268,11 +268,15 @@ func (w *Watch) closedInSimulation() (ids []int32) {
 	return ids
 }
 
-// Close ends the watch.
+// Close ends the watch. Further calls do nothing.
 func (w *Watch) Close() {
 	w.mu.Lock()
+	was := w.over
 	w.over = true
 	w.mu.Unlock()
+	if was {
+		return
+	}
 	w.running.Do(func() { close(w.done) })
 	_, _ = unix.Write(w.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 	<-w.done

@@ -140,7 +140,7 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	}
 	t.Logf("%d records are stored twice, and %d successes were never read", report.TooMany(), unread)
 	tooMany := max(0, report.TooMany()-max(0, unread))
-	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= 2*oneWrite {
+	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= oneWrite*int64(1+*gateKills/10) {
 		// Successes that were being sent at the moment of the kill count as delivered: the
 		// journal notes them before they are sent. A kill rarely comes at such a moment.
 		tooMany = 0
