@@ -130,9 +130,13 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.Hi
 		names = append(names, topic+"-2nd")
 	}
 	var producers []*Producer
+	var silent atomic.Int32 // producers without an answer; some end if a fault strikes while they start
 	for _, name := range names {
+		silent.Add(1)
+		started := sync.OnceFunc(func() { silent.Add(-1) })
 		p, err := c.library.Start(ctx, Job{Bootstrap: bootstrap, Topic: topic, Client: topic, Idempotent: c.idempotent, Codec: c.codec}, func(a Answer) {
 			c.answer(history, name, a)
+			started()
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -153,18 +157,18 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.Hi
 		if send(0, r.Client, r.Seq) != nil {
 			break // Close says why
 		}
-		switch n := c.answered.Load(); {
-		case n == 0 && i < records/2:
+		switch {
+		case silent.Load() > 0 && i < records/2:
 			time.Sleep(starting) // some libraries read answers only when they have a record to send
 		case i%burstSize == burstSize-1:
 			time.Sleep(pause)
 		}
 		if i == records/2 {
-			for deadline := time.Now().Add(startLimit); c.answered.Load() == 0 && time.Now().Before(deadline); {
+			for deadline := time.Now().Add(startLimit); silent.Load() > 0 && time.Now().Before(deadline); {
 				time.Sleep(pause)
 			}
 		}
-		if c.disturb != nil && !c.disturbed && (c.answered.Load() >= records/10 || i >= records/2) {
+		if c.disturb != nil && !c.disturbed && (silent.Load() == 0 && c.answered.Load() >= records/10 || i >= records/2) {
 			c.disturbed = true
 			c.disturb(t)
 		}
