@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -275,7 +274,7 @@ func TestTakenSlotIsRead(t *testing.T) {
 	c := r.dial(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
 	expect(t, "whole", c.produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 7, -1}})
-	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("closed by the test"), true })
+	r.failNextSearch()
 	expect(t, "a part", c.produce(produceRequest(9, 1, plain(0, "b", recent))), []answerOf{{0, 7, -1}})
 	expect(t, "whole again", c.produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 19, -1}})
 	expect(t, "once more", c.produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 0)

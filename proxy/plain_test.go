@@ -479,13 +479,18 @@ func TestLogThatCannotBeRead(t *testing.T) {
 	r.logged(t, "needs READ on the topic")
 }
 
+// failNextSearch makes the broker close the connection at both attempts of the next search.
+func (r *rig) failNextSearch() {
+	for range 2 {
+		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
+	}
+}
+
 // The log can't be read for a moment, for example while its leader starts. The client gets a
 // retriable error, and its records are stored once.
 func TestLogThatIsAwayForAMoment(t *testing.T) {
 	r := errorRig(t, 7, true)
-	for range 2 { // Oncegate itself tries once more
-		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
-	}
+	r.failNextSearch()
 	c := r.dial(t)
 	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
 	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 7, -1}})
