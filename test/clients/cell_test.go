@@ -284,10 +284,7 @@ func (c *cell) check(t *testing.T, history *audit.History, log []audit.Entry) {
 	}
 	// Some libraries throw a success away if they read it together with the connection's end. Their
 	// retry is then stored again.
-	unread := -r.Acked
-	for _, n := range c.arrived.Take() {
-		unread += n
-	}
+	unread := c.arrived.Unread(r.Acked)
 	if unread > 0 {
 		t.Logf("%d records are stored twice, and %d successes were never read", r.TooMany(), unread)
 	}

@@ -71,11 +71,10 @@ func shortLived() []foreign.Library {
 	return []foreign.Library{foreign.KafkaGo}
 }
 
-// sendOnce starts a program that sends the records 0 to count−1. wait returns how many were
+// sendOnce runs a program that sends the records 0 to count−1, and returns how many were
 // acknowledged. The end of ctx kills the program.
-func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Job, count int64) (wait func() int) {
+func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Job, count int64) (acked int) {
 	t.Helper()
-	acked := 0
 	p, err := l.Start(ctx, j, func(a foreign.Answer) {
 		if a.Err == nil {
 			acked++
@@ -89,12 +88,10 @@ func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Jo
 			break // Close tells why
 		}
 	}
-	return func() int {
-		if err := p.Close(); err != nil && ctx.Err() == nil {
-			t.Error(err)
-		}
-		return acked
+	if err := p.Close(); err != nil && ctx.Err() == nil {
+		t.Error(err)
 	}
+	return acked
 }
 
 // A program sends five payments, each with the time of its event. It runs three times, and means
@@ -110,7 +107,7 @@ func TestEqualRuns(t *testing.T) {
 			job := foreign.Job{Bootstrap: []string{gate.Bootstrap()}, Topic: newTopicOf(t, cluster, 1), Client: "payments"}
 			acked, event := 0, time.Now().Truncate(time.Second)
 			for range runs {
-				acked += sendOnce(t.Context(), t, l.At(event), job, payments)()
+				acked += sendOnce(t.Context(), t, l.At(event), job, payments)
 			}
 			if stored := len(readAll(t, cluster, job.Topic)); acked != runs*payments || stored != acked {
 				t.Errorf("%d payments are acknowledged and %d are stored, want %d", acked, stored, runs*payments)
@@ -141,11 +138,11 @@ func TestEqualHeartbeats(t *testing.T) {
 			}})
 			gate := startOncegate(t, cluster.FaultyBootstrap(), "127.0.0.1")
 			job := foreign.Job{Bootstrap: []string{gate.Bootstrap()}, Topic: newTopicOf(t, cluster, 1), Client: "heartbeat"}
-			acked := sendOnce(first, t, l, job, 1)()
+			acked := sendOnce(first, t, l, job, 1)
 			close(answer)
 			const later = 3
 			for range later {
-				acked += sendOnce(t.Context(), t, l, job, 1)()
+				acked += sendOnce(t.Context(), t, l, job, 1)
 			}
 			if stored := len(readAll(t, cluster, job.Topic)); acked != later || stored != acked {
 				t.Errorf("%d heartbeats are acknowledged and %d are stored, want %d", acked, stored, later)

@@ -134,10 +134,7 @@ func (s scenario) plainly(t *testing.T, struck string) {
 	// changes it itself when it retries, with or without Oncegate. A client may give up while
 	// a partition has no leader. Then it gets an error.
 	// A client may also give up just when its success has arrived. Then its retry is stored again.
-	unread := -report.Acked
-	for _, n := range arrived.Take() {
-		unread += n
-	}
+	unread := arrived.Unread(report.Acked)
 	t.Logf("%d records are stored twice, and %d successes were never read", report.TooMany(), unread)
 	tooMany := max(0, report.TooMany()-max(0, unread))
 	if strings.HasPrefix(struck, "Oncegate is killed") && tooMany <= oneWrite*int64(1+*gateKills/10) {

@@ -40,3 +40,13 @@ func (s *Successes) Take() (of map[string]int64) {
 	of, s.of = s.of, nil
 	return of
 }
+
+// Unread returns how many successes of all clients are not among those that they have read. It
+// begins a new count.
+func (s *Successes) Unread(read int64) int64 {
+	unread := -read
+	for _, n := range s.Take() {
+		unread += n
+	}
+	return unread
+}
