@@ -26,17 +26,16 @@ type outbox struct {
 	// client's machine has acknowledged the answer. The session's mu guards it.
 	told     queue
 	toldSize int // bytes that the requests in told take
+	counted  int // toldSize as Proxy.remembered has it
 }
 
 // So much is remembered of answered requests before the kernel is asked how many of the
-// answers have arrived.
+// answers have arrived. It is asked when the next request comes, since that brings the
+// acknowledgement of the answers before it. If none comes, it is asked at twice as much.
 const (
 	toldAnswers = 32
-	toldBytes   = 128 << 10
-	// It is asked earlier if all sessions together remember more than a processor's cache holds.
-	toldFew   = 8
-	toldCache = 512 << 10
-	// All sessions together may use 1/toldShare of the memory budget for this. Beyond that,
+	toldBytes   = 96 << 10
+		// All sessions together may use 1/toldShare of the memory budget for this. Beyond that,
 	// answers count as arrived.
 	toldShare = 8
 )
@@ -76,7 +75,6 @@ func (s *session) gather(p *pending, answer []byte) {
 		}
 		s.out.told.push(p)
 		s.out.toldSize += len(p.request)
-		s.proxy.remembered.Add(int64(len(p.request)))
 		return
 	}
 	p.spent, s.out.spent = s.out.spent, p
@@ -135,7 +133,8 @@ func (s *session) flushClient() {
 	spent := s.out.spent
 	s.out.spent = nil
 	s.mu.Lock()
-	ask := s.out.told.size > toldAnswers || s.out.toldSize > toldBytes || s.out.told.size > toldFew && s.proxy.remembered.Load() > toldCache
+	s.countTold()
+	ask := s.out.remembers(2*toldAnswers, 2*toldBytes)
 	s.mu.Unlock()
 	s.out.mu.Unlock()
 	s.letGoAll(spent)
@@ -163,6 +162,22 @@ func (s *session) noteTold() {
 	}
 }
 
+// remembers reports whether told holds more than so many requests or bytes; the session's mu is
+// held.
+func (o *outbox) remembers(requests, bytes int) bool {
+	return o.told.size > requests || o.toldSize > bytes
+}
+
+// forgetIfMany calls forgetArrived if that is worth a system call.
+func (s *session) forgetIfMany() {
+	s.mu.Lock()
+	many := s.out.remembers(toldAnswers, toldBytes)
+	s.mu.Unlock()
+	if many {
+		s.forgetArrived()
+	}
+}
+
 // forgetArrived lets go of the requests whose answers have arrived.
 func (s *session) forgetArrived() {
 	arrived := s.out.taken.Load()
@@ -178,9 +193,11 @@ func (s *session) letGoTold(upTo int64) {
 	var list *pending
 	s.mu.Lock()
 	for s.out.told.size > 0 && s.out.told.at(0).upTo <= upTo {
-		p := s.popTold()
+		p := s.out.told.pop()
+		s.out.toldSize -= len(p.request)
 		p.spent, list = list, p
 	}
+	s.countTold()
 	s.mu.Unlock()
 	for p := list; p != nil; p = p.spent {
 		for i := range p.stamps {
@@ -190,10 +207,10 @@ func (s *session) letGoTold(upTo int64) {
 	s.letGoAll(list)
 }
 
-// popTold removes the oldest answered request; mu is held.
-func (s *session) popTold() *pending {
-	p := s.out.told.pop()
-	s.out.toldSize -= len(p.request)
-	s.proxy.remembered.Add(-int64(len(p.request)))
-	return p
+// countTold brings the sum of all sessions up to date; mu is held.
+func (s *session) countTold() {
+	if more := s.out.toldSize - s.out.counted; more != 0 {
+		s.proxy.remembered.Add(int64(more))
+		s.out.counted = s.out.toldSize
+	}
 }

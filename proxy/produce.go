@@ -66,6 +66,9 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 	if err != nil {
 		return err
 	}
+	if len(s.producers) > 0 {
+		s.forgetIfMany()
+	}
 	p := s.newPending(h)
 	p.reply = replyProduce
 	p.keep(request, c, cost)

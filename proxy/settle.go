@@ -86,7 +86,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 
 // wakeForLane wakes the request goroutine if it waits for a batch to be answered.
 func (s *answers) wakeForLane() {
-	if s.lanesWanted.CompareAndSwap(true, false) {
+	if s.lanesWanted.Load() && s.lanesWanted.CompareAndSwap(true, false) {
 		s.wakeUp()
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // Received returns how many of the bytes written to a connection the other side has
-// acknowledged. Once the other side has closed the connection, Received returns 0, and
-// only Last knows the number. With TLS the result may be higher than what has arrived.
+// acknowledged so far. Bytes that it has refused with a reset stay unacknowledged. With TLS the
+// result may be higher than what has arrived.
 func Received(conn net.Conn, written int64) int64 {
 	if s, ok := conn.(simulated); ok {
 		return written - int64(s.Unacknowledged())
@@ -23,9 +23,6 @@ func Received(conn net.Conn, written int64) int64 {
 	received := written
 	_ = control(inner(conn), func(fd int) error {
 		received -= payload(conn, queued(fd))
-		if hasEnded(fd) { // a reset empties the queue
-			received = 0
-		}
 		return nil
 	})
 	return received
@@ -41,22 +38,12 @@ func Sending(conn net.Conn) bool {
 	return unsent > 0
 }
 
-// The next two calls come often and never wait. So they don't tell Go's scheduler, which would
-// wake a thread.
-
-// queued returns how many written bytes are not acknowledged yet, 0 if that is unknown.
+// queued returns how many written bytes are not acknowledged yet, 0 if that is unknown. The call
+// comes often and never waits. So it doesn't tell Go's scheduler, which would wake a thread.
 func queued(fd int) int {
 	var n int32
 	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCOUTQ, uintptr(unsafe.Pointer(&n)))
 	return int(n)
-}
-
-// hasEnded reports whether the other side may have closed the connection.
-func hasEnded(fd int) bool {
-	end := unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
-	var noWait unix.Timespec
-	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&end)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
-	return n != 0
 }
 
 // payload returns how many written bytes are in the bytes that wait in the kernel. With

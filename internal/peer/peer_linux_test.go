@@ -103,8 +103,9 @@ func TestReceived(t *testing.T) {
 	c.Close()
 	s.Write(make([]byte, 50))
 	awaitReset(t, s)
-	if n := Last(s, 150); n != 100 {
-		t.Errorf("%d bytes are received, want 100", n)
+	s.Read(make([]byte, 1)) // this clears the socket's error
+	if n, last := Received(s, 150), Last(s, 150); n != 100 || last != 100 {
+		t.Errorf("%d bytes are received, and %d in the end, want 100", n, last)
 	}
 	c, s = pair(t)
 	s.Write(make([]byte, 100))
