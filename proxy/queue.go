@@ -61,6 +61,18 @@ type pending struct {
 	spent   *pending // the next one in a list of requests to let go
 }
 
+// allocPending returns a pending request with room for one batch right behind it. With many
+// connections, memory in one piece is noticeably faster.
+func allocPending() *pending {
+	p := new(struct {
+		pending
+		batch [1]batch
+		stamp [1]stamped
+	})
+	p.batches, p.stamps = p.batch[:0], p.stamp[:0]
+	return &p.pending
+}
+
 // silent reports whether the client gets no answer to p.
 func (p *pending) silent() bool { return p.asked != nil }
 

@@ -214,7 +214,7 @@ func (s *session) newPending(h *wire.RequestHeader) *pending {
 	}
 	s.mu.Unlock()
 	if p == nil {
-		p = new(pending)
+		p = allocPending()
 	}
 	p.key, p.version, p.correlationID = h.Key, h.Version, h.CorrelationID
 	p.since = s.proxy.now()
