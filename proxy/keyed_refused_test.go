@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,4 +33,27 @@ func TestKeysOfADeletedTopic(t *testing.T) {
 	expect(t, "first", c.produce(req)[0].code, 0)
 	r.direct(t).ask(&kmsg.DeleteTopicsRequest{Version: 4, TopicNames: []string{testTopic}})
 	expect(t, "again", c.produce(req)[0].code, r.direct(t).produce(req)[0].code)
+}
+
+// A key is pending in one partition, and its message comes again for another one. The retry has to
+// wait until the first partition has a leader again, and is stored there.
+func TestRetryWaitsForThePartitionOfItsFirstTry(t *testing.T) {
+	r := newKeyedRig(t)
+	var code atomic.Int32
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		if req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition != 0 || code.Load() == codeNone {
+			return nil, nil, false
+		}
+		return refusal(req, int16(code.Load())), nil, true
+	})
+	c := r.dial(t)
+	code.Store(codeRequestTimedOut)
+	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, codeRequestTimedOut)
+	code.Store(codeNotLeader)
+	expect(t, "without a leader", c.produce(produceRequest(9, 1, plain(1, "a", recent)))[0].code, codeRequestTimedOut)
+	expect(t, "another message", r.insist(t, plain(1, "b", recent)), answerOf{1, 0, 0})
+	code.Store(codeNone)
+	expect(t, "with a leader", r.insist(t, plain(1, "a", recent)), answerOf{1, 0, -1})
+	expect(t, "log ends", r.direct(t).ends(2), []int64{1, 1})
 }

@@ -77,6 +77,12 @@ func (c *Cluster) initProducerIDOf(clusterID string) (*sarama.InitProducerIDResp
 		if errors.Is(err, errSilent) {
 			return c.initProducerIDAnywhere(clusterID)
 		}
+		// sarama's client may fail if several goroutines use it while it connects.
+		if errors.Is(err, errReachable) {
+			if r, again := c.initProducerIDAnywhere(clusterID); again == nil {
+				return r, nil
+			}
+		}
 		return r, err
 	}
 	r, err := c.initProducerIDAnywhere(clusterID)

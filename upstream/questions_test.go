@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,6 +26,25 @@ func TestLeaseProducerID(t *testing.T) {
 			t.Fatalf("id %d, epoch %d, %v after %v", id, epoch, err, seen)
 		}
 		seen[id] = true
+	}
+}
+
+// The first questions come while the first connection is being opened.
+func TestLeaseProducerIDsAtTheStart(t *testing.T) {
+	cfg, _ := configFor(startKafka(t).ListenAddrs()...)
+	for range 100 {
+		t.Run("", func(t *testing.T) {
+			c := run(t, cfg)
+			var asking sync.WaitGroup
+			for range 8 {
+				asking.Go(func() {
+					if _, _, err := c.LeaseProducerID(""); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			asking.Wait()
+		})
 	}
 }
 
