@@ -107,8 +107,8 @@ security: ## each way to authenticate, on either side, with right, wrong, expire
 stamp: ## producers without a producer id, of six client libraries, on real Kafka: equal messages, lost answers and kills
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqual|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/docs/results/stamp.md
 
-keys: ## programs that crash 50 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move; then every client library
-	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 10
+keys: ## programs that are killed 100 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move; then every client library
+	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 20
 	$(GO) test ./test/clients -count=1 -v -timeout 60m -run TestKeys -full
 
 moving: ## idempotent producers of six client libraries while leaders move, and a broker and two Oncegates restart, beside controls; 8 minutes

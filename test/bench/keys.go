@@ -127,7 +127,7 @@ func (b *bench) keySpeed(got *lines, upstream string, store *subject) error {
 
 // keyMemory measures the whole process that holds the keys, at its peak.
 func (b *bench) keyMemory(got *lines, upstream string, store *subject) error {
-	for _, m := range []memory{{Subject: "Oncegate", Count: 1e6}, {Subject: "Oncegate", Count: 1e7}, {Subject: "Redis", Count: 1e6}} {
+	for _, m := range []memory{{Subject: "Oncegate", Count: 1e6}, {Subject: "Oncegate", Count: 1e7}, {Subject: "Redis", Count: 1e6}, {Subject: "Redis", Count: 1e7}} {
 		s := oncegateWith("memory", byHeader, fmt.Sprint("IDEMPOTENCY_BYTES=", m.Count*keys.KeyBytes))
 		holder := s
 		if m.Subject == "Redis" {
@@ -218,7 +218,7 @@ func writeKeys(out io.Writer, all map[string]*lines) error {
 	fmt.Fprint(out, "\n| process | keys | MB before | MB at the peak | bytes per key |\n|---|---|---|---|---|\n")
 	for _, m := range l.memory {
 		fmt.Fprintf(out, "| %s | %d | %d | %d | %.0f |\n", m.Subject, m.Count, m.Before/1e6, m.After/1e6, m.each())
-		if m.Count == 1e7 {
+		if m.Count == 1e7 && m.Subject == "Oncegate" {
 			goals += fmt.Sprintf("| MB for ten million keys | ≤ 500 | %d, %s |\n", m.After/1e6, verdict(m.After <= 500e6))
 		}
 	}

@@ -2,11 +2,8 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -17,68 +14,93 @@ import (
 	"github.com/oncegate/oncegate/test/redis"
 )
 
-var crashes = flag.Int("crashes", 5, "how often each of the five programs of TestKeysOutliveKills crashes")
-
-const (
-	programs = 5
-	perRun   = 150 // new messages of each run
-	again    = 100 // messages that each run sends again
-)
-
-// Programs crash at any moment, start again, and send their last messages once more, to any
-// partition. Meanwhile Oncegate is killed and frozen, brokers are killed, and leaders move. With
-// keys, each message is stored exactly once, though all have the same value. Without, many are
+// Programs are killed at any moment, start again, and send their last messages once more, to any
+// partition. While they send, Oncegate is killed and frozen, brokers are killed, and leaders move.
+// With keys, each message is stored exactly once, though all have the same value. Without, many are
 // stored several times. With a shared store, it does not matter through which Oncegate a message
 // comes.
 func TestKeysOutliveKills(t *testing.T) {
 	cluster := newest.Get(t)
+	const rule = "IDEMPOTENCY_KEYS=* header:id enforce"
+	// troubleKafka moves a leader in some rounds, and kills a broker in a few.
+	troubleKafka := func(t *testing.T, topic string, round int) {
+		if round%10 == 4 {
+			restartBroker(t, cluster)
+		} else if round%3 == 0 {
+			cluster.MoveLeader(t, topic, rand.Int32N(partitions))
+		}
+	}
+	once := func(t *testing.T, topic string) {
+		t.Helper()
+		if twice, missing := count(t, cluster, topic); twice+missing > 0 {
+			t.Errorf("%d messages are stored more than once, and %d are lost", twice, missing)
+		}
+	}
+	sharing := func(t *testing.T, store *redis.Server) (all []*oncegate, bootstraps [][]string) {
+		for range 3 {
+			o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", rule, "IDEMPOTENCY_STORE=redis://"+store.Addr)
+			all, bootstraps = append(all, o), append(bootstraps, []string{o.Bootstrap()})
+		}
+		return all, bootstraps
+	}
+
 	t.Run("control", func(t *testing.T) {
 		topic := newTopic(t, cluster)
-		crashAndRepeat(t, topic, cluster.Bootstrap())
+		crashAndRepeat(t, topic, func(int) {}, cluster.Bootstrap())
 		if twice, _ := count(t, cluster, topic); twice == 0 {
 			t.Error("the crashes caused no duplicates, so the test has shown nothing")
 		}
 	})
-	t.Run("oncegate", func(t *testing.T) {
+	t.Run("memory", func(t *testing.T) {
 		topic := newTopic(t, cluster)
-		o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", "IDEMPOTENCY_KEYS="+topic+" header:id enforce", "STATE_DIR="+t.TempDir())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			crashAndRepeat(t, topic, []string{o.Bootstrap()})
-		}()
-		killed, frozen := 0, 0
-		for n, running := 1, true; running; n++ {
-			select {
-			case <-done:
-				running = false
-				continue
-			case <-time.After(time.Duration(300+rand.IntN(900)) * time.Millisecond):
+		o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", rule, "STATE_DIR="+t.TempDir())
+		crashAndRepeat(t, topic, func(round int) {
+			if round%3 == 2 {
+				freeze(o, time.Second)
 			}
-			switch n % 6 {
-			case 2, 4:
-				frozen++
-				freeze(o, 2*time.Second)
-				continue
-			case 3:
-				restartBroker(t, cluster)
-			case 5:
-				cluster.MoveLeader(t, topic, rand.Int32N(partitions))
-			}
-			killed++
 			o.Kill()
 			o.Restart(t)
-		}
-		twice, missing := count(t, cluster, topic)
-		if twice+missing > 0 {
-			t.Errorf("%d messages are stored more than once, and %d are lost", twice, missing)
-		}
-		if killed == 0 {
-			t.Error("the programs ended before the first kill, so the test has shown nothing")
-		}
-		t.Logf("%d crashes; Oncegate was killed %d times and frozen %d times, and left out %d records since the last kill", programs**crashes, killed, frozen, o.Metric(t, `oncegate_keyed_records_total{result="left_out"}`))
+			troubleKafka(t, topic, round)
+		}, []string{o.Bootstrap()})
+		once(t, topic)
 	})
-	t.Run("shared", func(t *testing.T) { shareKeys(t, cluster) })
+	t.Run("shared", func(t *testing.T) {
+		topic, store := newTopic(t, cluster), redis.Start(t)
+		all, bootstraps := sharing(t, store)
+		crashAndRepeat(t, topic, func(round int) {
+			killed, frozen := all[round%len(all)], all[(round+1)%len(all)]
+			killed.Kill()
+			if round%2 == 0 {
+				freeze(frozen, 2*time.Second)
+			} else {
+				store.Kill()
+				store.Restart(t)
+			}
+			killed.Restart(t)
+			troubleKafka(t, topic, round)
+		}, bootstraps...)
+		once(t, topic)
+	})
+	// If the store loses its keys, messages may be stored twice. None may be lost.
+	t.Run("emptied store", func(t *testing.T) {
+		topic, store := newTopic(t, cluster), redis.Start(t)
+		all, bootstraps := sharing(t, store)
+		crashAndRepeat(t, topic, func(int) {
+			store.Kill()
+			store.Empty(t)
+			store.Restart(t)
+		}, bootstraps...)
+		if _, missing := count(t, cluster, topic); missing > 0 {
+			t.Errorf("%d messages are lost", missing)
+		}
+		putBack := 0
+		for _, o := range all {
+			putBack += o.Metric(t, "oncegate_keys_store_lost_total")
+		}
+		if putBack == 0 {
+			t.Error("no key was put back into the store")
+		}
+	})
 }
 
 // For record keys, Oncegate asks the broker whether the topic is compacted. Kafka 4 refuses old
@@ -106,62 +128,6 @@ func TestRecordKeys(t *testing.T) {
 	}
 }
 
-// shareKeys runs the programs with three Oncegates that share a store of keys. A program connects
-// to any of them each time. They are killed and frozen at any moment, and so is the store.
-func shareKeys(t *testing.T, cluster *kafka.Cluster) {
-	topic, store := newTopic(t, cluster), redis.Start(t)
-	var all []*oncegate
-	var bootstraps [][]string
-	for range 3 {
-		o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", "IDEMPOTENCY_KEYS="+topic+" header:id enforce", "IDEMPOTENCY_STORE=redis://"+store.Addr)
-		all, bootstraps = append(all, o), append(bootstraps, []string{o.Bootstrap()})
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		crashAndRepeat(t, topic, bootstraps...)
-	}()
-	killed, frozen, storeKilled := 0, 0, 0
-	for n, running := 0, true; running; n++ {
-		select {
-		case <-done:
-			running = false
-			continue
-		case <-time.After(time.Duration(200+rand.IntN(600)) * time.Millisecond):
-		}
-		o := all[rand.IntN(len(all))]
-		switch {
-		case n == 4:
-			restartBroker(t, cluster)
-		case n%5 == 3:
-			cluster.MoveLeader(t, topic, rand.Int32N(partitions))
-		case n%5 == 2:
-			store.Kill()
-			store.Restart(t)
-			storeKilled++
-		case n%2 == 0:
-			freeze(o, 3*time.Second)
-			frozen++
-		default:
-			o.Kill()
-			o.Restart(t)
-			killed++
-		}
-	}
-	twice, missing := count(t, cluster, topic)
-	if twice+missing > 0 {
-		t.Errorf("%d messages are stored more than once, and %d are lost", twice, missing)
-	}
-	if frozen == 0 {
-		t.Error("the programs ended before the first fault, so the test has shown nothing")
-	}
-	leftOut := 0
-	for _, o := range all {
-		leftOut += o.Metric(t, `oncegate_keyed_records_total{result="left_out"}`)
-	}
-	t.Logf("Oncegates were killed %d times and frozen %d times, the store was killed %d times; %d records were left out since the last times", killed, frozen, storeKilled, leftOut)
-}
-
 // freeze stops an Oncegate for some time, and lets it go on.
 func freeze(o *oncegate, atMost time.Duration) {
 	o.Signal(syscall.SIGSTOP)
@@ -177,62 +143,6 @@ func restartBroker(t *testing.T, cluster *kafka.Cluster) {
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// crashAndRepeat runs the programs until each message has had a success. Each time, a program
-// chooses one of the bootstraps.
-func crashAndRepeat(t *testing.T, topic string, bootstraps ...[]string) {
-	t.Helper()
-	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
-	var running sync.WaitGroup
-	for p := range programs {
-		running.Go(func() {
-			opts := []kgo.Opt{
-				kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codecs[p]),
-				kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.ProducerLinger(5 * time.Millisecond), kgo.MaxBufferedRecords(2 * perRun),
-			}
-			if p%2 == 0 {
-				opts = append(opts, kgo.DisableIdempotentWrite())
-			}
-			succeeded := make([]atomic.Bool, (*crashes+1)*perRun)
-			for run := range *crashes + 1 {
-				client, err := kgo.NewClient(append(opts, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(bootstraps[rand.IntN(len(bootstraps))]...))...)
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				ctx, crash := context.WithTimeout(t.Context(), 3*time.Minute) // a broker may need long to start on a busy machine
-				last := run == *crashes
-				if !last {
-					time.AfterFunc(time.Duration(100+rand.IntN(1500))*time.Millisecond, crash)
-				}
-				for n := range (run + 1) * perRun {
-					// The last run also sends what has had no success. If it sent all, it could hide a loss.
-					if n < run*perRun-again && (!last || succeeded[n].Load()) {
-						continue
-					}
-					client.Produce(ctx, &kgo.Record{
-						Partition: rand.Int32N(partitions), Value: []byte("equal"),
-						Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, p, "-", n)}},
-					}, func(_ *kgo.Record, err error) {
-						if err == nil {
-							succeeded[n].Store(true)
-						} else if last {
-							t.Errorf("program %d: %v", p, err)
-						}
-					})
-				}
-				if last {
-					client.Flush(ctx)
-				} else {
-					<-ctx.Done()
-				}
-				client.Close()
-				crash()
-			}
-		})
-	}
-	running.Wait()
 }
 
 // copiesOf returns how often each id is stored.
@@ -281,5 +191,6 @@ func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing i
 			}
 		}
 	}
+	t.Logf("of %d messages, %d are stored more than once, and %d are not stored", programs*(*crashes+1)*perRun, twice, missing)
 	return twice, missing
 }

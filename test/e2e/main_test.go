@@ -18,6 +18,13 @@ import (
 var newest = kafka.SharedCluster{Options: kafka.Options{Version: kafka.V44, Brokers: 3}}
 
 func TestMain(m *testing.M) {
+	if text := os.Getenv(jobVariable); text != "" {
+		if err := doJob(text); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	code := gate.Main(m, &binary, "-race")
 	if err := writeResults(string(newest.Options.Version)); err != nil {
 		fmt.Fprintln(os.Stderr, err)

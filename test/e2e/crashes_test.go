@@ -1,0 +1,157 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+var crashes = flag.Int("crashes", 5, "how often each of the five programs of TestKeysOutliveKills is killed")
+
+const (
+	programs = 5
+	perRun   = 150 // new messages of each run
+	again    = 100 // messages that each run sends again
+)
+
+// jobVariable makes the test's binary do a job instead of the tests.
+const jobVariable = "ONCEGATE_TEST_JOB"
+
+// job is one run of a program that sends equal messages with different ids.
+type job struct {
+	Program   int
+	Topic     string
+	Bootstrap []string
+	Numbers   []int // of the messages
+	Stays     bool  // the program does not end by itself
+}
+
+// do sends the messages. It prints an empty line first, and then the number of each message that
+// has had a success.
+func (j *job) do() error {
+	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(j.Bootstrap...), kgo.DefaultProduceTopic(j.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(codecs[j.Program]),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.AlwaysRetryEOF(), kgo.ProducerLinger(5 * time.Millisecond),
+	}
+	if j.Program%2 == 0 {
+		opts = append(opts, kgo.DisableIdempotentWrite())
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute) // a broker may need long to start on a busy machine
+	defer cancel()
+	fmt.Println()
+	for _, n := range j.Numbers {
+		client.Produce(ctx, &kgo.Record{
+			Partition: rand.Int32N(partitions), Value: []byte("equal"),
+			Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, j.Program, "-", n)}},
+		}, func(_ *kgo.Record, err error) {
+			if err != nil {
+				fmt.Fprintf(os.Stderr, "program %d, message %d: %v\n", j.Program, n, err)
+				return
+			}
+			fmt.Println(n)
+		})
+		time.Sleep(4 * time.Millisecond) // so that faults strike while batches are in flight
+	}
+	if j.Stays {
+		<-ctx.Done()
+	}
+	return client.Flush(ctx)
+}
+
+// doJob does the job that is described in text.
+func doJob(text string) error {
+	var j job
+	if err := json.Unmarshal([]byte(text), &j); err != nil {
+		return err
+	}
+	return j.do()
+}
+
+// start does the job in a process of its own. If that stays, it is killed after a random time. The
+// messages that have had a success are known once running is done.
+func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) {
+	t.Helper()
+	text, err := json.Marshal(j)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env, cmd.Stderr = append(os.Environ(), jobVariable+"="+string(text)), os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewScanner(out)
+	lines.Scan()
+	if j.Stays {
+		time.AfterFunc(200*time.Millisecond+rand.N(2*time.Second), func() { cmd.Process.Kill() })
+	}
+	running.Go(func() {
+		for lines.Scan() {
+			if n, err := strconv.Atoi(lines.Text()); err == nil {
+				succeeded[n] = true
+			}
+		}
+		if err := cmd.Wait(); err != nil && cmd.ProcessState.Exited() {
+			t.Errorf("program %d: %v", j.Program, err)
+		}
+	})
+}
+
+// crashAndRepeat runs the programs in rounds, until each message has had a success. In each round,
+// a program chooses one of the bootstraps. In all but the last, strike is called while they send,
+// and they are killed.
+func crashAndRepeat(t *testing.T, topic string, strike func(round int), bootstraps ...[]string) {
+	t.Helper()
+	var succeeded [programs][]bool
+	for p := range succeeded {
+		succeeded[p] = make([]bool, (*crashes+1)*perRun)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	for round := range *crashes + 1 {
+		last := round == *crashes
+		for p := range programs {
+			j := job{Program: p, Topic: topic, Bootstrap: bootstraps[rand.IntN(len(bootstraps))], Stays: !last}
+			for n := range (round + 1) * perRun {
+				// The last run also sends what has had no success. If it sent all, it could hide a loss.
+				if n >= round*perRun-again || last && !succeeded[p][n] {
+					j.Numbers = append(j.Numbers, n)
+				}
+			}
+			j.start(t, &running, succeeded[p])
+		}
+		if !last {
+			time.Sleep(100*time.Millisecond + rand.N(600*time.Millisecond))
+			strike(round)
+		}
+		running.Wait()
+	}
+	for p := range succeeded {
+		if n := slices.Index(succeeded[p], false); n >= 0 {
+			t.Errorf("program %d has had no success for message %d", p, n)
+		}
+	}
+}
