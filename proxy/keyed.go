@@ -1,8 +1,8 @@
 package proxy
 
 import (
-	"context"
 	"errors"
+	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/cespare/xxhash/v2"
@@ -173,8 +173,7 @@ func (s *requests) openBatch(p *pending, i int, topic string, rule *keyed.Rule) 
 // batch of them. If it leaves the batch as it is, others decide on it.
 func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err error) {
 	k, part, b, st, topic := s.proxy.keys, &s.produce.Partitions[kb.Index], &p.batches[kb.Index], &p.stamps[kb.Index], kb.Topic
-	ctx, cancel := context.WithTimeout(s.ctx, s.proxy.cfg.GiveUp)
-	defer cancel()
+	deadline := time.Now().Add(s.proxy.cfg.GiveUp)
 	for sure := false; ; {
 		if !kb.Looked {
 			err := s.look(p, kb)
@@ -224,7 +223,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 		if v.Last && v.Claim.Slot.Partition == part.Index {
 			return s.sendKeyed(p, kb)
 		}
-		switch code, err := s.fillSlot(ctx, p, kb); {
+		switch code, err := s.fillSlot(p, kb, deadline); {
 		case err != nil:
 			return nil, err
 		case code != codeNone && v.Claim.Slot.Partition == part.Index, isRefusedEverywhere(code):

@@ -74,7 +74,9 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 // fillSlot writes records into the slot in which their keys are pending, and finds out what the
 // slot holds. The slot may be in another partition than the client's batch. If the leader of
 // that partition refuses the records, fillSlot returns its error code.
-func (s *requests) fillSlot(ctx context.Context, p *pending, kb *keyed.Batch) (code int16, err error) {
+func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (code int16, err error) {
+	ctx, cancel := context.WithDeadline(s.ctx, deadline)
+	defer cancel()
 	k, v, cluster := s.proxy.keys, &kb.Verdict, s.proxy.cfg.Cluster
 	slot := v.Claim.Slot
 	// These records take another connection. They must not overtake the client's earlier batches.
