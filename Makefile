@@ -6,7 +6,7 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys moving chaos emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
@@ -117,7 +117,10 @@ moving: ## idempotent producers of six client libraries while leaders move, and 
 chaos: ## breaks everything at every moment, with control runs; needs root
 	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run 'TestMatrix|TestScenarios|TestTroubles|TestUnanswered' -full -results $(CURDIR)/docs/results
 
-emulate: ## the same faults, with a Kafka that gets no producer ids; needs root
+kills: ## the part of chaos that kills Oncegate, 100 times at each of the five moments of a request; needs root; 20 minutes
+	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run TestMatrix -full -only 'sidecar, kill' -kills 100
+
+emulate: ## the faults of chaos, with a Kafka that gets no producer ids; needs root
 	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run 'TestWithoutIdempotence|TestFrozenBroker' -full -results $(CURDIR)/docs/results
 
 MINUTES ?= 30
