@@ -157,7 +157,7 @@ var metrics = []metric{
 	},
 	{
 		name: "keys_rules", kind: gauge,
-		help:   "A number made from the rules in IDEMPOTENCY_KEYS; 0 without rules. Oncegates with equal rules have equal numbers.",
+		help:   "A number made from the rules in IDEMPOTENCY_KEYS and from IDEMPOTENCY_WINDOW; 0 without rules. Oncegates with equal settings have equal numbers.",
 		values: one(func(r *reading) int { return int(r.keys.Rules) }),
 	},
 	{
@@ -179,6 +179,16 @@ var metrics = []metric{
 		name: "keys_window_seconds", kind: gauge,
 		help:   "For how long Oncegate has not forgotten any key early; at most IDEMPOTENCY_WINDOW. A record that comes again later than this may be stored twice.",
 		values: one(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
+	},
+	{
+		name: "keys_rebuilding", kind: gauge,
+		help: "1 while keys are read from their topics (IDEMPOTENCY_REBUILD), else 0.",
+		values: one(func(r *reading) int {
+			if r.keys.Rebuilding {
+				return 1
+			}
+			return 0
+		}),
 	},
 	{
 		name: "keys_store_errors_total", kind: counter,

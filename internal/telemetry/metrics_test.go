@@ -21,6 +21,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // hold lets the broker store the next Produce request, but delays the answer until release is
@@ -274,6 +275,11 @@ func TestEveryMetricMoves(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20, Store: shared, Forward: true}
+		}},
+		{"keys can't be read", func(r *rig) { r.want("oncegate_keys_rebuilding", 1) }, func(c *proxy.Config) {
+			nowhere := upstream.Config{Brokers: []string{"127.0.0.1:1"}, DialTimeout: time.Second, Log: zap.NewNop()}
+			c.Cluster = upstream.NewCluster(nowhere, upstream.NewDialer(nowhere))
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000, Rebuild: true}
 		}},
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},

@@ -76,7 +76,7 @@ func New(cfg Config) (k *Keys, err error) {
 		Config: cfg, table: keys.NewTable(known), known: known, vain: make(map[keys.Slot]int),
 		order: keys.NewOrder(), began: make(map[keys.Producer]*Rule), without: make(map[keys.Producer]struct{}), ends: make(map[topics.Partition]int64), compacted: make(map[[16]byte]bool),
 	}
-	k.rules.Store(newRules(cfg.Rules))
+	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	if cfg.Store != nil {
 		return k, nil
 	}

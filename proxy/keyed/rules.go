@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/records"
 )
@@ -26,16 +27,16 @@ func (r *Rule) Enforced() bool { return r != nil && !r.Observe }
 type Rules struct {
 	all      []Rule
 	observes bool   // one of them does
-	sum      uint32 // equal rules have equal sums
+	sum      uint32 // equal rules with equal windows have equal sums
 
 	mu    sync.RWMutex
 	named map[string]*Rule // the rules for topics that were asked for
 }
 
-func newRules(all []Rule) *Rules {
+func newRules(all []Rule, window time.Duration) *Rules {
 	r := &Rules{all: all, observes: slices.ContainsFunc(all, func(r Rule) bool { return r.Observe }), named: make(map[string]*Rule)}
 	if len(all) > 0 {
-		r.sum = crc32.ChecksumIEEE(fmt.Append(nil, all))
+		r.sum = crc32.ChecksumIEEE(fmt.Append(nil, all, window))
 	}
 	return r
 }
@@ -77,7 +78,7 @@ const mostNamed = 10_000
 // SetRules replaces the rules that hold.
 func (k *Keys) SetRules(all []Rule) {
 	k.changed.Store(true)
-	k.rules.Store(newRules(all))
+	k.rules.Store(newRules(all, k.Window))
 }
 
 // Rules returns the rules that hold now.

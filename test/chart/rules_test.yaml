@@ -180,6 +180,33 @@ tests:
               summary: pay/a has lost its idempotency keys
               description: Messages that were stored before and come again now are stored twice. Keep STATE_DIR on a volume that outlives restarts, or set IDEMPOTENCY_REBUILD=on.
 
+  - name: keys are read for long, or not checked
+    interval: 1m
+    input_series:
+      - series: oncegate_keys_rebuilding{namespace="pay", pod="a"}
+        values: 1x20
+      - series: oncegate_keys_rebuilding{namespace="pay", pod="b"}
+        values: 1x5 0x15
+      - series: oncegate_keyed_records_total{namespace="pay", pod="a", result="left_out"}
+        values: 0+5x20
+      - series: oncegate_keyed_records_total{namespace="pay", pod="b", result="unchecked"}
+        values: 0x10 4x10
+    alert_rule_test:
+      - alertname: OncegateKeysNotRead
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: pay, pod: a}
+            exp_annotations:
+              summary: pay/a still reads its keys from the topics
+              description: Until it has finished, clients get retriable errors for these topics. The log says how far it is, and which topics it can't read.
+      - alertname: OncegateKeysUnchecked
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: b}
+            exp_annotations:
+              summary: pay/b has stored messages without checking their keys
+              description: They may be stored twice. The shared store was down, or Oncegate could not find their first attempt in the topic. The log says why.
+
   - name: the shared store of keys fails, and loses keys
     interval: 1m
     input_series:

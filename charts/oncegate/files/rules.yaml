@@ -83,6 +83,23 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has lost its idempotency keys"
           description: Messages that were stored before and come again now are stored twice. Keep STATE_DIR on a volume that outlives restarts, or set IDEMPOTENCY_REBUILD=on.
+      - alert: OncegateKeysNotRead
+        expr: |
+          max by (namespace, pod) (oncegate_keys_rebuilding) > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} still reads its keys from the topics"
+          description: Until it has finished, clients get retriable errors for these topics. The log says how far it is, and which topics it can't read.
+      - alert: OncegateKeysUnchecked
+        expr: |
+          sum by (namespace, pod) (increase(oncegate_keyed_records_total{result="unchecked"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has stored messages without checking their keys"
+          description: They may be stored twice. The shared store was down, or Oncegate could not find their first attempt in the topic. The log says why.
       - alert: OncegateKeyStoreFails
         expr: |
           sum by (namespace, pod) (increase(oncegate_keys_store_errors_total[5m])) > 0

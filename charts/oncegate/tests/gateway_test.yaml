@@ -129,6 +129,7 @@ tests:
 
   - it: puts the rules for keys into a file that changes without a restart
     set:
+      gateway.replicas: 1
       gateway.idempotencyKeys: ["payments-* header:idempotency-key enforce", "orders key observe"]
     asserts:
       - equal:
@@ -145,6 +146,42 @@ tests:
           path: spec.template.spec.volumes
           content: {name: keys, configMap: {name: release-oncegate-gateway-keys}}
         template: gateway/deployment.yaml
+
+  - it: hands keys over to the next pod through the topics, if there is no shared store
+    template: gateway/deployment.yaml
+    set:
+      gateway.replicas: 1
+      gateway.idempotencyKeys: ["payments-* header:idempotency-key enforce"]
+    asserts:
+      - equal:
+          path: spec.strategy
+          value: {type: Recreate}
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
+
+  - it: has the same pods while it only observes keys, and replaces one at a time
+    template: gateway/deployment.yaml
+    set:
+      gateway.idempotencyKeys: ["payments-* header:idempotency-key observe"]
+    asserts:
+      - exists:
+          path: spec.strategy.rollingUpdate
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
+
+  - it: replaces one pod at a time if the keys are in a shared store
+    template: gateway/deployment.yaml
+    set:
+      gateway.settings: {IDEMPOTENCY_STORE: "redis://redis:6379"}
+      gateway.idempotencyKeys: ["payments-* header:idempotency-key enforce"]
+    asserts:
+      - exists:
+          path: spec.strategy.rollingUpdate
+      - notContains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
   - it: runs without rights that it does not need
     template: gateway/deployment.yaml

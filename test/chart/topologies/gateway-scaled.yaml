@@ -11,6 +11,7 @@ gateway:
     annotations:
       example.com/internal: "true"
   settings:
+    IDEMPOTENCY_STORE: redis://redis:6379
     UPSTREAM_TLS: on
     UPSTREAM_TLS_CA_FILE: /etc/oncegate/ca.pem
   settingsFrom:

@@ -11,6 +11,13 @@
 {{- if and (eq (toString $settings.UPSTREAM_IDEMPOTENCE) "none") (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
 {{- fail "with UPSTREAM_IDEMPOTENCE=none, a producer must always reach the same Oncegate: set gateway.replicas to 1 and gateway.autoscaling.enabled to false, or use sidecars" }}
 {{- end }}
+{{- /* Without a shared store, a pod has keys of its own, and they end with it. */}}
+{{- $rules := ternary "" (printf "%s %s" (join ";" $gateway.idempotencyKeys) ($settings.IDEMPOTENCY_KEYS | default "") | trim) (hasKey $settings "IDEMPOTENCY_STORE") }}
+{{- $alone := regexMatch " enforce *(;|$| )" $rules }}
+{{- if and $alone (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
+{{- fail "each replica would have idempotency keys of its own: name a shared store in gateway.settings.IDEMPOTENCY_STORE, or set gateway.replicas to 1 and gateway.autoscaling.enabled to false" }}
+{{- end }}
+{{- if and $rules (not (hasKey $settings "IDEMPOTENCY_REBUILD")) }}{{ $_ := set $settings "IDEMPOTENCY_REBUILD" "on" }}{{ end }}
 {{- $brokers := include "oncegate.highestNode" $gateway.nodeIds | int | add1 }}
 {{- $admin := include "oncegate.adminPort" (dict "bootstrap" $gateway.bootstrapPort "base" $gateway.brokerPortBase "count" $brokers) }}
 apiVersion: apps/v1
@@ -28,9 +35,14 @@ spec:
     matchLabels:
       {{- include "oncegate.selector" $labels | nindent 6 }}
   strategy:
+    {{- if $alone }}
+    # The new pod must read the keys from the topics after the old one has stored its last.
+    type: Recreate
+    {{- else }}
     rollingUpdate:
       maxUnavailable: 0
       maxSurge: 1
+    {{- end }}
   template:
     metadata:
       labels:

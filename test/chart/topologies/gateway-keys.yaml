@@ -1,0 +1,10 @@
+# One gateway with idempotency keys of its own.
+upstream:
+  brokers: [kafka:9092]
+injector:
+  enabled: false
+gateway:
+  enabled: true
+  replicas: 1
+  idempotencyKeys:
+    - payments-* header:idempotency-key enforce
