@@ -38,6 +38,7 @@ type Keys struct {
 	refill  []keys.Stored // that the next file begins with
 	scratch []byte
 	failing bool
+	failed  int64 // when an item could last not be written, in milliseconds
 	errors  uint64
 }
 
@@ -142,12 +143,13 @@ func (k *Keys) write(item func([]byte) []byte) {
 	}
 	if err != nil {
 		k.errors++
+		k.failed = time.Now().UnixMilli()
 		if k.file != nil {
 			k.file.Close()
 			k.file = nil
 		}
 		if !k.failing {
-			k.cfg.Log.Error("keys can't be written to STATE_DIR: if Oncegate restarts now, it may store records again", zap.String("STATE_DIR", k.cfg.Dir), zap.Error(err))
+			k.cfg.Log.Error("keys can't be written to STATE_DIR: after a restart, Oncegate may store their records again", zap.String("STATE_DIR", k.cfg.Dir), zap.Error(err))
 		}
 	}
 	k.failing = err != nil
@@ -219,7 +221,7 @@ func (k *Keys) begin() error {
 func (k *Keys) writeBeginning() error {
 	if err := k.put(func(b []byte) []byte {
 		id := bootID()
-		b = binary.BigEndian.AppendUint64(append(b, kindHeader, keysVersion), uint64(k.stored.Whole()))
+		b = binary.BigEndian.AppendUint64(append(b, kindHeader, keysVersion), uint64(max(k.stored.Whole(), k.failed)))
 		return append(append(b, byte(len(id))), id...)
 	}); err != nil {
 		return err

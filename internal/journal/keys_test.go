@@ -194,3 +194,20 @@ func TestRefillIsWrittenLater(t *testing.T) {
 		t.Errorf("%d keys are known after a restart, want 2", again.stored.Len())
 	}
 }
+
+// Keys that could not be written are missing after a restart. The window must show that.
+func TestWindowBeginsAfterAFailure(t *testing.T) {
+	dir := t.TempDir()
+	n := openKeys(t, dir, 5000)
+	n.stored.WholeSince(1)
+	n.store(0, 1)
+	n.log.file.Close()
+	failed := time.Now().UnixMilli()
+	n.store(1, 2)
+	if n.log.Errors() == 0 {
+		t.Fatal("no error")
+	}
+	if whole := openKeys(t, copyOf(t, dir), 5000).stored.Whole(); whole < failed {
+		t.Errorf("all keys count as known since %d, but writing failed at %d", whole, failed)
+	}
+}

@@ -106,8 +106,8 @@ func (m *memory) cut(from int) error {
 
 var zeros [64 << 10]byte
 
-// fill takes room for a part of the file. Unlike fallocate, writing zeros works with every file
-// system.
+// fill takes room for a part of the file. Unlike fallocate, writing zeros is possible everywhere.
+// It reserves nothing where the file system copies on write.
 func fill(f *os.File, from, to int) error {
 	for from < to {
 		n, err := f.WriteAt(zeros[:min(to-from, len(zeros))], int64(from))
