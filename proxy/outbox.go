@@ -35,7 +35,7 @@ type outbox struct {
 const (
 	toldAnswers = 32
 	toldBytes   = 96 << 10
-		// All sessions together may use 1/toldShare of the memory budget for this. Beyond that,
+	// All sessions together may use 1/toldShare of the memory budget for this. Beyond that,
 	// answers count as arrived.
 	toldShare = 8
 )
@@ -168,10 +168,11 @@ func (o *outbox) remembers(requests, bytes int) bool {
 	return o.told.size > requests || o.toldSize > bytes
 }
 
-// forgetIfMany calls forgetArrived if that is worth a system call.
+// forgetIfMany calls forgetArrived if that is worth a system call. It always is if all sessions
+// together have used half of their share.
 func (s *session) forgetIfMany() {
 	s.mu.Lock()
-	many := s.out.remembers(toldAnswers, toldBytes)
+	many := s.out.remembers(toldAnswers, toldBytes) || s.proxy.remembered.Load() > s.proxy.cfg.MemoryBudget/toldShare/2
 	s.mu.Unlock()
 	if many {
 		s.forgetArrived()

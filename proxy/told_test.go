@@ -1,0 +1,26 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+)
+
+// Many connections keep their last requests until they know that the answers have arrived. They ask
+// in time, so that they stay within their share of the memory. Beyond it, answers would count as
+// arrived without a question.
+func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
+	const budget = 4 << 20
+	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget = 1<<20, budget })
+	var all []*testClient
+	for range 20 {
+		all = append(all, r.dial(t))
+	}
+	for range toldAnswers {
+		for _, c := range all {
+			expect(t, "code", c.produce(produceRequest(9, 1, plain(0, strings.Repeat("a", 150), recent)))[0].code, 0)
+			if kept := r.remembered.Load(); kept >= budget/toldShare {
+				t.Fatalf("%d bytes are kept", kept)
+			}
+		}
+	}
+}
