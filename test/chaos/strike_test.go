@@ -140,9 +140,7 @@ func (w *world) pause(of target, broker int32, release func()) {
 func (w *world) kill(t *testing.T, of target, broker int32, release func()) {
 	t.Helper()
 	if of == sidecar {
-		if w.emulated { // requests that aren't held may have an answer on its way
-			w.settle()
-		}
+		w.settle() // requests that aren't held may have a success on its way
 		each(w.gates[:], func(g *gate.Gate) { g.Kill() })
 		for _, p := range w.allFar() {
 			p.Resume()

@@ -187,12 +187,14 @@ func TestKilledAtEveryMoment(t *testing.T) {
 	o := startOncegate(t, c.FaultyBootstrap(), "127.0.0.1", "STATE_DIR="+t.TempDir(), "UPSTREAM_GIVE_UP=5m")
 	writeLast(t, o, topic, "first") // until the broker takes messages
 	var programs []*program
+	sentAgain := 0
 	for left := 10 * *gateKills; left > 0; left-- {
 		programs = append(programs, killAmong(o, topic, 4, func(all []*program) {
 			if left == 1 {
 				awaitBegun(t, all)
 			}
 			time.Sleep(rand.N(300 * time.Millisecond))
+			sentAgain += o.Metric(t, `oncegate_rescues_total{how="sent_again"}`)
 		})...)
 		o.Restart(t)
 	}
@@ -202,8 +204,8 @@ func TestKilledAtEveryMoment(t *testing.T) {
 		acked += p.acked
 	}
 	stored, _ := check(t, logOf(t, c, topic), programs)
-	t.Logf("%d kills: %d batches were acknowledged, and %d others are stored", 10**gateKills, acked, stored)
-	if acked == 0 || stored == 0 || !strings.Contains(o.Log(t), "restored batches from STATE_DIR") {
+	t.Logf("%d kills: %d batches were acknowledged, and %d others are stored; Oncegate has sent %d again", 10**gateKills, acked, stored, sentAgain)
+	if acked == 0 || stored == 0 || sentAgain == 0 {
 		t.Error("the kills hit nothing in flight")
 	}
 }
