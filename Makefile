@@ -117,7 +117,7 @@ moving: ## idempotent producers of six client libraries while leaders move, and 
 chaos: ## breaks everything at every moment, with control runs; needs root
 	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run 'TestMatrix|TestScenarios|TestTroubles|TestUnanswered' -full -results $(CURDIR)/docs/results
 
-kills: ## the part of chaos that kills Oncegate, 100 times at each of the five moments of a request; needs root; 20 minutes
+kills: ## the part of chaos that kills Oncegate, 100 times at each of the five moments of a request; needs root; 10 minutes
 	$(GO) test ./test/chaos -count=1 -v -timeout 60m -run TestMatrix -full -only 'sidecar, kill' -kills 100
 
 emulate: ## the faults of chaos, with a Kafka that gets no producer ids; needs root
@@ -143,7 +143,7 @@ vulncheck: ## known vulnerabilities in the binary's code and modules; the databa
 floods: ## 2,000 connections, opened and torn down 20 times
 	$(GO) test ./test/hostile -count=1 -v -run ComeAndGo -connections 2000 -times 20
 
-bench: ## all measurements of docs/performance.md, about 20 minutes; updates its tables and plots (BENCH: flags)
+bench: ## all measurements of docs/performance.md and benchmarks.md, half an hour; updates their tables and plots (BENCH: flags)
 	$(GO) run ./test/bench all $(BENCH)
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes

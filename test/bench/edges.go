@@ -15,7 +15,6 @@ var edges = []struct {
 	name   string
 	change func(*load.Load)
 }{
-	{"100 connections with one client id", func(l *load.Load) { l.Connections = crowded }},
 	{"100 connections with one client id, to one partition", func(l *load.Load) { l.Connections, l.Groups = crowded, 1 }},
 	{"compressed batches of 100 KiB", func(l *load.Load) { l.BatchBytes, l.Compressed = 100<<10, true }},
 	{"6,000 requests/s", func(l *load.Load) { l.Rate = 6000 }},
@@ -52,5 +51,9 @@ func writeEdges(out io.Writer, all map[string]*lines) error {
 		ratio := func(a, b string) string { return t.ratio(t.index(a), t.index(b), of) }
 		fmt.Fprintf(out, "| %s | %s | %s | %s | %s |\n", name, what, ratio("track", "frame"), ratio("stamp", "track"), ratio("journal", "stamp"))
 	}
+	t := all["edges"].table(func(m *measurement) bool { return m.Rate > 0 })
+	p50 := func(name string) float64 { return t.median(t.index(name), (*measurement).p50) }
+	fmt.Fprintf(out, "\nAt %.0f requests/s, the median request takes %.0f µs directly, %.0f µs through `io.Copy`, %.0f µs with *track* and %.0f µs with *stamp*.\n",
+		t.rows[0][0].Rate, p50("direct"), p50("iocopy"), p50("track"), p50("stamp"))
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// reported lists the workloads in docs/performance.md.
-var reported = []string{"sizes", "connections", "partitions", "edges", "retries", "producers", "keys", "real"}
+// reported lists the workloads whose results are in docs.
+var reported = []string{"sizes", "modes", "connections", "partitions", "edges", "retries", "producers", "keys", "real"}
 
 // resultsOf returns the path of a workload's result files, without their extension.
 func resultsOf(root, what string) string { return filepath.Join(root, "docs", "results", what) }

@@ -4,15 +4,16 @@
 // medians of the ratios between measurements of the same round.
 //
 //	go run ./test/bench              throughput, latency, CPU by batch size
+//	go run ./test/bench modes        track, stamp and the journal, compared closely
 //	go run ./test/bench connections  by connections, and memory of idle ones
 //	go run ./test/bench partitions   by partitions in a request
-//	go run ./test/bench edges        one client id on many connections, compression, low load
+//	go run ./test/bench edges        many connections to one partition, compression, low load
 //	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench producers    memory by producer-partitions
 //	go run ./test/bench keys         topics with and without idempotency keys
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into docs/results, and then:
-//	go run ./test/bench report       tables and plots of docs/performance.md
+//	go run ./test/bench report       tables and plots of docs/performance.md and benchmarks.md
 //	go run ./test/bench compare      this tree with -revision, by benchstat
 //
 // To pin processes to CPUs, run it under taskset, and name the subjects' CPUs with
@@ -67,7 +68,7 @@ func command(args []string) error {
 	return runBench(what, args)
 }
 
-// runAll measures all workloads in docs/performance.md, and updates the page.
+// runAll measures all workloads whose results are in docs, and updates the pages.
 func runAll(args []string) error {
 	root, err := moduleFolder()
 	if err != nil {
@@ -136,7 +137,7 @@ type bench struct {
 var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
-	"edges": (*bench).runEdges, "keys": (*bench).runKeys, "compare": (*bench).runCompare,
+	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "compare": (*bench).runCompare,
 }
 
 func runBench(what string, args []string) (err error) {

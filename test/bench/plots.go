@@ -26,7 +26,7 @@ type series struct {
 	points plotter.XYs
 }
 
-// plotAll draws the plots of docs/performance.md into a folder.
+// plotAll draws the plots of the pages into a folder.
 func plotAll(all map[string]*lines, dir string) error {
 	for _, c := range []*chart{
 		bySize(all["sizes"], "throughput", "Throughput at full load", "relative to no proxy", false, true, (*measurement).bytesPerSecond, "direct"),

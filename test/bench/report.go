@@ -6,10 +6,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// runReport updates the tables in docs/performance.md, and the plots, from the results.
+// runReport updates the tables of the pages in docs, and the plots, from the results.
 func runReport(args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("report takes no arguments")
@@ -22,16 +23,18 @@ func runReport(args []string) error {
 	if err != nil {
 		return err
 	}
-	file := filepath.Join(root, "docs", "performance.md")
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	if text, err = renew(text, all); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	if err := os.WriteFile(file, text, 0o644); err != nil {
-		return err
+	for page, blocks := range pages {
+		file := filepath.Join(root, "docs", page)
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if text, err = blocks.renew(text, all); err != nil {
+			return fmt.Errorf("%s: %w", file, err)
+		}
+		if err := os.WriteFile(file, text, 0o644); err != nil {
+			return err
+		}
 	}
 	return plotAll(all, filepath.Join(root, "docs", "results"))
 }
@@ -48,16 +51,22 @@ func readAll(root string) (map[string]*lines, error) {
 	return all, nil
 }
 
-// blocks write the generated parts of the document. In the document, each stands between
+// blocks write the generated parts of a document. In the document, each stands between
 // marks with its name.
-var blocks = map[string]func(io.Writer, map[string]*lines) error{
-	"goals": writeGoals, "edges": writeEdges, "cost": writeCost, "sizing": writeSizing, "none": writeNone,
-	"connections": writeConnections, "partitions": writePartitions, "retries": writeRetries, "producers": writeProducers, "keys": writeKeys, "runs": writeRuns,
+type blocks map[string]func(io.Writer, map[string]*lines) error
+
+// pages are the documents that show results.
+var pages = map[string]blocks{
+	"performance.md": {"sizing": writeSizing, "none": writeNone, "cost": writeCost},
+	"benchmarks.md": {
+		"modes": writeModes, "keys": writeKeys, "goals": writeGoals, "connections": writeConnections, "producers": writeProducers,
+		"partitions": writePartitions, "edges": writeEdges, "retries": writeRetries, "runs": writeRuns,
+	},
 }
 
 // renew returns the document with all blocks generated again.
-func renew(text []byte, all map[string]*lines) ([]byte, error) {
-	for name, write := range blocks {
+func (b blocks) renew(text []byte, all map[string]*lines) ([]byte, error) {
+	for name, write := range b {
 		begin, end := []byte("<!-- bench:"+name+":begin -->\n"), []byte("<!-- bench:"+name+":end -->")
 		from := bytes.Index(text, begin)
 		to := bytes.Index(text, end)
@@ -91,9 +100,6 @@ var goals = []goal{
 	{what: "*track* vs frame proxy: p99", subject: "track", base: "frame", of: (*measurement).p99, limit: 1.10},
 	{what: "*track* vs frame proxy: p99, open loop", subject: "track", base: "frame", of: (*measurement).p99, limit: 1.10, open: true},
 	{what: "*stamp* vs frame proxy: throughput", subject: "stamp", base: "frame", of: (*measurement).bytesPerSecond, limit: 0.95, least: true},
-	{what: "*stamp* vs *track*: throughput", subject: "stamp", base: "track", of: (*measurement).bytesPerSecond, limit: 0.95, least: true},
-	{what: "*stamp* with a journal vs without: throughput", subject: "journal", base: "stamp", of: (*measurement).bytesPerSecond, limit: 0.95, least: true},
-	{what: "*stamp* with a journal vs without: p99", subject: "journal", base: "stamp", of: (*measurement).p99, limit: 1.10},
 	{what: "*track* vs haproxy: throughput", subject: "track", base: "haproxy", of: (*measurement).bytesPerSecond, limit: 1, least: true, sizes: []int{100 << 10, 1 << 20}},
 	{what: "*track* vs haproxy: CPU time", subject: "track", base: "haproxy", of: (*measurement).cpuPerRequest, limit: 1, sizes: []int{1 << 10}},
 	{what: "*track* vs kafka-proxy: throughput", subject: "track", base: "kafka-proxy", of: (*measurement).bytesPerSecond, limit: 5, least: true},
@@ -110,7 +116,11 @@ func writeGoals(out io.Writer, all map[string]*lines) error {
 		fmt.Fprintf(out, " %s |", sizeName(size))
 	}
 	fmt.Fprintf(out, "\n|---|---|%s\n", strings.Repeat("---|", len(sizes.sizes())))
+	measured := values(sizes, func(m *measurement) string { return m.Subject })
 	for _, g := range goals {
+		if !slices.Contains(measured, g.subject) || !slices.Contains(measured, g.base) {
+			continue
+		}
 		fmt.Fprintf(out, "| %s | %s |", g.what, g.asked())
 		for _, size := range sizes.sizes() {
 			t := sizes.closed(size)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// All figures in docs/performance.md come from the current results.
+// All figures on the pages come from the current results.
 func TestPerformanceIsCurrent(t *testing.T) {
 	root, err := moduleFolder()
 	if err != nil {
@@ -19,27 +19,29 @@ func TestPerformanceIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(root, "docs", "performance.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if renewed, err := renew(text, all); err != nil {
-		t.Error(err)
-	} else if !bytes.Equal(renewed, text) {
-		t.Error("docs/performance.md doesn't match the results: run go run ./test/bench report")
-	}
-	if _, err := renew(bytes.Replace(text, []byte("bench:cost:end"), nil, 1), all); err == nil {
-		t.Error("a document without its marks is accepted")
-	}
 	// Plots are drawn from the same results.
 	dir := t.TempDir()
 	if err := plotAll(all, dir); err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range bytes.Split(text, []byte("results/"))[1:] {
-		name, _, svg := strings.Cut(string(file[:min(len(file), 40)]), ".svg)")
-		if drawn, err := os.ReadFile(filepath.Join(dir, name+".svg")); svg && (err != nil || !bytes.Contains(drawn, []byte("<path"))) {
-			t.Errorf("results/%s.svg is shown, but not drawn: %v", name, err)
+	for page, blocks := range pages {
+		text, err := os.ReadFile(filepath.Join(root, "docs", page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if renewed, err := blocks.renew(text, all); err != nil {
+			t.Error(err)
+		} else if !bytes.Equal(renewed, text) {
+			t.Errorf("docs/%s doesn't match the results: run go run ./test/bench report", page)
+		}
+		if _, err := blocks.renew(bytes.Replace(text, []byte(":end -->"), nil, 1), all); err == nil {
+			t.Error("a document without its marks is accepted")
+		}
+		for _, file := range bytes.Split(text, []byte("results/"))[1:] {
+			name, _, svg := strings.Cut(string(file[:min(len(file), 40)]), ".svg)")
+			if drawn, err := os.ReadFile(filepath.Join(dir, name+".svg")); svg && (err != nil || !bytes.Contains(drawn, []byte("<path"))) {
+				t.Errorf("results/%s.svg is shown, but not drawn: %v", name, err)
+			}
 		}
 	}
 }

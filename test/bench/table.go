@@ -89,7 +89,7 @@ func (t *table) print(out io.Writer) error {
 
 // goals compares the ratios for batches of one size with the goals for the closed loop.
 func (t *table) goals(out io.Writer, size int) {
-	for _, g := range goals {
+	for _, g := range slices.Concat(goals, modeGoals) {
 		if !g.open && t.index(g.subject) >= 0 && t.index(g.base) >= 0 {
 			fmt.Fprintf(out, "%s: %s\n", strings.TrimSpace(g.what+" "+g.asked()), g.met(t, size))
 		}
