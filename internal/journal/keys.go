@@ -99,7 +99,8 @@ func (k *Keys) restore() error {
 	if n := k.stored.Len() + k.table.Pending(); n > 0 {
 		k.cfg.Log.Info("restored the keys of records from STATE_DIR", zap.Int("keys", n))
 	}
-	return k.begin()
+	k.note(k.begin()) // the disk may be full
+	return nil
 }
 
 // Empty reports whether nothing was ever noted in the directory.
@@ -141,6 +142,11 @@ func (k *Keys) write(item func([]byte) []byte) {
 	if err == nil && k.written > k.most+2*k.pending {
 		err = k.begin()
 	}
+	k.note(err)
+}
+
+// note records whether writing has worked.
+func (k *Keys) note(err error) {
 	if err != nil {
 		k.errors++
 		k.failed = time.Now().UnixMilli()
@@ -186,6 +192,9 @@ func (k *Keys) begin() error {
 		k.file.Close()
 		k.file = nil
 	}
+	if err := k.removeOld(); err != nil { // first, since the disk may be full
+		return err
+	}
 	name := fileName(k.cfg.Dir, k.number+1)
 	unfinished := name + ".new"
 	file, err := os.OpenFile(unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -208,6 +217,11 @@ func (k *Keys) begin() error {
 	}
 	k.number++
 	k.pending, k.refill = k.written, nil
+	return k.removeOld()
+}
+
+// removeOld removes the closed files whose stored keys are all forgotten.
+func (k *Keys) removeOld() error {
 	for len(k.closed) > 0 && k.closed[0].end <= k.stored.Oldest() {
 		if err := os.Remove(fileName(k.cfg.Dir, k.closed[0].number)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err

@@ -211,3 +211,27 @@ func TestWindowBeginsAfterAFailure(t *testing.T) {
 		t.Errorf("all keys count as known since %d, but writing failed at %d", whole, failed)
 	}
 }
+
+// No new file can be written, as on a full disk. Oncegate starts all the same, knows its keys, and
+// removes the files that it no longer needs.
+func TestKeysAreRestoredOnAFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	n := openKeys(t, dir, 5000)
+	for i := range uint64(3) {
+		n.store(int64(i), i+1)
+		if err := n.log.begin(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir = copyOf(t, dir)
+	if err := os.Mkdir(fileName(dir, n.log.number+1)+".new", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	again := openKeys(t, dir, 2)
+	if again.stored.Len() != 2 || again.log.Errors() != 1 {
+		t.Errorf("%d keys are known after %d errors, want 2 and 1", again.stored.Len(), again.log.Errors())
+	}
+	if _, err := os.Stat(fileName(dir, 1)); err == nil {
+		t.Error("the file of the forgotten key is still there")
+	}
+}
