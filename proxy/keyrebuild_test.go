@@ -53,9 +53,30 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	}
 }
 
-// A partition has no leader. Only the producers of its topic have to wait until their keys are
-// read. Then all keys are known, and outlive a kill.
-func TestKeysOfATopicWithoutALeader(t *testing.T) {
+// A partition has no leader, or its followers lag. Only the producers of its topic have to wait until
+// their keys are read. Then all keys are known, and outlive a kill.
+func TestKeysOfATopicThatCanNotBeRead(t *testing.T) {
+	t.Run("no leader", func(t *testing.T) {
+		oneTopicIsUnread(t, kmsg.ListOffsets, func(req kmsg.Request) (kmsg.Response, string) {
+			asked := req.(*kmsg.ListOffsetsRequest).Topics[0]
+			a, part := req.ResponseKind().(*kmsg.ListOffsetsResponse), kmsg.NewListOffsetsResponseTopicPartition()
+			part.Partition, part.ErrorCode = asked.Partitions[0].Partition, codeNotLeader
+			a.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: testTopic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{part}}}
+			return a, asked.Topic
+		})
+	})
+	t.Run("followers lag", func(t *testing.T) {
+		oneTopicIsUnread(t, kmsg.Fetch, func(req kmsg.Request) (kmsg.Response, string) {
+			a := req.ResponseKind().(*kmsg.FetchResponse)
+			a.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{}}}}
+			return a, req.(*kmsg.FetchRequest).Topics[0].Topic
+		})
+	})
+}
+
+// oneTopicIsUnread gives answers of its own to one kind of request about testTopic, for a while.
+// answer also returns the topic that was asked about.
+func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (kmsg.Response, string)) {
 	const another = "orders-2"
 	now := time.Now().UnixMilli()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic, another))
@@ -73,29 +94,38 @@ func TestKeysOfATopicWithoutALeader(t *testing.T) {
 	for _, topic := range []string{testTopic, another} {
 		expect(t, "first", send(before, topic, "a"), answerOf{0, 0, 0})
 	}
-	var leads atomic.Bool
-	broker.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	var mended atomic.Bool
+	broker.ControlKey(int16(kind), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
-		asked := req.(*kmsg.ListOffsetsRequest).Topics[0]
-		if asked.Topic != testTopic || leads.Load() {
-			return nil, nil, false
-		}
-		a, topic, part := req.ResponseKind().(*kmsg.ListOffsetsResponse), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
-		part.Partition, part.ErrorCode = asked.Partitions[0].Partition, 6
-		topic.Topic, topic.Partitions = testTopic, append(topic.Partitions, part)
-		a.Topics = append(a.Topics, topic)
-		return a, nil, true
+		a, topic := answer(req)
+		return a, nil, topic == testTopic && !mended.Load()
 	})
 	dir := t.TempDir()
 	r := newRigBefore(t, broker, broker.ListenAddrs(), keysIn(dir), func(c *Config) { c.Keys.Rebuild = true })
 	eventually(t, "the other topic can be used", func() bool { return send(r, another, "ab") == answerOf{0, 0, 0} })
-	expect(t, "without a leader", send(r, testTopic, "a").code, codeNotEnoughReplicas)
-	leads.Store(true)
+	expect(t, "the unread topic", send(r, testTopic, "a").code, codeNotEnoughReplicas)
+	mended.Store(true)
 	eventually(t, "the topic can be used", func() bool { return send(r, testTopic, "a") == answerOf{0, 0, 0} })
 	r, _ = killed(t, broker, dir)
 	for topic, end := range map[string]int64{testTopic: 1, another: 2} {
 		expect(t, "after a kill", send(r, topic, "ab"[:end]), answerOf{0, 0, 0})
 		expect(t, "a new one", send(r, topic, "c"), answerOf{0, 0, end})
+	}
+}
+
+// If nothing is enforced yet, or Oncegate may not ask, no keys are read. The window must not say
+// otherwise.
+func TestNoKeysToRead(t *testing.T) {
+	rebuild := func(c *Config) { c.Keys.Rebuild = true }
+	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
+	for name, r := range map[string]*rig{
+		"observed": newKeyedRig(t, rebuild, func(c *Config) { c.Keys.Rules[0].Observe = true }),
+		"guarded":  newRigBefore(t, broker, broker.ListenAddrs(), byContent, rebuild),
+	} {
+		eventually(t, name+": reading is over", func() bool { return !r.KeyStats().Rebuilding })
+		if whole := r.KeyStats().Whole; whole > 10*time.Minute {
+			t.Errorf("%s: keys count as known for %v", name, whole)
+		}
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // arrived without a question.
 func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
 	const budget = 4 << 20
-	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget = 1<<20, budget })
+	r := newRig(t, func(c *Config) { c.MemoryBudget = budget })
 	var all []*testClient
 	for range 20 {
 		all = append(all, r.dial(t))

@@ -31,6 +31,9 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 	return all, nil
 }
 
+// mostPauses is how often ReadBack waits for the followers before it gives up.
+const mostPauses = 10
+
 // ReadBack reads a partition's log from an offset on, and calls each for every batch that all
 // in-sync replicas have. If the offset is negative, it begins with the records of the time since.
 // It ends once it has read everything that the leader had when ReadBack began. It returns the
@@ -51,7 +54,7 @@ func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from 
 			return -1, err
 		}
 	}
-	for from < end {
+	for paused := 0; from < end; {
 		behind, err := log.committed(ctx, from, each)
 		if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records meanwhile
 			return -1, err
@@ -59,14 +62,14 @@ func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from 
 		if err != nil {
 			return from, err
 		}
-		if behind == from {
-			select {
-			case <-time.After(searchPause):
-			case <-ctx.Done():
-				return from, fmt.Errorf("can't read %s/%d to its end: %w", topic, index, ctx.Err())
-			}
+		if behind > from {
+			from, paused = behind, 0
+			continue
 		}
-		from = behind
+		if paused++; paused > mostPauses {
+			return from, fmt.Errorf("can't read %s/%d to its end: %w", topic, index, ErrNotCommitted)
+		}
+		sleep(ctx, searchPause)
 	}
 	return from, nil
 }

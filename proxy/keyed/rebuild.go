@@ -60,8 +60,11 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 	listed := r.insist(func() bool {
 		all, err := cluster.Topics()
 		left = r.withKeys(all)
-		return r.isOver("all topics", err)
+		return cluster.Guarded() || r.isOver("all topics", err) // without a login, keys are not used
 	})
+	if len(left) == 0 { // a rule that is enforced later knows no earlier keys
+		r.whole = now.UnixMilli()
+	}
 	if listed && r.insist(func() bool {
 		before := len(left)
 		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
@@ -170,7 +173,7 @@ func (r *reader) isOver(topic string, err error) bool {
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.whole = time.Now().UnixMilli()
-		r.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic", zap.String("topic", topic), zap.Error(err))
+		r.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic, and for key also DESCRIBE_CONFIGS", zap.String("topic", topic), zap.Error(err))
 		return true
 	case !r.warned[topic] && r.ctx.Err() == nil:
 		r.warned[topic] = true
