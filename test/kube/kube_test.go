@@ -95,7 +95,7 @@ func sidecar(p *corev1.Pod) *corev1.Container {
 }
 
 func everyTopology(t *testing.T) {
-	for _, values := range []string{"injector", "injector-one-cluster", "injector-smallest", "injector-placed", "gateway", "gateway-scaled"} {
+	for _, values := range []string{"injector", "injector-one-cluster", "injector-smallest", "injector-placed", "gateway", "gateway-keys", "gateway-scaled"} {
 		text := helm(t, "template", release, chart, "-f", "../chart/topologies/"+values+".yaml", "--kube-version", "1.37.2")
 		objects := yaml.NewYAMLOrJSONDecoder(strings.NewReader(text), 1<<20)
 		n := 0

@@ -3,4 +3,8 @@ upstream:
   brokers: [kafka:9092]
 gateway:
   enabled: true
-  idempotencyKeys: [orders key enforce]
+  settings:
+    IDEMPOTENCY_STORE: memory
+    IDEMPOTENCY_KEYS: |
+      orders key enforce
+      refunds key observe

@@ -11,13 +11,21 @@
 {{- if and (eq (toString $settings.UPSTREAM_IDEMPOTENCE) "none") (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
 {{- fail "with UPSTREAM_IDEMPOTENCE=none, a producer must always reach the same Oncegate: set gateway.replicas to 1 and gateway.autoscaling.enabled to false, or use sidecars" }}
 {{- end }}
+{{- $rules := printf "%s;%s" (join ";" $gateway.idempotencyKeys) ($settings.IDEMPOTENCY_KEYS | default "") | trimAll ";" }}
+{{- $unseen := or $gateway.settingsFrom.configMaps $gateway.settingsFrom.secrets }}
+{{- if and $rules $unseen (not $settings.IDEMPOTENCY_STORE) }}
+{{- fail "the chart has to know where idempotency keys are kept, and can't look into gateway.settingsFrom: set gateway.settings.IDEMPOTENCY_STORE to memory, or to the shared store" }}
+{{- end }}
+{{- if and (regexMatch `\scontent\s` $rules) (not $unseen) (not $settings.IDEMPOTENCY_WINDOW) }}
+{{- fail "a rule with content needs gateway.settings.IDEMPOTENCY_WINDOW: the time after which an equal message counts as a new one, such as 10m" }}
+{{- end }}
 {{- /* Without a shared store, a pod has keys of its own, and they end with it. */}}
-{{- $rules := ternary "" (printf "%s %s" (join ";" $gateway.idempotencyKeys) ($settings.IDEMPOTENCY_KEYS | default "") | trim) (hasKey $settings "IDEMPOTENCY_STORE") }}
-{{- $alone := regexMatch " enforce *(;|$| )" $rules }}
+{{- $ownKeys := and $rules (not (hasPrefix "redis" ($settings.IDEMPOTENCY_STORE | default ""))) }}
+{{- $alone := and $ownKeys (regexMatch `\senforce(\s|;|$)` $rules) }}
 {{- if and $alone (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
 {{- fail "each replica would have idempotency keys of its own: name a shared store in gateway.settings.IDEMPOTENCY_STORE, or set gateway.replicas to 1 and gateway.autoscaling.enabled to false" }}
 {{- end }}
-{{- if and $rules (not (hasKey $settings "IDEMPOTENCY_REBUILD")) }}{{ $_ := set $settings "IDEMPOTENCY_REBUILD" "on" }}{{ end }}
+{{- if and $ownKeys (not $settings.IDEMPOTENCY_REBUILD) }}{{ $_ := set $settings "IDEMPOTENCY_REBUILD" "on" }}{{ end }}
 {{- $brokers := include "oncegate.highestNode" $gateway.nodeIds | int | add1 }}
 {{- $admin := include "oncegate.adminPort" (dict "bootstrap" $gateway.bootstrapPort "base" $gateway.brokerPortBase "count" $brokers) }}
 apiVersion: apps/v1
