@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -38,8 +39,8 @@ type job struct {
 	Stays     bool  // the program does not end by itself
 }
 
-// do sends the messages. It prints an empty line first, and then the number of each message that
-// has had a success.
+// do prints an empty line, and sends the messages once its input has ended. It prints the number of
+// each message that has had a success.
 func (j *job) do() error {
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
 	opts := []kgo.Opt{
@@ -58,6 +59,7 @@ func (j *job) do() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute) // a broker may need long to start on a busy machine
 	defer cancel()
 	fmt.Println()
+	io.Copy(io.Discard, os.Stdin)
 	for _, n := range j.Numbers {
 		client.Produce(ctx, &kgo.Record{
 			Partition: rand.Int32N(partitions), Value: []byte("equal"),
@@ -86,9 +88,9 @@ func doJob(text string) error {
 	return j.do()
 }
 
-// start does the job in a process of its own. If that stays, it is killed after a random time. The
-// messages that have had a success are known once running is done.
-func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) {
+// start starts a process for the job. It sends once begin is called. If it stays, it is killed after
+// a random time. The messages that have had a success are known once running is done.
+func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) (begin func()) {
 	t.Helper()
 	text, err := json.Marshal(j)
 	if err != nil {
@@ -96,6 +98,10 @@ func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) {
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env, cmd.Stderr = append(os.Environ(), jobVariable+"="+string(text)), os.Stderr
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -105,9 +111,6 @@ func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) {
 	}
 	lines := bufio.NewScanner(out)
 	lines.Scan()
-	if j.Stays {
-		time.AfterFunc(200*time.Millisecond+rand.N(2*time.Second), func() { cmd.Process.Kill() })
-	}
 	running.Go(func() {
 		for lines.Scan() {
 			if n, err := strconv.Atoi(lines.Text()); err == nil {
@@ -118,6 +121,12 @@ func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) {
 			t.Errorf("program %d: %v", j.Program, err)
 		}
 	})
+	return func() {
+		in.Close()
+		if j.Stays {
+			time.AfterFunc(300*time.Millisecond+rand.N(1200*time.Millisecond), func() { cmd.Process.Kill() })
+		}
+	}
 }
 
 // crashAndRepeat runs the programs in rounds, until each message has had a success. In each round,
@@ -130,9 +139,10 @@ func crashAndRepeat(t *testing.T, topic string, strike func(round int), bootstra
 		succeeded[p] = make([]bool, (*crashes+1)*perRun)
 	}
 	var running sync.WaitGroup
-	defer running.Wait()
+	t.Cleanup(running.Wait) // by then the test's context has killed the programs
 	for round := range *crashes + 1 {
 		last := round == *crashes
+		var begins []func()
 		for p := range programs {
 			j := job{Program: p, Topic: topic, Bootstrap: bootstraps[rand.IntN(len(bootstraps))], Stays: !last}
 			for n := range (round + 1) * perRun {
@@ -141,13 +151,19 @@ func crashAndRepeat(t *testing.T, topic string, strike func(round int), bootstra
 					j.Numbers = append(j.Numbers, n)
 				}
 			}
-			j.start(t, &running, succeeded[p])
+			begins = append(begins, j.start(t, &running, succeeded[p]))
+		}
+		for _, begin := range begins {
+			begin()
 		}
 		if !last {
-			time.Sleep(100*time.Millisecond + rand.N(600*time.Millisecond))
+			time.Sleep(100*time.Millisecond + rand.N(400*time.Millisecond))
 			strike(round)
 		}
 		running.Wait()
+		if round == *crashes-1 && !slices.ContainsFunc(succeeded[:], func(all []bool) bool { return slices.Contains(all[:*crashes*perRun], false) }) {
+			t.Error("no program was killed while it sent, so the test has shown nothing")
+		}
 	}
 	for p := range succeeded {
 		if n := slices.Index(succeeded[p], false); n >= 0 {

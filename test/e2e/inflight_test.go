@@ -187,6 +187,7 @@ func TestKilledAtEveryMoment(t *testing.T) {
 	o := startOncegate(t, c.FaultyBootstrap(), "127.0.0.1", "STATE_DIR="+t.TempDir(), "UPSTREAM_GIVE_UP=5m")
 	writeLast(t, o, topic, "first") // until the broker takes messages
 	var programs []*program
+	const resent = `oncegate_rescues_total{how="sent_again"}`
 	sentAgain := 0
 	for left := 10 * *gateKills; left > 0; left-- {
 		programs = append(programs, killAmong(o, topic, 4, func(all []*program) {
@@ -194,11 +195,12 @@ func TestKilledAtEveryMoment(t *testing.T) {
 				awaitBegun(t, all)
 			}
 			time.Sleep(rand.N(300 * time.Millisecond))
-			sentAgain += o.Metric(t, `oncegate_rescues_total{how="sent_again"}`)
+			sentAgain += o.Metric(t, resent)
 		})...)
 		o.Restart(t)
 	}
 	awaitSentAgain(t, o, topic, programs)
+	sentAgain += o.Metric(t, resent)
 	acked := 0
 	for _, p := range programs {
 		acked += p.acked
