@@ -15,20 +15,20 @@ type small struct {
 	clients                   []string
 	deaths, refusals, leaders int
 	bug                       bug
-	shared                    bool // each client has an Oncegate of its own, which may stop at any step; they share a store
-	left                      bool // with a store: a and b are pending in a slot that holds only b
-	ordered                   bool // as in world
+	shared                    bool   // each client has an Oncegate of its own, which may stop at any step; they share a store
+	left                      string // with a store: these are pending in a slot that holds only b
+	whole, ordered            bool   // as in world
 }
 
 func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
-	w.ordered = s.ordered
+	w.whole, w.ordered = s.whole, s.ordered
 	if s.shared {
 		w.store = make(sharedStore)
 	}
-	if s.left {
-		w.leaveBehind("ab", "b")
+	if s.left != "" {
+		w.leaveBehind(s.left, "b")
 	}
 	return w
 }
@@ -61,6 +61,7 @@ func TestModelCheck(t *testing.T) {
 			{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}, deaths: 1},
 			{name: "shared: two equal jobs keep the order", clients: []string{"abc", "abc"}, ordered: true},
 			{name: "shared: two records look the same", clients: []string{"abe", "abe"}, ordered: true},
+			{name: "shared: the same, and an Oncegate has died", clients: []string{"abe", "abe"}, whole: true, left: "abe"},
 			{name: "shared: records with and without a key", clients: []string{"aX", "a"}, deaths: 1, refusals: 1},
 		}
 		worlds = []small{
@@ -101,8 +102,9 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"shared: the same, as the store's answer was lost":     {clients: []string{"ab", "b"}, shared: true, bug: halfHeard},
 		"shared: a claim is sent again after a lost answer":    {clients: []string{"ab", "a"}, shared: true, bug: claimedTwice},
 		"shared: a key is claimed for each of its records":     {clients: []string{"aba", "a"}, shared: true, bug: eachRecord},
-		"shared: late news replaces a newer claim":             {clients: []string{"a", "a"}, shared: true, left: true, bug: overwrite},
-		"shared: a slot in which keys are pending is reused":   {clients: []string{"ac", "d"}, deaths: 1, shared: true, left: true, bug: slotAgain},
+		"shared: records that look the same are claimed apart": {clients: []string{"abe", "abe"}, shared: true, whole: true, left: "abe", bug: eachRecord},
+		"shared: late news replaces a newer claim":             {clients: []string{"a", "a"}, shared: true, left: "ab", bug: overwrite},
+		"shared: a slot in which keys are pending is reused":   {clients: []string{"ac", "d"}, deaths: 1, shared: true, left: "ab", bug: slotAgain},
 		"shared: a success for a part is believed":             {clients: []string{"ab", "b"}, shared: true, bug: notRead},
 	} {
 		t.Run(name, func(t *testing.T) {

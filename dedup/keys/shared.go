@@ -14,7 +14,9 @@ type Held struct {
 // Shared returns a table for one batch. It knows what the shared store holds for the batch's keys
 // after each of them was claimed for the slot mine, unless the store held something already. The
 // store must have answered for every key. Otherwise keys may be pending in the slot that the
-// table does not know of. It must have been asked once for each key, also if that comes twice.
+// table does not know of. It must have been asked only for the first record with each Mark, and
+// that answer counts for the others. So records that look the same are always in one slot together.
+// Otherwise one of them in the log could count for another one.
 //
 // claimed reports whether keys are pending in the slot mine now. Then nothing else may ever be
 // written into it.

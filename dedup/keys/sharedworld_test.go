@@ -89,7 +89,7 @@ func (w *world) tells(add adder) {
 func (w *world) claims(i int, c *client, add adder) {
 	next := c.batch[len(c.held)]
 	claim := func() {
-		if first := strings.IndexByte(c.batch, next); first < len(c.held) && w.bug != eachRecord {
+		if first := strings.IndexFunc(c.batch, func(r rune) bool { return markOf(r) == markOf(rune(next)) }); first < len(c.held) && w.bug != eachRecord {
 			c.held = append(c.held, c.held[first])
 		} else {
 			c.held = append(c.held, w.store.claim(c.records[len(c.held)].Key, c.mine))

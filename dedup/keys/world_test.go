@@ -19,7 +19,8 @@ type world struct {
 	lane      lane  // the producer id that new batches use
 	ids       int64 // producer ids that were leased
 	bug       bug
-	ordered   bool // clients send their batches whole, and the log must keep their order
+	whole     bool // clients send their batches whole
+	ordered   bool // the same, and the log must keep their order
 
 	// If each client has an Oncegate of its own, these are the store that they share, and what
 	// is on its way there. store is nil if all use the same table.
@@ -82,7 +83,7 @@ const (
 	halfSent          // a batch is sent without some of the records whose keys it has claimed
 	halfHeard         // the same, since the shared store's answer for a key was lost
 	claimedTwice      // a claim is sent to the shared store again, since the answer was lost
-	eachRecord        // a key that comes twice in a batch is claimed twice
+	eachRecord        // a mark that comes twice in a batch is claimed twice
 	overwrite         // what is known of a slot replaces whatever the shared store holds
 )
 
@@ -181,7 +182,7 @@ func (w *world) arriveOnly(a attempt) int {
 // begins adds the ways to send what has no success: all, or a part.
 func (w *world) begins(i int, c *client, add adder) {
 	for n := range len(c.want) {
-		if w.ordered && n > 0 {
+		if (w.whole || w.ordered) && n > 0 {
 			return
 		}
 		some := c.want[n:]

@@ -32,22 +32,23 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 		answer once
 	}
 	var asked []question
-	// A key that comes twice in a batch is claimed once, for the reason given at the type once.
+	// A key that comes twice in a batch is claimed once, for the reason given at the type once. So
+	// are records that only look the same: see keys.Shared.
 	type repeat struct{ first, again *keys.Held }
 	var repeats []repeat
 	for _, b := range batches {
 		b.Held = make([]keys.Held, len(b.Records))
-		first := make(map[keys.Key]int, len(b.Records))
+		first := make(map[uint64]int, len(b.Records))
 		asked = slices.Grow(asked, len(b.Records))
 		for i, r := range b.Records {
 			if r.Key == (keys.Key{}) {
 				continue
 			}
-			if n, twice := first[r.Key]; twice {
+			if n, twice := first[r.Mark]; twice {
 				repeats = append(repeats, repeat{&b.Held[n], &b.Held[i]})
 				continue
 			}
-			first[r.Key] = i
+			first[r.Mark] = i
 			if at, ok := s.knows(r.Key); ok {
 				b.Held[i] = keys.Held{Stored: true, Place: at}
 			} else {

@@ -26,3 +26,17 @@ func TestKeyIsClaimedOnce(t *testing.T) {
 		t.Errorf("the key was claimed %d times", n)
 	}
 }
+
+// Two records have keys of their own, but look the same in the log. They must be in one slot.
+func TestRecordsThatLookTheSameAreClaimedTogether(t *testing.T) {
+	s := open(t, nil, redis.Start(t).Addr)
+	s.claim(t, 1, "e")
+	b := batch(2, "abe")
+	b.Records[2].Mark = b.Records[0].Mark
+	if err := s.Claim(t.Context(), []*Batch{b}); err != nil {
+		t.Fatal(err)
+	}
+	if b.Held[2] != b.Held[0] {
+		t.Errorf("one is in %v, the other one in %v", b.Held[0].Slot, b.Held[2].Slot)
+	}
+}
