@@ -60,8 +60,12 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 	listed := r.insist(func() bool {
 		all, err := cluster.Topics()
 		left = r.withKeys(all)
-		return cluster.Guarded() || r.isOver("all topics", err) // without a login, keys are not used
+		return cluster.Guarded() || r.isOver("all topics", err)
 	})
+	if cluster.Guarded() { // without a login, keys are not used; the next start may have one
+		k.rebuilding.Store(false)
+		return
+	}
 	if len(left) == 0 { // a rule that is enforced later knows no earlier keys
 		r.whole = now.UnixMilli()
 	}

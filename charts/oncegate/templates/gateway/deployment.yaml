@@ -16,7 +16,7 @@
 {{- if and $rules $unseen (not $settings.IDEMPOTENCY_STORE) }}
 {{- fail "the chart has to know where idempotency keys are kept, and can't look into gateway.settingsFrom: set gateway.settings.IDEMPOTENCY_STORE to memory, or to the shared store" }}
 {{- end }}
-{{- if and (regexMatch `\scontent\s` $rules) (not $unseen) (not $settings.IDEMPOTENCY_WINDOW) }}
+{{- if and (regexMatch `\scontent\s+(observe|enforce)` $rules) (not $unseen) (not $settings.IDEMPOTENCY_WINDOW) }}
 {{- fail "a rule with content needs gateway.settings.IDEMPOTENCY_WINDOW: the time after which an equal message counts as a new one, such as 10m" }}
 {{- end }}
 {{- /* Without a shared store, a pod has keys of its own, and they end with it. */}}
