@@ -16,7 +16,7 @@ func TestAddedLatency(t *testing.T) {
 	const slow = 40 * time.Millisecond
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
-		r.broker.SleepControl(func() { time.Sleep(slow) })
+		time.Sleep(slow) // SleepControl has a data race if one call follows another
 		return nil, nil, false
 	})
 	c := r.dial(t)

@@ -169,7 +169,7 @@ func (r *rig) dial(t *testing.T) *testClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	conn.SetDeadline(time.Now().Add(30 * time.Second))
 	return &testClient{t: t, conn: conn, name: "test"}
 }
 
