@@ -152,8 +152,8 @@ func (r *record) header(name string) (value []byte) {
 	return value
 }
 
-// digester makes digests for one topic. SHA-256 makes sure that nobody can find two values with
-// the same digest: the second one would be left out.
+// digester makes digests for one topic. SHA-256 makes sure that nobody can find a value with the
+// digest of somebody else's: the second one would be left out.
 type digester struct {
 	scope [sha256.Size]byte
 	buf   []byte
