@@ -39,7 +39,9 @@ func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 
 // A client that reads no answers must not keep memory that others wait for.
 func TestClientThatDoesNotReadGivesMemoryBack(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.GiveUp = 300<<10, 300<<10, 300*time.Millisecond })
+	r := newRig(t, func(c *Config) {
+		c.MaxFrame, c.MemoryBudget, c.GiveUp, c.FrameTimeout = 300<<10, 300<<10, 300*time.Millisecond, time.Minute
+	})
 	batch := func(c *testClient, partition int32) *kmsg.ProduceRequest {
 		req := produceRequest(9, -1, testBatch{partition: partition})
 		req.Topics[0].Partitions[0].Records = bigBatch(c.producerID(), 200<<10)
