@@ -182,13 +182,8 @@ var metrics = []metric{
 	},
 	{
 		name: "keys_rebuilding", kind: gauge,
-		help: "1 while keys are read from their topics (IDEMPOTENCY_REBUILD), else 0.",
-		values: one(func(r *reading) int {
-			if r.keys.Rebuilding {
-				return 1
-			}
-			return 0
-		}),
+		help:   "1 while keys are read from their topics (IDEMPOTENCY_REBUILD), else 0.",
+		values: yesOrNo(func(r *reading) bool { return r.keys.Rebuilding }),
 	},
 	{
 		name: "keys_store_errors_total", kind: counter,
@@ -212,13 +207,8 @@ var metrics = []metric{
 	},
 	{
 		name: "upstream_up", kind: gauge,
-		help: "1 if Kafka answered the last time, else 0.",
-		values: one(func(r *reading) int {
-			if r.upstream != nil {
-				return 0
-			}
-			return 1
-		}),
+		help:   "1 if Kafka answered the last time, else 0.",
+		values: yesOrNo(func(r *reading) bool { return r.upstream == nil }),
 	},
 	{
 		name: "upstream_reconnects_total", kind: counter,
@@ -336,4 +326,14 @@ func byName(codes map[int16]uint64) map[string]uint64 {
 		names[name] += n
 	}
 	return names
+}
+
+// yesOrNo is like one, for a value that is 1 or 0.
+func yesOrNo(is func(*reading) bool) func(*reading, say) {
+	return one(func(r *reading) int {
+		if is(r) {
+			return 1
+		}
+		return 0
+	})
 }

@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-
-	"github.com/oncegate/oncegate/test/bench/load"
 )
 
 // microBenchmarks are the packages whose Go benchmarks are compared. Every batch passes
@@ -105,15 +103,9 @@ func (b *bench) compareProxies(sides []*compared) error {
 	for _, side := range sides {
 		fmt.Fprintln(&side.text, "pkg: github.com/oncegate/oncegate/test/bench")
 	}
-	var loads []load.Load
-	for _, size := range b.sizes {
-		l := b.base()
-		l.BatchBytes = size
-		loads = append(loads, l)
-	}
 	many := b.base()
 	many.Partitions = comparedPartitions
-	for _, l := range append(loads, many) {
+	for _, l := range append(b.sized(), many) {
 		t, err := b.interleave("compare", l)
 		if err != nil {
 			return err

@@ -104,6 +104,17 @@ func (b *bench) base() load.Load {
 	return load.Load{Connections: b.conns, InFlight: b.inFlight, Partitions: 1, BatchBytes: 1024}
 }
 
+// sized returns the base load once for each size of batches.
+func (b *bench) sized() []load.Load {
+	var loads []load.Load
+	for _, size := range b.sizes {
+		l := b.base()
+		l.BatchBytes = size
+		loads = append(loads, l)
+	}
+	return loads
+}
+
 // interleave measures all subjects in turn, in several rounds.
 func (b *bench) interleave(workload string, l load.Load) (table, error) {
 	t := table{subjects: b.subjects, rows: make([][]measurement, len(b.subjects))}
@@ -130,9 +141,8 @@ func (b *bench) runSizes() error {
 		return err
 	}
 	fmt.Fprintf(b.out, "%d connections × %d in flight, %d rounds of %v\n", b.conns, b.inFlight, b.rounds, b.measure)
-	for _, size := range b.sizes {
-		l := b.base()
-		l.BatchBytes = size
+	for _, l := range b.sized() {
+		size := l.BatchBytes
 		closed, err := b.interleave("sizes", l)
 		if err != nil {
 			return err

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-
-	"github.com/oncegate/oncegate/test/bench/load"
 )
 
 // roundsPerStart is how often the same processes are measured by runModes.
@@ -16,15 +14,9 @@ const roundsPerStart = 5
 // processes of the same program. So all processes start anew b.rounds times, and take turns to
 // go first.
 func (b *bench) runModes() error {
-	var loads []load.Load
-	for _, size := range b.sizes {
-		l := b.base()
-		l.BatchBytes = size
-		loads = append(loads, l)
-	}
 	crowd := b.base()
 	crowd.Connections = crowded
-	loads = append(loads, crowd)
+	loads := append(b.sized(), crowd)
 
 	var got lines
 	for start := range b.rounds {
