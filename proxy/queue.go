@@ -61,8 +61,8 @@ type pending struct {
 	spent   *pending // the next one in a list of requests to let go
 }
 
-// allocPending returns a pending request with room for one batch right behind it. With many
-// connections, memory in one piece is noticeably faster.
+// allocPending returns a pending request with room for one batch right behind it. That takes one
+// allocation instead of three.
 func allocPending() *pending {
 	p := new(struct {
 		pending
