@@ -6,7 +6,7 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
@@ -110,6 +110,12 @@ stamp: ## producers without a producer id, of six client libraries, on real Kafk
 keys: ## programs that are killed 100 times and send again, with keys, while Oncegates, brokers and the shared store are killed or frozen, and leaders move; then every client library
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestKeysOutliveKills|TestKeysAtEachStep' -crashes 20
 	$(GO) test ./test/clients -count=1 -v -timeout 60m -run TestKeys -full
+
+defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
+	$(GO) test ./test/defaults -count=1 -v -timeout 60m -full
+
+compat: ## what the releases offer still works, and what they have stored still opens
+	$(GO) test ./test/compat -count=1
 
 moving: ## idempotent producers of six client libraries while leaders move, and a broker and two Oncegates restart, beside controls; 8 minutes
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run TestLeadersKeepMoving -clients

@@ -79,12 +79,18 @@ func TestImportsPointDown(t *testing.T) {
 			for _, i := range f.Imports {
 				name, _ := strconv.Unquote(i.Path.Value)
 				ours, ok := strings.CutPrefix(name, module)
-				if ok && !contains(may, ours) {
+				if ok && !contains(may, ours) && !isOwnInternal(folder, ours) {
 					t.Errorf("%s imports %s", path, ours)
 				}
 			}
 		}
 	}
+}
+
+// isOwnInternal reports whether a package lies in the folder internal of the importer's top folder.
+func isOwnInternal(folder, imported string) bool {
+	top, _, _ := strings.Cut(folder, "/")
+	return strings.HasPrefix(imported, top+"/internal/")
 }
 
 func contains(all []string, one string) bool {

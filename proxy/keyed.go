@@ -5,12 +5,9 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/cespare/xxhash/v2"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -236,71 +233,6 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 	}
 }
 
-// readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't
-// be used.
-func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
-	part := &s.produce.Partitions[i]
-	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: part.Batch.BaseTimestamp, TopicID: s.topics.ID(part.Topic, part.TopicID)}
-	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
-		metadata, err := s.newest(kmsg.Metadata)
-		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet
-			return nil, sarama.ErrUnknownTopicOrPartition
-		}
-		if err == nil {
-			s.noteKeyless(part, "the brokers give topics no ids, which needs Kafka 2.8")
-		}
-		return nil, err
-	}
-	if rule.By == records.ByKey {
-		s.flush()
-		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
-		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
-			if _, logged := s.proxy.deniedLogged.LoadOrStore(topic, true); !logged {
-				s.log().Error("producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic", zap.String("topic", topic))
-			}
-		}
-		if err != nil {
-			return nil, err
-		}
-		if compacted {
-			s.noteKeyless(part, "it is compacted, so an equal record may be meant to replace a newer one")
-			return nil, nil
-		}
-	}
-	kb.Identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.TopicID[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
-	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
-	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
-		p.batches[i].answerLocally(failure(codeCorruptMessage))
-		return nil, nil
-	}
-	decoded, err := records.Decode(raw)
-	if err != nil {
-		if part.Batch.ProducerID < 0 {
-			s.countKeyless(part)
-			return nil, nil // it is too large, or the broker will refuse it
-		}
-		if part.Batch.RecordCount > records.MaxRecords {
-			p.batches[i].answerLocally(failure(codeMessageTooLarge)) // some clients then split it
-			return nil, nil
-		}
-		s.countKeyless(part)
-		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
-		kb.Records = make([]keys.Record, part.Batch.RecordCount)
-		return kb, nil
-	}
-	if rule.By == records.ByKey {
-		kb.Values = decoded.Values(kb.Identity.Scope)
-	}
-	kb.Timestamp = decoded.Oldest()
-	declared := 0
-	kb.Records, declared = decoded.Keys(&kb.Identity)
-	s.proxy.stats.Keyless.Add(uint64(len(kb.Records) - declared))
-	if declared == 0 && part.Batch.ProducerID < 0 {
-		return nil, nil // it is stamped like others without a producer id
-	}
-	return kb, nil
-}
-
 // sendKeyed puts the records that have to be written into the slot of their claim, and makes
 // them a part of the client's request.
 func (s *requests) sendKeyed(p *pending, kb *keyed.Batch) (rest []byte, err error) {
@@ -322,15 +254,6 @@ func (s *requests) sendKeyed(p *pending, kb *keyed.Batch) (rest []byte, err erro
 	return rest, nil
 }
 
-// countLeftOut counts the records of a batch that are left out.
-func (s *requests) countLeftOut(kb *keyed.Batch, n int) {
-	s.proxy.stats.KeysLeftOut.Add(uint64(n))
-	changed := kb.Verdict.Changed
-	if s.proxy.stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.proxy.changedLogged.first(int64(xxhash.Sum64String(s.name()))) {
-		s.log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
-	}
-}
-
 // hasKeys reports whether a batch of p has records with keys.
 func (p *pending) hasKeys() bool {
 	for i := range p.batches {
@@ -339,19 +262,4 @@ func (p *pending) hasKeys() bool {
 		}
 	}
 	return false
-}
-
-// noteKeyless counts the records of a batch that are not stored by their keys. It logs why, once for
-// each topic.
-func (s *requests) noteKeyless(part *wire.ProducePartition, why string) {
-	s.countKeyless(part)
-	topic := s.topics.Name(part.Topic, part.TopicID)
-	if _, logged := s.proxy.keylessLogged.LoadOrStore(topic, true); !logged {
-		s.log().Error("the keys of a topic's records are not used: "+why, zap.String("topic", topic))
-	}
-}
-
-// countKeyless counts the records of a batch that is stored without a look at its keys.
-func (s *session) countKeyless(part *wire.ProducePartition) {
-	s.proxy.stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 }
