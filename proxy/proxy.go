@@ -31,6 +31,7 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
@@ -107,6 +108,7 @@ type Proxy struct {
 	listeners *listeners
 	stats     stats.Counters
 
+	notices         notices.Board
 	reuseLogged     onceEach
 	gapLogged       onceEach
 	changedLogged   onceEach // by a hash of the client id

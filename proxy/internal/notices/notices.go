@@ -1,0 +1,132 @@
+// Package notices says once that protection is off or weaker than the user has asked for. It
+// writes to the log, and keeps what it has said for the status page.
+package notices
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// Notice is one thing that a user should know. Equal notices are said once.
+type Notice struct {
+	// What is the log message: what is not protected, and why. Use a constant.
+	What string
+	// Remedy tells the user what to do.
+	Remedy string
+	// Topic and Client say whom it concerns. If one is set, the notice is said once for each value.
+	Topic, Client string
+	// Detail is a further name, such as a header's. The notice is said once for each value, too.
+	Detail string
+	// Severe logs an error instead of a warning. It is for a setting that has no effect.
+	Severe bool
+}
+
+// Said is a notice that was logged.
+type Said struct {
+	Notice
+	At time.Time
+	// More reports whether notices of this kind were dropped after this one.
+	More bool
+}
+
+// Limits of a board's memory. Clients choose names, so each kind has a share of its own. One kind
+// can't silence another.
+const (
+	mostKinds   = 100 // different values of What
+	mostPerKind = 100
+	longestName = 256 // bytes; longer than the name of any topic
+)
+
+// Board remembers what was said. The zero value is ready for use.
+type Board struct {
+	mu    sync.RWMutex
+	known map[Notice]struct{}
+	kinds map[string]kind // by What
+	said  []Said          // oldest first
+}
+
+type kind struct {
+	count int
+	last  int // index in said
+}
+
+// Say logs a notice, unless it was said before. Then it allocates nothing.
+func (b *Board) Say(log *zap.Logger, n Notice) {
+	n.Topic, n.Client, n.Detail = cut(n.Topic), cut(n.Client), cut(n.Detail)
+	b.mu.RLock()
+	skip := b.skips(&n)
+	b.mu.RUnlock()
+	if skip {
+		return
+	}
+	// From here on only copies are used, so that the caller's strings may stay on its stack.
+	own := Notice{strings.Clone(n.What), strings.Clone(n.Remedy), strings.Clone(n.Topic), strings.Clone(n.Client), strings.Clone(n.Detail), n.Severe}
+	if added, full := b.add(own); added || full {
+		write(log, own, full)
+	}
+}
+
+func cut(name string) string { return name[:min(len(name), longestName)] }
+
+// skips reports whether nothing is to be said about n; mu is held.
+func (b *Board) skips(n *Notice) bool {
+	if _, known := b.known[*n]; known {
+		return true
+	}
+	if k, known := b.kinds[n.What]; known {
+		return b.said[k.last].More
+	}
+	return len(b.kinds) >= mostKinds
+}
+
+// add remembers n. full is true for the first notice of a kind that has no room.
+func (b *Board) add(n Notice) (added, full bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.skips(&n) {
+		return false, false
+	}
+	if b.known == nil {
+		b.known, b.kinds = make(map[Notice]struct{}), make(map[string]kind)
+	}
+	k := b.kinds[n.What]
+	if k.count == mostPerKind {
+		b.said[k.last].More = true
+		return false, true
+	}
+	b.known[n] = struct{}{}
+	b.kinds[n.What] = kind{count: k.count + 1, last: len(b.said)}
+	b.said = append(b.said, Said{Notice: n, At: time.Now()})
+	return true, false
+}
+
+// write logs n. The log of a session names its client already.
+func write(log *zap.Logger, n Notice, last bool) {
+	var fields []zap.Field
+	if n.Topic != "" {
+		fields = append(fields, zap.String("topic", n.Topic))
+	}
+	if n.Detail != "" {
+		fields = append(fields, zap.String("detail", n.Detail))
+	}
+	fields = append(fields, zap.String("remedy", n.Remedy))
+	if last {
+		fields = append(fields, zap.Bool("further_ones_not_logged", true))
+	}
+	level := zap.WarnLevel
+	if n.Severe {
+		level = zap.ErrorLevel
+	}
+	log.Log(level, n.What, fields...)
+}
+
+// All returns what was said, oldest first.
+func (b *Board) All() []Said {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return slices.Clone(b.said)
+}
