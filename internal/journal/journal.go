@@ -51,8 +51,12 @@ type Journal struct {
 	failing atomic.Bool
 }
 
-// Open opens the file in a directory, or makes it. It fails if another process uses the directory.
+// Open opens the file in a directory, or makes it. It fails if another process uses the directory,
+// or a newer Oncegate has written to it.
 func Open(cfg Config) (*Journal, error) {
+	if err := checkFormats(cfg.Dir); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -65,6 +69,7 @@ func Open(cfg Config) (*Journal, error) {
 		j.memory.file.Close()
 		return nil, errors.Join(err, lock.Close())
 	}
+	reportFirst(cfg.Dir, cfg.Log)
 	if room, err := roomFor(j.memory.file); err == nil && room < int64(len(j.memory.all)) {
 		cfg.Log.Warn("STATE_DIR is too small for all that can be in flight; give it more room, or lower MEMORY_BUDGET_BYTES",
 			zap.String("STATE_DIR", cfg.Dir), zap.Int64("has_bytes", room), zap.Int("needs_bytes", len(j.memory.all)))

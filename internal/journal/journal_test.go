@@ -2,7 +2,6 @@ package journal
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -308,23 +307,6 @@ func TestRestartOfTheMachine(t *testing.T) {
 	defer j.Close()
 	if len(j.Left) != 0 || logs.FilterMessageSnippet("the machine was restarted").Len() != 1 {
 		t.Errorf("%d notes are left; logged %v", len(j.Left), logs.All())
-	}
-}
-
-func TestOtherVersionIsRefused(t *testing.T) {
-	dir, file := written(t, 1)
-	overwrite(t, file, int64(unsafe.Offsetof(header{}.version)), []byte{version + 1})
-	older := t.TempDir()
-	if err := os.WriteFile(fileName(older, 1), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for dir, theirs := range map[string]int{dir: version + 1, older: 3} {
-		if _, err := Open(configOf(dir, zap.NewNop())); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("version %d", theirs)) {
-			t.Errorf("error %v", err)
-		}
-	}
-	if info, err := os.Stat(file); err != nil || info.Size() == 0 {
-		t.Errorf("the other version's file: %v, %v", info, err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -54,8 +53,13 @@ const keyFileBytes = 1 << 20
 
 // OpenKeys reads what an earlier process has noted into table, whose stored keys are in stored.
 // From then on it notes what Claimed and Settled are called with. It fails if another process
-// uses the directory.
+// uses the directory, or a newer Oncegate has written to the STATE_DIR around it.
 func OpenKeys(cfg Config, table *keys.Table, stored *keys.Window) (*Keys, error) {
+	if filepath.Base(cfg.Dir) == keysDir {
+		if err := checkFormats(filepath.Dir(cfg.Dir)); err != nil {
+			return nil, err
+		}
+	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -339,26 +343,10 @@ func (r *keyReader) readFile(name string, log *zap.Logger) error {
 		return err
 	}
 	defer f.Close()
-	in := journal.NewReader(f, dropped{log, name}, false, true)
-	for {
-		item, err := in.Next()
-		if err == io.EOF {
-			return nil
-		}
-		var b []byte
-		if err == nil {
-			b, err = io.ReadAll(item)
-		}
-		if err == io.ErrUnexpectedEOF {
-			continue // its rest is damaged, or was never written
-		}
-		if err == nil {
-			err = r.apply(b)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
+	if err := eachItem(journal.NewReader(f, dropped{log, name}, false, true), r.apply); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
 	}
+	return nil
 }
 
 // dropped logs damaged parts. A key that is missing can only cause a duplicate.

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"cmp"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -20,19 +19,9 @@ import (
 // inflight is the name of the file.
 const inflight = "inflight"
 
-// errVersion is the version of a file that this Oncegate can't read.
-type errVersion struct{ theirs, ours uint64 }
-
-func (e errVersion) Error() string {
-	return fmt.Sprintf("its format has version %d, but this Oncegate reads version %d: use the Oncegate that wrote it, or empty the directory if no producer can still be waiting for an answer", e.theirs, e.ours)
-}
-
 // open uses the file of an earlier process if that has left something in it. Otherwise it makes a
 // new one.
 func (j *Journal) open() error {
-	if older, err := fileNumbers(j.cfg.Dir); err != nil || len(older) > 0 {
-		return cmp.Or(err, error(errVersion{3, version}))
-	}
 	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, inflight), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err

@@ -1,0 +1,117 @@
+package journal
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unsafe"
+
+	"github.com/syndtr/goleveldb/leveldb/journal"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// writeItems writes the first numbered file of dir.
+func writeItems(t *testing.T, dir string, items ...string) {
+	t.Helper()
+	var b bytes.Buffer
+	w := journal.NewWriter(&b)
+	for _, item := range items {
+		next, _ := w.Next()
+		next.Write([]byte(item))
+	}
+	w.Close()
+	os.MkdirAll(dir, 0o700)
+	if err := os.WriteFile(fileName(dir, 1), b.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func contentOf(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	all := make(map[string]string)
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		b, _ := os.ReadFile(path) // nothing for a directory
+		all[path] = string(b)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// test/compat does the same with files that the release has written.
+func TestFirstFormatIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	const head = "H\x01seedseed"
+	for name, c := range map[string]struct {
+		items   []string
+		batches int64
+		warns   bool
+	}{
+		"empty file":   {},
+		"unused":       {items: []string{head}},
+		"answered":     {items: []string{head, "I\x01\x02", "O\x01\x01\x00"}},
+		"forgotten":    {items: []string{head, "I\x01\x02", "F\x01"}},
+		"in flight":    {items: []string{head, "I\x01\x02", "I\x02\x02"}, batches: 2, warns: true},
+		"not answered": {items: []string{head, "I\x01\x02", "O\x00\x01\x00"}, batches: 1, warns: true},
+		"damaged":      {items: []string{head, "I\x01\x02", "O\x01"}, batches: 1, warns: true},
+	} {
+		dir := t.TempDir()
+		writeItems(t, dir, c.items...)
+		before := contentOf(t, dir)[fileName(dir, 1)]
+		j, logs := open(t, dir)
+		j.Close()
+		lines := logs.All()
+		if len(lines) != 1 || (lines[0].Level == zap.WarnLevel) != c.warns || lines[0].ContextMap()["batches"] != c.batches {
+			t.Errorf("%s: the log has %v", name, lines)
+		}
+		if after, ok := contentOf(t, dir)[fileName(dir, 1)]; !ok || after != before || len(j.Left) > 0 {
+			t.Errorf("%s: the file has changed, or gives %d receipts", name, len(j.Left))
+		}
+	}
+}
+
+// Whichever part of STATE_DIR is newer, and whichever is opened, no file is made or changed.
+func TestNewerFormatIsNotTouched(t *testing.T) {
+	t.Parallel()
+	newer := map[string]func() (dir string, theirs int){
+		"inflight": func() (string, int) {
+			dir, file := written(t, 1)
+			overwrite(t, file, int64(unsafe.Offsetof(header{}.version)), []byte{version + 1})
+			return dir, version + 1
+		},
+		"keys": func() (string, int) {
+			dir, _ := written(t, 0)
+			writeItems(t, filepath.Join(dir, keysDir), string([]byte{kindHeader, keysVersion + 1}))
+			return dir, keysVersion + 1
+		},
+		"numbered files": func() (string, int) {
+			dir := t.TempDir()
+			writeItems(t, dir, string([]byte{kindHeader, version + 1}))
+			return dir, version + 1
+		},
+	}
+	for name, prepare := range newer {
+		dir, theirs := prepare()
+		before := contentOf(t, dir)
+		_, ofJournal := Open(configOf(dir, zap.NewNop()))
+		stored := keys.NewWindow(10, 0)
+		_, ofKeys := OpenKeys(configOf(filepath.Join(dir, keysDir), zap.NewNop()), keys.NewTable(stored), stored)
+		for _, err := range []error{ofJournal, ofKeys} {
+			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("has version %d,", theirs)) || strings.Contains(err.Error(), "empty") {
+				t.Errorf("%s: error %v", name, err)
+			}
+		}
+		if !maps.Equal(contentOf(t, dir), before) {
+			t.Errorf("%s: the directory has changed", name)
+		}
+	}
+}
