@@ -56,8 +56,8 @@ func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 			s.countKeyless(part)
 			continue
 		}
-		id := s.topics.ID(told.Topic, told.TopicID)
-		all, declared := decoded.Keys(&records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])})
+		identity := rule.Identity(s.topics.ID(told.Topic, told.TopicID))
+		all, declared := decoded.Keys(&identity)
 		s.proxy.stats.Keyless.Add(uint64(len(all) - declared))
 		if again := k.See(all, told.Index, told.BaseOffset); again > 0 {
 			s.proxy.stats.KeysRepeated.Add(uint64(again))

@@ -45,7 +45,8 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 			return nil, nil
 		}
 	}
-	kb.Identity = records.Identity{By: rule.By, Header: rule.Header, Scope: string(kb.TopicID[:]), Sequences: true, Partition: part.Index, Shared: s.proxy.keys.Store != nil}
+	kb.Identity = rule.Identity(kb.TopicID)
+	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.proxy.keys.Store != nil
 	raw := s.produce.Records(p.request[frame.LengthPrefix:], i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
 		p.batches[i].answerLocally(failure(codeCorruptMessage))

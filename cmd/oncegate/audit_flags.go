@@ -61,6 +61,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	set.BoolVar(&f.selection.ReadCommitted, "read-committed", false, "stop at the last stable offset instead of the high watermark")
 	by := set.String("by", "", "`checks` separated by commas: sequence, content, header:NAME, or key with --key-header; default: sequence, and content for records that have no sequence number")
 	set.StringVar(&f.options.KeyHeader, "key-header", "", "the `header` whose value identifies a record")
+	deliveries := set.String("delivery-headers", "", "for header:NAME: further `headers` that mark a new delivery, separated by commas; default: $IDEMPOTENCY_DELIVERY_HEADERS")
 	set.DurationVar(&f.options.Window, "window", 0, "for content and key: copies count only if their timestamps are at most this `duration` apart; default: always")
 	set.Func("memory", "memory for the checks, in `bytes` or with KiB, MiB or GiB; the rest is sorted on disk, in $TMPDIR; default: 64MiB", func(s string) error {
 		return memory.UnmarshalText([]byte(s))
@@ -78,7 +79,23 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	}
 	f.options.Memory = int64(memory)
 	return f, errors.Join(
-		noMore(set), f.orEnvironment(), f.complete(), f.parseBy(*by), f.parseFailOn(*failOn))
+		noMore(set), f.orEnvironment(), f.complete(), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
+}
+
+// parseDeliveries must be called after parseBy.
+func (f *auditFlags) parseDeliveries(names string) error {
+	from := "--delivery-headers"
+	switch {
+	case f.options.KeyHeader == "" && names != "":
+		return errors.New("--delivery-headers needs --by header:NAME")
+	case f.options.KeyHeader != "" && names == "":
+		from = "IDEMPOTENCY_DELIVERY_HEADERS"
+		names = os.Getenv(from)
+	}
+	if err := f.options.Deliveries.UnmarshalText([]byte(names)); err != nil {
+		return fmt.Errorf("%s: %w", from, err)
+	}
+	return nil
 }
 
 func noMore(set *flag.FlagSet) error {

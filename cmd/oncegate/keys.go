@@ -32,7 +32,7 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent}
 	rules := make([]keyed.Rule, len(from))
 	for i, r := range from {
-		rules[i] = keyed.Rule{Topics: r.Topics, By: by[r.By], Header: r.Header, Observe: !r.Enforce}
+		rules[i] = keyed.Rule{Topics: string(r.Topics), By: by[r.By], Header: r.Header, Observe: !r.Enforce, Deliveries: string(r.Deliveries)}
 	}
 	return rules
 }

@@ -4,14 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/match"
 )
 
 // Options says what an [Auditor] looks for, and how much memory it may use.
 type Options struct {
 	Sequence  bool   // duplicates, gaps and order breaks by producer id, epoch and sequence
 	KeyHeader string // duplicates by the value of this header; empty: no such check
-	Content   bool   // duplicates by key, value and headers
-	Plain     bool   // the same, but only among records without a sequence
+	// Deliveries are further headers that mark a new delivery, for KeyHeader. Each delivery is a
+	// record of its own.
+	Deliveries match.Deliveries
+	Content    bool // duplicates by key, value and headers
+	Plain      bool // the same, but only among records without a sequence
 
 	// Window limits the checks by key and content. Copies count as duplicates only
 	// if their timestamps are at most this far apart. 0: no limit.
@@ -108,7 +113,7 @@ func (a *Auditor) addEntry(e *Entry) error {
 		}
 	}
 	if a.keys != nil {
-		d, ok := a.hasher.key(e, a.opts.KeyHeader)
+		d, ok := a.hasher.key(e, a.opts.KeyHeader, a.opts.Deliveries)
 		if !ok {
 			a.result.Keyless++
 			return nil

@@ -5,7 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
+	"slices"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/match"
 )
 
 // digest represents a record in the checks by key and content. With 128 bits of
@@ -75,8 +78,9 @@ func (c *digestCheck) add(d *digest) {
 
 // hasher computes digests.
 type hasher struct {
-	hash hash.Hash
-	buf  []byte
+	hash  hash.Hash
+	buf   []byte
+	marks []Header
 }
 
 func newHasher() *hasher { return &hasher{hash: sha256.New()} }
@@ -116,13 +120,32 @@ func (h *hasher) part(b []byte) {
 }
 
 // key returns the digest of a header's value. If there are several such headers,
-// the last one counts, as in Kafka's Headers.lastHeader.
-func (h *hasher) key(e *Entry, name string) (digest, bool) {
-	for i := len(e.Headers) - 1; i >= 0; i-- {
-		if e.Headers[i].Key == name && e.Headers[i].Value != nil {
-			h.buf = append(h.buf[:0], e.Headers[i].Value...)
-			return h.sum(e), true
+// the last one counts, as in Kafka's Headers.lastHeader. As in Oncegate's rules, a
+// tombstone and a new delivery are records of their own.
+func (h *hasher) key(e *Entry, name string, deliveries match.Deliveries) (digest, bool) {
+	var id []byte
+	h.marks = h.marks[:0]
+	for _, one := range e.Headers {
+		switch {
+		case one.Key == name && one.Value != nil:
+			id = one.Value
+		case one.Key != name && deliveries.Has(one.Key):
+			h.marks = append(h.marks, one)
 		}
 	}
-	return digest{}, false
+	if id == nil {
+		return digest{}, false
+	}
+	h.buf = append(h.buf[:0], 0)
+	if e.Value == nil {
+		h.buf[0] = 1
+		h.part(e.Key)
+	}
+	h.part(id)
+	slices.SortStableFunc(h.marks, func(a, b Header) int { return cmp.Compare(a.Key, b.Key) })
+	for _, one := range h.marks {
+		h.part([]byte(one.Key))
+		h.part(one.Value)
+	}
+	return h.sum(e), true
 }

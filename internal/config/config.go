@@ -1,7 +1,11 @@
 // Package config reads Oncegate's settings from the environment.
 package config
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/match"
+)
 
 // Config holds every setting. The table in docs/configuration.md is generated
 // from the doc tags.
@@ -72,6 +76,8 @@ type Config struct {
 	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers a key"`
 	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for keys, 40 bytes each; if it is full, the oldest are forgotten early"`
 	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if STATE_DIR has no keys, reads them from the topics before their producers may go on"`
+
+	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [key](keys.md)"`
 
 	IdempotencyStore              KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their keys](keys.md#several-oncegates)"`
 	IdempotencyStoreDown          Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"while IDEMPOTENCY_STORE can't be used: reject: clients get a retriable error; forward: records are stored without looking for their keys"`

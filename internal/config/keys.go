@@ -4,16 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/match"
 )
 
 // KeyRule says what makes the records of some topics unique.
 type KeyRule struct {
-	Topics  string // a name, with * for any characters
+	Topics  match.Topics
 	By      string // "header", "key" or "content"
 	Header  string // its exact name
 	Enforce bool   // otherwise records are only counted
+	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
+	Deliveries match.Deliveries
 
 	fault string // why the rule can't be used
 }
@@ -33,18 +36,19 @@ func (all *KeyRules) UnmarshalText(b []byte) error {
 }
 
 func parseRule(words []string) KeyRule {
+	if len(words) > 3 && (strings.HasSuffix(words[0], ",") || strings.ContainsAny(words[1][:1], ",!")) {
+		return KeyRule{fault: "separate topics by commas, without spaces, as in payments-*,!*-retry*"}
+	}
 	if len(words) != 3 {
 		return KeyRule{fault: "a rule has three words: topics, what makes a record unique, and observe or enforce"}
 	}
-	r := KeyRule{Topics: words[0], By: words[1], Enforce: words[2] == "enforce"}
+	r := KeyRule{Topics: match.Topics(words[0]), By: words[1], Enforce: words[2] == "enforce"}
 	if name, ok := strings.CutPrefix(r.By, "header:"); ok && name != "" {
 		r.By, r.Header = "header", name
 	}
-	switch {
-	case strings.ContainsFunc(r.Topics, func(c rune) bool {
-		return !strings.ContainsRune("*._-", c) && (c < '0' || c > '9') && (c < 'A' || c > 'Z') && (c < 'a' || c > 'z')
-	}):
-		r.fault = fmt.Sprintf("%q can't be the name of a topic; * stands for any characters", r.Topics)
+	switch err := r.Topics.Check(); {
+	case err != nil:
+		r.fault = err.Error()
 	case r.By != "key" && r.By != "content" && r.Header == "":
 		r.fault = fmt.Sprintf("%q does not say what makes a record unique: use header:NAME, key or content", words[1])
 	case !r.Enforce && words[2] != "observe":
@@ -53,14 +57,20 @@ func parseRule(words []string) KeyRule {
 	return r
 }
 
-// Enforced reports whether a topic's records are left out if their keys are stored.
-func (all KeyRules) Enforced(topic string) bool {
-	for _, r := range all {
-		if ok, _ := path.Match(r.Topics, topic); ok {
-			return r.Enforce
+// Of returns the rule for a topic, nil if there is none.
+func (all KeyRules) Of(topic string) *KeyRule {
+	for i := range all {
+		if all[i].Topics.Has(topic) {
+			return &all[i]
 		}
 	}
-	return false
+	return nil
+}
+
+// Enforced reports whether a topic's records are left out if their keys are stored.
+func (all KeyRules) Enforced(topic string) bool {
+	r := all.Of(topic)
+	return r != nil && r.Enforce
 }
 
 // String returns the rules as the setting has them.
@@ -74,7 +84,7 @@ func (all KeyRules) String() string {
 		if r.Enforce {
 			what = "enforce"
 		}
-		texts = append(texts, r.Topics+" "+by+" "+what)
+		texts = append(texts, string(r.Topics)+" "+by+" "+what)
 	}
 	return strings.Join(texts, "; ")
 }
@@ -82,6 +92,7 @@ func (all KeyRules) String() string {
 // readKeyRules checks the rules. It reads them from IDEMPOTENCY_KEYS_FILE if that is set.
 func (c *Config) readKeyRules(values map[string]string) Faults {
 	if c.IdempotencyKeysFile == "" {
+		c.IdempotencyKeys.setDeliveries(values)
 		return c.IdempotencyKeys.faults("IDEMPOTENCY_KEYS", values)
 	}
 	if values["IDEMPOTENCY_KEYS"] != "" {
@@ -109,11 +120,20 @@ func readKeyRules(path string, values map[string]string) (rules KeyRules, faults
 		return nil, Faults{"IDEMPOTENCY_KEYS_FILE: " + err.Error()}
 	}
 	_ = rules.UnmarshalText(text) // faults has its errors
+	rules.setDeliveries(values)
 	return rules, rules.faults("IDEMPOTENCY_KEYS_FILE", values)
+}
+
+// setDeliveries gives each rule the headers in IDEMPOTENCY_DELIVERY_HEADERS.
+func (all KeyRules) setDeliveries(values map[string]string) {
+	for i := range all {
+		_ = all[i].Deliveries.UnmarshalText([]byte(values["IDEMPOTENCY_DELIVERY_HEADERS"])) // the setting reports its own fault
+	}
 }
 
 // faults returns what is wrong with the rules. setting is where they come from.
 func (all KeyRules) faults(setting string, values map[string]string) (faults Faults) {
+	var before []match.Topics
 	for i, r := range all {
 		switch at := fmt.Sprintf("%s, rule %d: ", setting, i+1); {
 		case r.fault != "":
@@ -121,13 +141,11 @@ func (all KeyRules) faults(setting string, values map[string]string) (faults Fau
 		case r.By == "content" && values["IDEMPOTENCY_WINDOW"] == "":
 			faults = append(faults, at+"content needs IDEMPOTENCY_WINDOW: set it to the time after which an equal message counts as a new one, such as 10m")
 		default:
-			for n, before := range all[:i] {
-				if covers, _ := path.Match(before.Topics, r.Topics); covers {
-					faults = append(faults, fmt.Sprintf("%sit is never used, since rule %d names %s before", at, n+1, before.Topics))
-					break
-				}
+			if n, hidden := r.Topics.HiddenBy(before); hidden {
+				faults = append(faults, fmt.Sprintf("%sit is never used, since rule %d names %s before", at, n+1, before[n]))
 			}
 		}
+		before = append(before, r.Topics)
 	}
 	return faults
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/match"
 )
 
 // setting is one environment variable and the field of Config that describes it.
@@ -121,6 +123,8 @@ func (s *setting) accepted() string {
 		return "any text; never printed"
 	case Words:
 		return "words, separated by spaces or commas"
+	case match.Deliveries:
+		return "names of headers, separated by spaces or commas; `*` stands for any characters"
 	case Requests:
 		return "names as `oncegate protocol` prints them, separated by spaces or commas"
 	case Pairs:

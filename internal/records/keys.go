@@ -7,12 +7,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/match"
 )
 
 // Identity says what makes the records of a topic unique.
 type Identity struct {
 	By     By
 	Header string // its exact name
+	// Deliveries are further headers that mark a new delivery. Such headers are part of the key.
+	Deliveries match.Deliveries
 	// Scope tells the topic from all others. It must change when the topic is created anew.
 	Scope string
 	// Sequences gives records without a key another one if their client has a producer id: the
@@ -42,7 +45,7 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	for i := range b.records {
 		r := &b.records[i]
 		if what, ok := r.identity(id); ok {
-			all[i].Key = d.sum(ofIdentity, what)
+			all[i].Key = d.key(r, id, what)
 			all[i].Mark = all[i].Key[0]
 			if headers := r.headersAt(); id.By == ByHeader && headers >= 0 {
 				all[i].Sum = max(1, uint16(xxhash.Sum64(r.content[:headers])))
@@ -102,61 +105,13 @@ func (r *record) identity(id *Identity) (what []byte, ok bool) {
 	return r.content[:headers], true // with their lengths, so that they can't be confused
 }
 
-// headersAt returns where the headers begin in the content, or −1 if it can't be read.
-func (r *record) headersAt() int {
-	at := 0
-	for range 2 { // key and value
-		length, n := binary.Varint(r.content[at:])
-		if at += n; n <= 0 || length > int64(len(r.content)-at) {
-			return -1
-		}
-		at += int(max(0, length))
-	}
-	return at
-}
-
-// header returns the value of the last header with this name, nil if there is none.
-func (r *record) header(name string) (value []byte) {
-	at := r.headersAt()
-	if at < 0 {
-		return nil
-	}
-	rest := r.content[at:]
-	next := func() (field []byte, ok bool) {
-		length, n := binary.Varint(rest)
-		if n <= 0 || length > int64(len(rest)-n) {
-			return nil, false
-		}
-		end := n + int(max(0, length))
-		field, rest = rest[n:end], rest[end:]
-		return field, true
-	}
-	count, n := binary.Varint(rest)
-	if n <= 0 {
-		return nil
-	}
-	rest = rest[n:]
-	for ; count > 0; count-- {
-		key, ok := next()
-		if !ok {
-			return nil
-		}
-		v, ok := next()
-		if !ok {
-			return nil
-		}
-		if string(key) == name {
-			value = v
-		}
-	}
-	return value
-}
-
 // digester makes digests for one topic. SHA-256 makes sure that nobody can find a value with the
 // digest of somebody else's: the second one would be left out.
 type digester struct {
 	scope [sha256.Size]byte
 	buf   []byte
+	marks []header
+	parts []byte
 }
 
 // kind tells digests of different things from each other.
@@ -166,7 +121,32 @@ const (
 	ofIdentity kind = iota
 	ofSequence
 	ofContent
+	ofDelivery
+	ofTombstone
 )
+
+// key returns the key of a record whose identity is what. A tombstone and a new delivery carry the
+// identity of an earlier record, but are records of their own.
+func (d *digester) key(r *record, id *Identity, what []byte) keys.Key {
+	d.marks, d.parts = r.deliveries(d.marks[:0], id), d.parts[:0]
+	of := ofDelivery
+	switch {
+	case id.By == ByHeader && r.isTombstone(): // for the others, what holds the value
+		of, d.parts = ofTombstone, appendField(d.parts, r.key()) // each record key needs its own
+	case len(d.marks) == 0:
+		return d.sum(ofIdentity, what)
+	}
+	d.parts = appendField(d.parts, what)
+	for _, h := range d.marks {
+		d.parts = appendField(appendField(d.parts, h.name), h.value)
+	}
+	return d.sum(of, d.parts)
+}
+
+// appendField appends a field with its length, so that different lists never give the same bytes.
+func appendField(to, field []byte) []byte {
+	return append(binary.AppendUvarint(to, uint64(len(field))), field...)
+}
 
 func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
 	d.buf = append(append(d.buf[:0], d.scope[:]...), byte(of))

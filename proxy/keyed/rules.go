@@ -3,21 +3,31 @@ package keyed
 import (
 	"fmt"
 	"hash/crc32"
-	"path"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/internal/records"
 )
 
 // Rule says what makes the records of some topics unique.
 type Rule struct {
-	Topics string // a name, with * for any characters
+	// Topics are names, separated by commas, with * for any characters. A name after ! excludes
+	// topics.
+	Topics string
 	By     records.By
 	Header string // for records.ByHeader: its exact name
 	// Observe only counts the records that would be left out.
 	Observe bool
+	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
+	// are separated by commas, with * for any characters.
+	Deliveries string
+}
+
+// Identity returns what makes the records of the topic with this id unique.
+func (r *Rule) Identity(topic [16]byte) records.Identity {
+	return records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 }
 
 // Enforced reports whether records are left out.
@@ -36,9 +46,19 @@ type Rules struct {
 func newRules(all []Rule, window time.Duration) *Rules {
 	r := &Rules{all: all, observes: slices.ContainsFunc(all, func(r Rule) bool { return r.Observe }), named: make(map[string]*Rule)}
 	if len(all) > 0 {
-		r.sum = crc32.ChecksumIEEE(fmt.Append(nil, all, window))
+		r.sum = sum(all, window)
 	}
 	return r
+}
+
+// sum returns a number made from the rules. Oncegates of different releases are compared by it, so
+// a rule without Deliveries adds nothing for them.
+func sum(all []Rule, window time.Duration) uint32 {
+	texts := make([]string, len(all))
+	for i, r := range all {
+		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
+	}
+	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))
 }
 
 // Observes reports whether one of the rules only observes.
@@ -47,7 +67,7 @@ func (r *Rules) Observes() bool { return r.observes }
 // Of returns the rule for a topic, nil if there is none.
 func (r *Rules) Of(topic string) *Rule {
 	for i := range r.all {
-		if ok, _ := path.Match(r.all[i].Topics, topic); ok {
+		if match.Topics(r.all[i].Topics).Has(topic) {
 			return &r.all[i]
 		}
 	}

@@ -1,0 +1,102 @@
+package records
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// with returns headers, given as name=value and separated by spaces.
+func with(pairs string) (all []kmsg.Header) {
+	for pair := range strings.FieldsSeq(pairs) {
+		name, value, has := strings.Cut(pair, "=")
+		if all = append(all, kmsg.Header{Key: name}); has {
+			all[len(all)-1].Value = []byte(value)
+		}
+	}
+	return all
+}
+
+// keyOf returns the key of one record.
+func keyOf(t *testing.T, id Identity, key, value []byte, headers string) keys.Record {
+	t.Helper()
+	all, _ := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, key, value, with(headers)...))).Keys(&id)
+	return all[0]
+}
+
+var everyRule = []Identity{{By: ByHeader, Header: "id"}, {By: ByKey}, {By: ByContent}}
+
+// Keys outlive an upgrade. These are the digests of the release fbfb38f.
+func TestKeysAreThoseOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	for i, want := range []string{
+		"[{[56cad1e714ad8e30 c44d8ae4b3d4297a] 56cad1e714ad8e30 88e7} {[56cad1e714ad8e30 c44d8ae4b3d4297a] 56cad1e714ad8e30 6df0}]",
+		"[{[b06c9a1b012cf4e8 ab4f85c6e722632] b06c9a1b012cf4e8 0} {[ec29237bd6587939 7e5149a807638272] ec29237bd6587939 0}]",
+		"[{[a3a4125974d0e310 6ec33af991eb5683] a3a4125974d0e310 0} {[3f3b27e38c23b014 eb26faa6194ef5df] 3f3b27e38c23b014 0}]",
+	} {
+		id := everyRule[i]
+		id.Scope = "0123456789abcdef"
+		got := fmt.Sprintf("%x", []keys.Record{
+			keyOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b"),
+			keyOf(t, id, []byte("k"), []byte{}, "id=1"),
+		})
+		if got != want {
+			t.Errorf("%+v: %s", id, got)
+		}
+	}
+}
+
+func TestEachDeliveryHasAKeyOfItsOwn(t *testing.T) {
+	t.Parallel()
+	for _, id := range everyRule {
+		seen := make(map[uint64]string)
+		for _, same := range [][]string{
+			{"", "traceparent=1", "x-retry=1"},
+			{"retry_topic-attempts=2", "traceparent=1 retry_topic-attempts=2"},
+			{"retry_topic-attempts=3"},
+			{"retry_topic-attempts=2 retry_topic-attempts=3"},
+			{"kafka_dlt-original-offset=7 kafka_dlt-original-topic=a", "kafka_dlt-original-topic=a kafka_dlt-original-offset=7"},
+			{"kafka_original-offset=7"}, {"x-original-offset=7"}, {"dead-letter-offset=7"}, {"delayed-retry-count=1"},
+			{"__connect.errors.offset=7"}, {"__streams.errors.offset=7"},
+			{"oncegate-again", "oncegate-again="}, {"oncegate-again=1"},
+			{"dead-letter-a=bc"}, {"dead-letter-ab=c"},
+		} {
+			first := keyOf(t, id, []byte("k"), []byte("v"), "id=1 "+same[0])
+			if other, ok := seen[first.Mark]; ok || first.Mark != first.Key[0] {
+				t.Errorf("%+v: %q has the key of %q", id, same[0], other)
+			}
+			seen[first.Mark] = same[0]
+			for _, headers := range same {
+				if keyOf(t, id, []byte("k"), []byte("v"), headers+" id=1") != first {
+					t.Errorf("%+v: %q and %q have different keys", id, headers, same[0])
+				}
+			}
+		}
+	}
+}
+
+func TestATombstoneIsNoValue(t *testing.T) {
+	t.Parallel()
+	for _, id := range everyRule {
+		for _, headers := range []string{"id=1", "id=1 oncegate-again=1"} {
+			tombstone := keyOf(t, id, []byte("k"), nil, headers).Key
+			for name, other := range map[string]keys.Record{
+				"a value":                        keyOf(t, id, []byte("k"), []byte("v"), headers),
+				"an empty value":                 keyOf(t, id, []byte("k"), []byte{}, headers),
+				"another record key's tombstone": keyOf(t, id, []byte("l"), nil, headers),
+			} {
+				if other.Key == tombstone {
+					t.Errorf("%+v: a tombstone has the key of %s", id, name)
+				}
+			}
+			if keyOf(t, id, []byte("k"), nil, headers+" traceparent=1").Key != tombstone {
+				t.Errorf("%+v: the repeat of a tombstone has another key", id)
+			}
+		}
+	}
+}
