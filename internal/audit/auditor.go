@@ -63,6 +63,7 @@ func NewAuditor(t *Topic, o Options) (*Auditor, error) {
 		a.marks = newMarkSpill(o.TempDir, memory)
 	}
 	if o.KeyHeader != "" {
+		a.hasher.deliveries = o.Deliveries
 		a.keys = newDigestSpill(o.TempDir, memory)
 	}
 	if o.Content || o.Plain {
@@ -113,7 +114,7 @@ func (a *Auditor) addEntry(e *Entry) error {
 		}
 	}
 	if a.keys != nil {
-		d, ok := a.hasher.key(e, a.opts.KeyHeader, a.opts.Deliveries)
+		d, ok := a.hasher.key(e, a.opts.KeyHeader)
 		if !ok {
 			a.result.Keyless++
 			return nil

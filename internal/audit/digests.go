@@ -78,9 +78,11 @@ func (c *digestCheck) add(d *digest) {
 
 // hasher computes digests.
 type hasher struct {
-	hash  hash.Hash
-	buf   []byte
-	marks []Header
+	hash hash.Hash
+	buf  []byte
+
+	deliveries match.Deliveries // see Options
+	marks      []Header         // such headers of the last record
 }
 
 func newHasher() *hasher { return &hasher{hash: sha256.New()} }
@@ -122,14 +124,14 @@ func (h *hasher) part(b []byte) {
 // key returns the digest of a header's value. If there are several such headers,
 // the last one counts, as in Kafka's Headers.lastHeader. As in Oncegate's rules, a
 // tombstone and a new delivery are records of their own.
-func (h *hasher) key(e *Entry, name string, deliveries match.Deliveries) (digest, bool) {
+func (h *hasher) key(e *Entry, name string) (digest, bool) {
 	var id []byte
 	h.marks = h.marks[:0]
 	for _, one := range e.Headers {
 		switch {
 		case one.Key == name && one.Value != nil:
 			id = one.Value
-		case one.Key != name && deliveries.Has(one.Key):
+		case one.Key != name && h.deliveries.Has(one.Key):
 			h.marks = append(h.marks, one)
 		}
 	}

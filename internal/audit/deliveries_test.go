@@ -1,0 +1,30 @@
+package audit
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// The audit finds the records that a rule would leave out, and no others.
+func TestNewDeliveriesAndTombstonesAreNoDuplicates(t *testing.T) {
+	t.Parallel()
+	cluster, client := fakeCluster(t)
+	createTopic(t, client, "t", 1, nil)
+	record := func(value []byte, name, text string) *kgo.Record {
+		return &kgo.Record{Topic: "t", Key: []byte("k"), Value: value,
+			Headers: []kgo.RecordHeader{{Key: "id", Value: []byte("1")}, {Key: name, Value: []byte(text)}}}
+	}
+	v := []byte("v")
+	produce(t, newClient(t, cluster),
+		record(v, "traceparent", "a"), record(nil, "traceparent", "a"), record([]byte{}, "traceparent", "b"), // the third is a duplicate
+		record(v, "retry_topic-attempts", "2"), record(v, "retry_topic-attempts", "3"), record(v, "retry_topic-attempts", "3"), // here, too
+		record(v, "try", "2"))
+	topic, err := OpenTopic(testContext(t), client, "t", Selection{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := auditTopic(t, topic, Options{KeyHeader: "id", Deliveries: "try"}); r.Found(DuplicateByKey) != 2 {
+		t.Errorf("found %s", found(r))
+	}
+}
