@@ -21,7 +21,7 @@ func TestKeys(t *testing.T) {
 		kmsgRecord(2, 0, []byte("k"), []byte("w"), header("id", "1")),
 		kmsgRecord(3, 0, nil, []byte("v"), header("x-id", "1")),
 		kmsgRecord(4, 0, []byte{}, []byte("v"), header("id", "")),
-		kmsgRecord(5, 0, []byte("kv"), nil, header("id", "9"), header("id", "1")),
+		kmsgRecord(5, 0, []byte("kv"), []byte{}, header("id", "9"), header("id", "1")),
 		kmsgRecord(6, 0, []byte("k"), nil, kmsg.Header{Key: "id"}),
 	}
 	for _, c := range []struct {

@@ -13,13 +13,14 @@ type Batch struct {
 	TopicID   [16]byte
 	Identity  records.Identity
 	Records   []keys.Record
-	Values    []keys.Record // see Keys.OtherValues; nil unless the rule is about record keys
-	Timestamp int64         // the oldest of its records
-	Looked    bool          // the next four are set
-	Claimed   bool          // keys are pending in the slot Mine, in the shared store
-	Mine      keys.Slot     // a new slot for the batch
-	At        int64         // when its keys were looked up, in milliseconds
-	Table     *keys.Table   // knows what is known of them
+	Values    []keys.Record     // see Keys.OtherValues; nil unless the rule is about record keys
+	Counters  []records.Counter // headers to name if their records are left out
+	Timestamp int64             // the oldest of its records
+	Looked    bool              // the next four are set
+	Claimed   bool              // keys are pending in the slot Mine, in the shared store
+	Mine      keys.Slot         // a new slot for the batch
+	At        int64             // when its keys were looked up, in milliseconds
+	Table     *keys.Table       // knows what is known of them
 	Verdict   keys.Verdict
 	Blind     bool // one of its slots could not be read
 	// The client's own stamp. Producer.ID is −1 if it has none.

@@ -104,7 +104,7 @@ func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
 			continue
 		}
 		id := r.idOf(name)
-		t := &unreadTopic{name: name, rule: rule, identity: records.Identity{By: rule.By, Header: rule.Header, Scope: string(id[:])}}
+		t := &unreadTopic{name: name, rule: rule, identity: rule.Identity(id)}
 		for _, index := range partitions {
 			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since.UnixMilli()})
 		}
