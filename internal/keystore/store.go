@@ -38,6 +38,12 @@ type Config struct {
 	Window time.Duration // how long a key is kept after its record was stored
 	Bytes  int64         // memory for keys that are known to be stored
 	Log    *zap.Logger
+
+	// Network connects to an address; nil for TCP or TLS. It is set in simulations.
+	Network func(ctx context.Context, addr string) (net.Conn, error)
+	// Pause is the time between two tries of a command; 0 for a random time that grows. It is set
+	// in simulations.
+	Pause time.Duration
 }
 
 // Store is a connection to the store. Its methods may be called by many goroutines.
@@ -78,6 +84,7 @@ func Open(cfg Config) (*Store, error) {
 		Addrs: cfg.Addresses, IsClusterMode: cfg.Cluster, MasterName: cfg.Master, DB: cfg.Database,
 		Dialer: s.dial, OnConnect: s.meet, CredentialsProviderContext: s.credentials,
 		DialTimeout: patience, DialerRetries: 1, ReadTimeout: patience, ContextTimeoutEnabled: true,
+		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 	ctx, stop := context.WithCancel(context.Background())
@@ -96,6 +103,9 @@ func (s *Store) Close() {
 }
 
 func (s *Store) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if s.cfg.Network != nil {
+		return s.cfg.Network(ctx, addr)
+	}
 	if s.cfg.TLS == nil {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
