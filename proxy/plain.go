@@ -57,12 +57,13 @@ func (s *requests) stampAll(p *pending) error {
 		return s.withoutStamps(p, err)
 	}
 	var shorter map[int][]byte
+	var policy policyOf
 	s.sureOf = -1
 	for i := range s.produce.Partitions {
 		if !s.stampable(p, i) {
 			continue
 		}
-		rest, err := s.leaveOut(p, i)
+		rest, err := s.leaveOut(p, i, &policy)
 		if err != nil {
 			return s.withoutStamps(p, err)
 		}

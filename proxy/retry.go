@@ -17,7 +17,7 @@ import (
 
 // leaveOut looks for records of batch i that are a retry of open copies. If it finds some, it
 // returns a batch of the others. If all are retries, it answers the batch itself.
-func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
+func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, err error) {
 	receipts, st, part := s.proxy.receipts, &p.stamps[i], &s.produce.Partitions[i]
 	sure := s.sureOf == part.TopicIndex
 	if sure {
@@ -47,8 +47,9 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 	// If the brokers have no topic ids, a topic that was deleted and created again can't be
 	// recognised by its name. The log tells whether it holds the copies.
 	var found []*stamp.Copy
+	tail := new(stamp.Tail)
 	for {
-		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.out.gone.Load(), Sure: sure})
+		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.out.gone.Load(), Sure: sure, Tail: tail})
 		switch v.Kind {
 		case stamp.New:
 			st.Records = digests
@@ -72,6 +73,14 @@ func (s *requests) leaveOut(p *pending, i int) (rest []byte, err error) {
 				p.batches[i].answerLocally(failure(codeTopicAuthorization))
 				return nil, nil
 			default:
+				return nil, err
+			}
+		case stamp.Ask:
+			if err := s.askTail(i, tail, policy); err != nil {
+				return nil, err
+			}
+		case stamp.Read:
+			if err := s.readTail(i, tail, digests, v.From); err != nil {
 				return nil, err
 			}
 		case stamp.LeaveOut:

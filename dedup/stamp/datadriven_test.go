@@ -25,6 +25,7 @@ type dialogue struct {
 	table *Table
 	said  []*said
 	out   strings.Builder
+	topic string // its policy, if the dialogue is about that
 }
 
 // said is a batch of the dialogue: #1, #2 and so on.
@@ -36,6 +37,8 @@ type said struct {
 	words   []string
 	sent    []Record // those of records that went upstream
 	waiting bool
+	tail    *Tail
+	from    int64 // of the last Read verdict
 }
 
 // digest stands in for a real digest. Its result can be computed by hand.
@@ -90,10 +93,17 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Replace(place, records)
 		return "ok\n"
 	}
+	if td.Cmd == "topic" { // from now on, the topic may be compacted
+		d.topic = words[0]
+		return "ok\n"
+	}
 	if td.Cmd == "send" || td.Cmd == "late" { // late: the client has closed the connection
 		s := &said{gone: td.Cmd == "late", Batch: Batch{Place: place}, n: len(d.said) + 1, words: words}
 		for _, w := range words {
 			s.records = append(s.records, parse(w))
+		}
+		if d.topic != "" {
+			s.tail = new(Tail)
 		}
 		d.said = append(d.said, s)
 		d.submit(s)
@@ -133,6 +143,19 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Find(s.Copy, held, offset)
 	case "absent": // the log does not hold the batch
 		d.table.Find(s.Copy, nil, -1)
+	case "ends": // the broker tells the topic's policy, if it may, and the end of the log
+		s.tail.Asked(map[string]Policy{"keeps": Keeps, "compacts": Compacts, "untold": Untold}[d.topic], offset)
+	case "read": // the log holds these records; "-" is an offset without one, and "?" can't be decoded
+		s.tail.Begin(s.records, s.from)
+		for i, w := range words[1:] {
+			if at := s.from + int64(i); w == "?" {
+				s.tail.Hide(at + 1)
+			} else if w != "-" {
+				s.tail.Add(at, parse(w))
+			}
+		}
+	case "forbidden": // the log may not be read; it starts at the offset
+		s.tail.Forbid(offset)
 	default:
 		td.Fatalf(t, "unknown command %s", td.Cmd)
 	}
@@ -148,8 +171,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 }
 
 func (d *dialogue) submit(s *said) {
-	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, Sure: true})
-	s.waiting = v.Kind == Wait || v.Kind == Search || v.Kind == Fill && !v.Whole
+	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, Sure: true, Tail: s.tail})
+	s.waiting = v.Kind == Wait || v.Kind == Ask || v.Kind == Read || v.Kind == Search || v.Kind == Fill && !v.Whole
 	claimed := func(i int) bool { return i < len(v.Claims) && v.Claims[i].Copy != nil }
 	var old, rest []string
 	for i, w := range s.words {
@@ -164,6 +187,11 @@ func (d *dialogue) submit(s *said) {
 	switch v.Kind {
 	case Wait:
 		fmt.Fprintln(&d.out, "wait")
+	case Ask:
+		fmt.Fprintln(&d.out, "ask for the policy and the end")
+	case Read:
+		s.from = v.From
+		fmt.Fprintln(&d.out, "read the log from", v.From)
 	case Drop:
 		fmt.Fprintln(&d.out, "drop")
 	case Search:

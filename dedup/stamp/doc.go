@@ -15,6 +15,7 @@
 // So for any content there are never more successes than copies in the log. A copy is no
 // longer open once it has paid for a success, or once its client has sent another value of the
 // same key. If the old value comes again after that, it must be stored behind the new one.
+// On a compacted topic, another value from anybody ends the receipt. The log tells (see Tail).
 //
 // If it isn't known whether a copy is stored, its retry is written into the same slot.
 // Whichever arrives first is stored, and the broker drops the other.

@@ -19,12 +19,14 @@ type small struct {
 	sweeps, moves              int
 	inTurn, slow               bool
 	bug                        bug
+	compaction
 }
 
 func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
 	w.sweeps, w.moves, w.slow = s.sweeps, s.moves, s.slow
+	w.compaction = s.compaction
 	return w
 }
 

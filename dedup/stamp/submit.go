@@ -25,6 +25,11 @@ const (
 	// Drop: the batch is a retry, and its client has closed the connection. Don't send it. The
 	// copies stay open for the client's next retry.
 	Drop
+	// Ask: a record with a key looks like a retry. Ask whether the topic is compacted, and where
+	// the log ends. Report both by Tail.Asked, and submit the batch again.
+	Ask
+	// Read: read the log into the question's Tail, beginning at From. Submit the batch again.
+	Read
 )
 
 // Question is a batch to decide on.
@@ -36,6 +41,9 @@ type Question struct {
 	Gone bool
 	// Sure is set if the topic is known to be the one that the place's copies belong to.
 	Sure bool
+	// Tail is the same for each question about one batch, and empty at first. It is nil if the
+	// topic is known not to be compacted.
+	Tail *Tail
 }
 
 // Verdict is the answer to Submit.
@@ -44,14 +52,26 @@ type Verdict struct {
 	Claims []Claim // LeaveOut, Fill: one for each record of the batch
 	Copy   *Copy   // Fill, Search
 	Whole  bool    // Fill: the batch has exactly the records that the slot was made for
+	From   int64   // Read: an offset
 }
 
 // Knows reports whether a place has open copies. If it has none, every batch there is new.
 func (t *Table) Knows(at Place) bool { return t.places[at] != nil }
 
-// Submit decides what to do with a batch. Wait, Search, Confirm and Drop change nothing. New
-// ends the receipts for older values of the batch's keys.
+// Submit decides what to do with a batch. Whatever the verdict, it may end receipts for values
+// that were replaced. Apart from that, only LeaveOut and Fill change something.
 func (t *Table) Submit(q Question) Verdict {
+	for {
+		if v := t.decide(q); v.Kind != undecided {
+			return v
+		}
+	}
+}
+
+// undecided means that receipts have ended, so the batch has to be matched again.
+const undecided Kind = 0
+
+func (t *Table) decide(q Question) Verdict {
 	p := t.places[q.Place]
 	switch {
 	case p == nil:
@@ -60,6 +80,7 @@ func (t *Table) Submit(q Question) Verdict {
 		return Verdict{Kind: Wait}
 	}
 	claims, c, written := p.match(q.Records)
+	compacted := q.Tail.matters() && hasKey(claims)
 	switch {
 	case c == nil:
 		if !q.Gone {
@@ -72,14 +93,24 @@ func (t *Table) Submit(q Question) Verdict {
 		return Verdict{Kind: Wait}
 	case !q.Sure:
 		return Verdict{Kind: Confirm}
+	case q.Tail != nil && q.Tail.policy == Unasked && hasKey(claims):
+		return Verdict{Kind: Ask}
 	case c.State == OnTheWay:
 		// The copy's broker may hang. Either another broker leads by now, or this one drops
 		// the batch that comes second.
-		return t.fill(c, claims)
+		return t.fill(c, claims, compacted)
 	case c.State == Taken:
 		return Verdict{Kind: Search, Copy: c}
 	case c.State == Unknown:
-		return t.fill(c, claims)
+		return t.fill(c, claims, compacted)
+	case compacted:
+		if v, ok := q.Tail.lacks(claims); ok {
+			return v
+		}
+		if old := q.Tail.replaced(p, claims); len(old) > 0 {
+			t.End(old)
+			return Verdict{Kind: undecided}
+		}
 	}
 	t.supersede(p, written, claims)
 	spend(claims)
@@ -240,8 +271,8 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 				continue
 			}
 			// If the batch is a retry, the retry of a later value may come next.
-			undecided := c.Copy.State == OnTheWay || c.Copy.State == Unknown && claims != nil
-			if undecided && w.at != behindAll {
+			unplaced := c.Copy.State == OnTheWay || c.Copy.State == Unknown && claims != nil
+			if unplaced && w.at != behindAll {
 				c.Copy.mustFollow(c.At, w.at)
 				t.touch(c.Copy)
 			} else {
@@ -254,7 +285,7 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 
 // fill decides which of a copy's claimed records are written into its slot again: those that
 // come in their old order.
-func (t *Table) fill(c *Copy, claims []Claim) Verdict {
+func (t *Table) fill(c *Copy, claims []Claim, compacted bool) Verdict {
 	var again []int
 	picked := make([]Claim, len(claims))
 	for i, one := range claims {
@@ -268,7 +299,7 @@ func (t *Table) fill(c *Copy, claims []Claim) Verdict {
 	case len(again) < len(c.Records):
 		c.again, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
-	case t.orderMatters(c): // its offset must be known before anything is answered
+	case compacted || t.orderMatters(c): // its offset must be known before anything is answered
 		c.refilled = true
 	case len(again) == len(claims):
 		spend(picked)

@@ -33,6 +33,8 @@ type world struct {
 	inTurn bool
 	landed bool   // a request from a broken connection was stored; it may be older than others
 	behind string // a value that was acknowledged, but is not the last of its key in the log
+	// compaction is what happens on a compacted topic; see compacted_test.go.
+	compaction
 }
 
 // filled is what a slot holds.
@@ -46,6 +48,8 @@ type process struct {
 	tries int
 	req   *request // on its connection, nil for none
 	done  bool     // it gave up, or got all its successes
+
+	foreign bool // it does not use this Oncegate
 }
 
 // request is one batch in Oncegate.
@@ -62,6 +66,8 @@ type request struct {
 	gone    bool   // its process has gone
 	code    int    // of the answer, if ready
 	ready   bool
+	came    int // the length of the log when it came
+	tail    Tail
 }
 
 // Errors as a client sees them.
@@ -82,6 +88,8 @@ const (
 	newSlot            // the retry of a batch in an unknown state gets a new slot
 	oldValueStays      // a receipt stays when another value of its key is written
 	copiesMove         // the copies in one cluster count in the next one
+	policyIgnored      // a compacted topic is taken for one that keeps all values
+	blindTrusts        // a log that may not be read is taken for one without other values
 )
 
 func newWorld(programs ...string) *world {
@@ -123,6 +131,7 @@ func (w *world) actions() (all []model.Action) {
 			add(name, func() { w.late, w.landed = slices.Delete(slices.Clone(w.late), n, n+1), true; do() })
 		})
 	}
+	w.others(add)
 	if w.boots > 0 {
 		add("Oncegate restarts", func() { w.boots--; w.restart() })
 	}
@@ -158,7 +167,7 @@ func (w *world) sends(i int, p *process, add func(string, func())) {
 		some := left[:n]
 		add(fmt.Sprintf("process %d sends %v", i, pick(p.words, some)), func() {
 			p.tries++
-			p.req = &request{Batch: Batch{Place: Place{Client: "app", Topic: w.topic}}, proc: i, which: some}
+			p.req = &request{Batch: Batch{Place: Place{Client: "app", Topic: w.topic}}, proc: i, which: some, came: len(w.log)}
 			for _, r := range some {
 				record := parse(p.words[r])
 				if w.bug == oldValueStays {
@@ -191,7 +200,7 @@ func (r *request) content(p *process) string {
 
 // submit asks the table about a request, and carries out its verdict.
 func (w *world) submit(r *request) {
-	v := w.table.Submit(Question{Place: r.Place, Records: r.records, Sure: r.sure || !w.slow})
+	v := w.table.Submit(Question{Place: r.Place, Records: r.records, Sure: r.sure || !w.slow, Tail: w.tailOf(r)})
 	r.waiting, r.sent, r.filling = false, nil, nil
 	if v.Kind == Fill && w.bug == newSlot {
 		w.table.Close(v.Copy)
@@ -208,6 +217,8 @@ func (w *world) submit(r *request) {
 		r.waiting, r.sent = true, nil
 	case Confirm:
 		r.sent, r.asks = nil, func() { r.sure = true; w.submit(r) }
+	case Ask, Read:
+		r.sent, r.asks = nil, func() { w.look(r, v); w.submit(r) }
 	case Search:
 		f := w.slots[v.Copy.Slot]
 		var held []Record
@@ -354,7 +365,9 @@ func (w *world) receives(i int, p *process, add func(string, func())) {
 	add(fmt.Sprintf("process %d reads its success", i), func() {
 		for _, n := range r.which {
 			p.acked[n] = true
-			if w.inTurn && !w.landed && !w.isLast(plain(p.words[n])) {
+			if w.policy != Unasked {
+				w.checkValue(r, n)
+			} else if w.inTurn && !w.landed && !w.isLast(plain(p.words[n])) {
 				w.behind = p.words[n]
 			}
 		}
@@ -505,7 +518,7 @@ func (w *world) fault() string {
 	}
 	stored, meant := w.count(func(p *process, _ int) bool { return p.tries > 0 })
 	for c, n := range stored {
-		if n > meant[c]+w.unread {
+		if n > meant[c]+w.unread && !w.mayRepeat(c) {
 			return fmt.Sprintf("%q was sent %d times, and is stored %d times", c, meant[c], n)
 		}
 	}
@@ -515,7 +528,7 @@ func (w *world) fault() string {
 // key returns a text that is different for different states.
 func (w *world) key() string {
 	var b strings.Builder
-	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.moves, w.backs, w.sweeps, w.unread, w.landed)
+	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.moves, w.backs, w.sweeps, w.unread, w.landed, w.foreign, w.behind)
 	copies := func(c *Copy) int { return slices.Index(w.table.oldest, c) }
 	say := func(r *request) {
 		if r == nil {
@@ -524,6 +537,9 @@ func (w *world) key() string {
 		}
 		fmt.Fprint(&b, "r", r.proc, r.which, r.sent, r.waiting, r.ready, r.code, r.Sent, r.State, r.Offset, r.Slot, copies(r.Copy), r.refused)
 		fmt.Fprint(&b, r.sure, r.asks != nil)
+		if w.policy != Unasked {
+			fmt.Fprint(&b, r.came, r.tail)
+		}
 		if r.filling != nil {
 			fmt.Fprint(&b, "f", copies(r.filling.Copy))
 		}
