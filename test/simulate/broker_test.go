@@ -119,8 +119,24 @@ func (b *broker) reply(req kmsg.Request) kmsg.Response {
 		return b.fetch(req)
 	case *kmsg.DescribeProducersRequest:
 		return b.describeProducers(req)
+	case *kmsg.DescribeConfigsRequest:
+		return describeConfigs(req)
 	}
 	return nil
+}
+
+// describeConfigs says that no topic is compacted.
+func describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
+	r := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+	for _, asked := range req.Resources {
+		one := kmsg.NewDescribeConfigsResponseResource()
+		one.ResourceType, one.ResourceName = asked.ResourceType, asked.ResourceName
+		policy := kmsg.NewDescribeConfigsResponseResourceConfig()
+		policy.Name, policy.Value = "cleanup.policy", kmsg.StringPtr("delete")
+		one.Configs = append(one.Configs, policy)
+		r.Resources = append(r.Resources, one)
+	}
+	return r
 }
 
 func (b *broker) describeProducers(req *kmsg.DescribeProducersRequest) kmsg.Response {
@@ -155,6 +171,7 @@ func (b *broker) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	}{
 		{kmsg.Produce, 0, 13}, {kmsg.Metadata, 0, 12}, {kmsg.ApiVersions, 0, 3},
 		{kmsg.InitProducerID, 0, 4}, {kmsg.ListOffsets, 1, 7}, {kmsg.Fetch, 4, 11}, {kmsg.DescribeProducers, 0, 0},
+		{kmsg.DescribeConfigs, 1, 4},
 	} {
 		one := kmsg.NewApiVersionsResponseApiKey()
 		one.ApiKey, one.MinVersion, one.MaxVersion = int16(k.key), k.min, k.max
@@ -178,7 +195,11 @@ func (b *broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 			r.Brokers = append(r.Brokers, m)
 		}
 	}
-	for _, t := range req.Topics {
+	asked := req.Topics
+	if asked == nil { // all topics
+		asked = []kmsg.MetadataRequestTopic{{TopicID: topicID}}
+	}
+	for _, t := range asked {
 		one := kmsg.NewMetadataResponseTopic()
 		one.Topic = t.Topic
 		if t.TopicID == topicID {
@@ -292,6 +313,7 @@ func (b *broker) append(c *conn, client, topic string, id [16]byte, part *kmsg.P
 	}
 	b.w.log.mu.Lock()
 	code, offset = p.append(part.Records)
+	p.tried = append(p.tried, part.Records)
 	b.w.log.mu.Unlock()
 	b.w.tracef("broker %d: %s: partition %d: %s: code %d offset %d", b.id, c.name, p.index, describeBatch(part.Records), code, offset)
 	return code, offset
@@ -333,7 +355,7 @@ func (b *broker) start(forgetful bool) {
 	}
 }
 
-// listOffsets returns the start of the log, which is always 0.
+// listOffsets returns the end of the log or, for any time, its start, which is always 0.
 func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, t := range req.Topics {
@@ -342,6 +364,9 @@ func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 		for _, asked := range t.Partitions {
 			part := kmsg.NewListOffsetsResponseTopicPartition()
 			part.Partition, part.Offset, part.ErrorCode = asked.Partition, 0, b.leads(t.Topic, asked.Partition)
+			if part.ErrorCode == 0 && asked.Timestamp == -1 {
+				part.Offset = int64(len(b.w.log.partitions[asked.Partition].log))
+			}
 			topic.Partitions = append(topic.Partitions, part)
 		}
 		r.Topics = append(r.Topics, topic)
@@ -359,9 +384,11 @@ func (b *broker) fetch(req *kmsg.FetchRequest) kmsg.Response {
 			part := kmsg.NewFetchResponseTopicPartition()
 			part.Partition, part.ErrorCode = asked.Partition, b.leads(t.Topic, asked.Partition)
 			if part.ErrorCode == 0 {
-				for _, batch := range b.w.log.partitions[asked.Partition].batches {
+				p := b.w.log.partitions[asked.Partition]
+				part.HighWatermark, part.LastStableOffset = int64(len(p.log)), int64(len(p.log))
+				for _, batch := range p.batches {
 					if h, _ := wire.PeekBatch(batch); h.BaseOffset+int64(h.LastOffsetDelta) >= asked.FetchOffset {
-						part.RecordBatches = batch
+						part.RecordBatches = b.w.bug.fetched(p, batch)
 						break
 					}
 				}

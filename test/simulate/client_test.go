@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +21,8 @@ type client struct {
 	plan   clientPlan
 	name   string
 	parts  []*clientPart
+	site   *site
+	moved  bool // it has used several sites
 	pid    int64
 	asking bool // a request for metadata or a producer id is unanswered
 	stale  bool // the client needs new metadata
@@ -37,6 +38,7 @@ type client struct {
 type clientPart struct {
 	index    int32
 	batches  []*clientBatch
+	records  int           // in all its batches
 	ready    time.Duration // when the application has the next batch
 	disorder bool          // the proxy can't know in which order the client sent its batches
 }
@@ -63,7 +65,7 @@ const (
 )
 
 func newClient(w *world, plan clientPlan) *client {
-	c := &client{w: w, plan: plan, name: fmt.Sprintf("c%d", plan.id), pid: -1, stale: true, links: make(map[string]*link), next: firstRequest(plan.id)}
+	c := &client{w: w, plan: plan, name: fmt.Sprintf("c%d", plan.id), site: w.sites[plan.site], pid: -1, stale: true, links: make(map[string]*link), next: firstRequest(plan.id)}
 	for _, index := range plan.partitions {
 		p := &clientPart{index: index}
 		first := int32(0)
@@ -73,8 +75,9 @@ func newClient(w *world, plan clientPlan) *client {
 		for i := range plan.batches {
 			b := &clientBatch{c: c, part: p, place: i, first: first, offset: -1}
 			for k := range 1 + int(w.hash("records", c.name, int(index), i)%uint64(plan.records)) {
-				b.values = append(b.values, plan.value(index, i, k))
+				b.values = append(b.values, c.record(b, k))
 			}
+			p.records += len(b.values)
 			if !plan.short {
 				first = int32((uint32(first) + uint32(len(b.values))) & (1<<31 - 1))
 			}
@@ -126,7 +129,8 @@ func (c *client) ask() {
 		return
 	}
 	if c.boot == nil {
-		if c.boot = c.dial(bootstrapAddr); c.boot == nil {
+		if c.boot = c.dial(c.site.bootstrap()); c.boot == nil {
+			c.roam()
 			c.pause()
 			return
 		}
@@ -142,6 +146,22 @@ func (c *client) ask() {
 		return
 	}
 	c.boot.ask(kmsg.NewPtrInitProducerIDRequest(), 4, nil)
+}
+
+// roam may choose another site for the client's next connections, as a load balancer does. Requests
+// on the old connections stay in flight.
+func (c *client) roam() {
+	next := c.w.sites[c.w.hash("roam", c.name, c.pumps)%uint64(len(c.w.sites))]
+	if !c.plan.roams || next == c.site {
+		return
+	}
+	c.w.tracef("%s goes to site %d", c.name, next.number)
+	c.site, c.moved, c.stale = next, true, true
+	if l := c.boot; l != nil {
+		l.dead = true
+		c.w.net.hangUp(l.conn, false)
+		c.boot, c.asking = nil, false
+	}
 }
 
 func (c *client) dial(addr string) *link {
@@ -252,6 +272,9 @@ func (c *client) finish() bool {
 	}
 	c.boot, c.asking, c.stale, c.pid = nil, false, true, -1
 	clear(c.links)
+	if c.left > 0 {
+		c.roam()
+	}
 	c.pumpLater(time.Duration(c.w.hash("next", c.name, c.pumps) % uint64(20*time.Millisecond)))
 	return true
 }
@@ -284,10 +307,8 @@ func (c *client) inFlightOf(p *clientPart) (n int) {
 func (c *client) encode(b *clientBatch) []byte {
 	var records []byte
 	for i, v := range b.values {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: []byte(v)}
-		if key, value, keyed := strings.Cut(v, "="); keyed {
-			r.Key, r.Value = []byte(key), []byte(value)
-		}
+		r := recordOf(v)
+		r.OffsetDelta = int32(i)
 		r.Length = int32(len(r.AppendTo(nil)) - 1)
 		records = r.AppendTo(records)
 	}

@@ -33,7 +33,30 @@
 //   - late: every request is answered, or its connection is closed, in limited time, and after the
 //     last fault the clients can finish their work.
 //
-// The control runs the same plans without deduplication: the producers send no producer id, and
-// stamping is off. It must find duplicates, but no lost records. The checks must also find bugs
-// that are planted in the proxy (planted_test.go).
+// # Keys
+//
+// Each seed has two more plans, in which the topic has idempotency keys (keyplan_test.go). In one the
+// keys are in memory, with or without STATE_DIR. In the other, up to three Oncegates share a store,
+// which can be slow, cut off, down or emptied (store_test.go). The applications repeat keys of other
+// producers, sessions and partitions. All records with one key are one message, and the referee counts
+// messages (ledger_test.go):
+//
+//   - lost, early: when a message is acknowledged, it is in the log.
+//   - twice: it is there once, unless the keys were lost or the store was down and
+//     IDEMPOTENCY_STORE_DOWN is forward.
+//   - astray: it is in a partition to which it was sent.
+//   - order: a client gets no success for a batch while an earlier one is missing, and the records
+//     whose keys only it has are stored in its order.
+//   - offset, answers, refused, late: as above.
+//
+// The simulation has no logins, transactions or emulation, and no cluster or Sentinels for the store.
+// Its brokers never delete or lose a record, and no key outlives its window.
+//
+// # Checks of the checks
+//
+// The control runs the same plans without deduplication: the producers send no producer id, stamping
+// is off, and the topic has no rule. It must find duplicates, but no lost records. The checks must also
+// find bugs that are planted in the proxy (planted_test.go, keybugs_test.go).
+//
+// TestDigests shows that a change leaves the traces of all seeds as they were (determinism_test.go).
 package simulate

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -11,19 +12,42 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
 
-const (
-	gateName      = "oncegate" // client id of the proxy's own requests
-	bootstrapAddr = "127.0.0.1:9092"
-	brokerBase    = 9093
-)
+const gateName = "oncegate" // client id of the proxy's own requests
+
+// site is a place where the proxy runs, with ports and a STATE_DIR of its own.
+type site struct {
+	number     int
+	gate       *gate // the latest start
+	restarting bool
+}
+
+// port returns the site's bootstrap port. The brokers' ports follow it.
+func (s *site) port() int { return 9092 + 1000*s.number }
+
+func (s *site) bootstrap() string { return fmt.Sprintf("127.0.0.1:%d", s.port()) }
+
+// listenerOf returns the address at which the site listens for a broker's clients.
+func (s *site) listenerOf(b *broker) string {
+	return fmt.Sprintf("127.0.0.1:%d", s.port()+1+int(b.id))
+}
+
+// left returns the folder with the STATE_DIR that the site's previous process has left.
+func (w *world) left(s *site) string { return filepath.Join(w.dir, fmt.Sprint("left", s.number)) }
+
+// siteOf returns the site whose proxy has the connection.
+func (w *world) siteOf(c *conn) *site { return w.gates[c.gate].site }
 
 // gate is one start of the proxy.
 type gate struct {
 	number  int
+	site    *site
 	proxy   *proxy.Proxy
 	stop    context.CancelFunc
 	journal *journal.Journal
@@ -33,9 +57,11 @@ type gate struct {
 }
 
 // startGate starts the proxy in the same way as cmd/oncegate.
-func (w *world) startGate() {
-	g := &gate{number: len(w.gates), ran: make(chan struct{}), ended: make(chan struct{})}
+func (w *world) startGate(s *site) {
+	again := s.gate != nil
+	g := &gate{number: len(w.gates), site: s, ran: make(chan struct{}), ended: make(chan struct{})}
 	w.gates = append(w.gates, g)
+	s.gate, s.restarting = g, false
 	log := w.proxyLog()
 	jitter := w.jitter(g.number)
 	up := upstream.Config{
@@ -49,13 +75,16 @@ func (w *world) startGate() {
 	cluster := upstream.NewCluster(up, dialer)
 	cfg := proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers,
-		Listen: bootstrapAddr, BrokerBase: brokerBase, BrokerCount: 16,
+		Listen: s.bootstrap(), BrokerBase: s.port() + 1, BrokerCount: 16,
 		MaxFrame: 1 << 20, MemoryBudget: 1 << 20, FrameTimeout: 5 * time.Second, GiveUp: w.plan.giveUp,
 		Idle: w.plan.idle, RaiseAcks: true, Stamp: w.dedup, InDoubtTTL: 5 * time.Minute, CacheBytes: 64 << 10, Log: log, Jitter: jitter,
 		Network: func(addr string) (net.Listener, error) { return w.net.listen(g.number, addr) },
 	}
 	if w.plan.journal && w.dedup {
-		w.openJournal(g, &cfg, log)
+		w.openJournal(g, again, &cfg, log)
+	}
+	if w.ledger != nil && w.dedup {
+		cfg.Keys = w.keyConfig(g, again, log)
 	}
 	p, err := proxy.Start(cfg)
 	if err != nil {
@@ -70,12 +99,12 @@ func (w *world) startGate() {
 	}()
 }
 
-func (w *world) openJournal(g *gate, cfg *proxy.Config, log *zap.Logger) {
+func (w *world) openJournal(g *gate, again bool, cfg *proxy.Config, log *zap.Logger) {
 	g.dir = filepath.Join(w.dir, strconv.Itoa(g.number))
-	if g.number > 0 {
+	if again {
 		// Use the journal as it was when the previous process was killed. In this simulation,
 		// that process still writes to its own journal until its goroutines have ended.
-		if err := os.CopyFS(g.dir, os.DirFS(filepath.Join(w.dir, "left"))); err != nil {
+		if err := os.CopyFS(g.dir, os.DirFS(w.left(g.site))); err != nil {
 			w.violate("copying the previous journal: %v", err)
 		}
 	}
@@ -86,7 +115,35 @@ func (w *world) openJournal(g *gate, cfg *proxy.Config, log *zap.Logger) {
 	cfg.Journal = g.journal
 }
 
-func (w *world) gate() *gate { return w.gates[len(w.gates)-1] }
+// keyConfig returns a gate's settings for keys. again says that its site had a process before.
+func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
+	p := w.plan.keys
+	cfg := keyed.Config{
+		Rules:  []keyed.Rule{{Topics: topicName, By: p.by}},
+		Window: time.Hour, Bytes: 256 << 10, Rebuild: p.rebuild, Forward: p.forward,
+	}
+	if p.by == records.ByHeader {
+		cfg.Rules[0].Header = idHeader
+	}
+	if g.dir != "" {
+		cfg.Journal = journal.Config{Dir: filepath.Join(g.dir, "keys"), Log: log}
+	}
+	w.bug.configure(g, &cfg)
+	switch {
+	case w.store != nil:
+		var err error
+		cfg.Store, err = keystore.Open(keystore.Config{
+			Addresses: []string{storeAddr}, Window: cfg.Window, Bytes: cfg.Bytes, Log: log, Pause: 20*time.Millisecond + offBeat,
+			Network: func(ctx context.Context, _ string) (net.Conn, error) { return w.store.dial(ctx, g) },
+		})
+		if err != nil {
+			w.violate("opening the shared store: %v", err)
+		}
+	case again && !w.plan.journal:
+		w.keysLost()
+	}
+	return cfg
+}
 
 // kill simulates kill -9: whatever the proxy's goroutines still do has no effect.
 func (w *world) kill(g *gate) {
@@ -102,7 +159,7 @@ func (w *world) leaveJournal(g *gate) {
 	if g.journal == nil {
 		return
 	}
-	left := filepath.Join(w.dir, "left")
+	left := w.left(g.site)
 	os.RemoveAll(left)
 	if err := os.CopyFS(left, os.DirFS(g.dir)); err != nil {
 		w.violate("copying the journal: %v", err)
@@ -159,7 +216,8 @@ func (n *network) kill(g *gate) {
 		c.mu.Lock()
 		linger := c.linger
 		c.mu.Unlock()
-		stray := c.dialer && (linger < 0 || n.world.chance(50, "kill", c.name))
+		_, toClient := c.peer.(*link)
+		stray := !toClient && (linger < 0 || n.world.chance(50, "kill", c.name))
 		n.reset(c, stray)
 	}
 }

@@ -118,6 +118,7 @@ func (l *link) ended(*conn) {
 		}
 	}
 	c.stale = true
+	c.roam()
 	c.pause()
 	c.finish()
 }

@@ -42,6 +42,7 @@ type partition struct {
 	leaderEpoch int32
 	log         []string // the contents of the records, by offset
 	batches     [][]byte // with their base offsets
+	tried       [][]byte // all batches that its leader was asked to append
 	producers   map[int64]*producer
 	order       []int64 // the keys of producers, oldest first
 	waiting     []*waiting
@@ -160,8 +161,7 @@ func (p *partition) move(to int32) {
 	p.waiting = nil
 }
 
-// values returns the contents of the records in a valid, uncompressed batch: "value" or, if there is
-// a key, "key=value".
+// values returns the contents of the records in a valid, uncompressed batch.
 func values(b []byte, count int) (all []string) {
 	raw := b[wire.BatchHeaderLen:]
 	for range count {
@@ -170,11 +170,7 @@ func values(b []byte, count int) (all []string) {
 		if n <= 0 || r.ReadFrom(raw[:n+int(length)]) != nil {
 			panic("a record of a model client can't be decoded")
 		}
-		content := string(r.Value)
-		if r.Key != nil {
-			content = string(r.Key) + "=" + content
-		}
-		all = append(all, content)
+		all = append(all, contentOf(&r))
 		raw = raw[n+int(length):]
 	}
 	return all

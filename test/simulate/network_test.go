@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"syscall"
@@ -136,7 +137,7 @@ func (l *listener) Close() error {
 	return nil
 }
 
-func (l *listener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(l.addr)) }
 
 // changed notes that the proxy has written to c or closed it.
 func (n *network) changed(c *conn) {
@@ -223,6 +224,9 @@ func (n *network) whose(c *conn, frame []byte) string {
 	c.of = who
 	if h.Key == 0 && who == gateName {
 		who += " resolving " + anyProducer(describeFrame(&h, frame))
+	}
+	if len(n.world.sites) > 1 {
+		who += fmt.Sprint("@", n.world.siteOf(c).number)
 	}
 	return c.addr + "/" + who
 }

@@ -16,9 +16,9 @@ import (
 var results page
 
 type page struct {
-	seeds   tally
+	seeds   [keyPlaces]tally
 	took    time.Duration
-	control tally
+	control [keyPlaces]tally
 	planted []plantedFind
 }
 
@@ -30,7 +30,7 @@ type plantedFind struct {
 }
 
 func (p *page) write(dir string) error {
-	if p.seeds.runs == 0 || p.control.runs == 0 || len(p.planted) != int(bugs)-1 {
+	if slices.Contains(p.seeds[:], tally{}) || slices.Contains(p.control[:], tally{}) || len(p.planted) != int(bugs)-1 {
 		return errors.New("-results: run TestSeeds, TestControl and TestPlantedBugsAreFound together")
 	}
 	return os.WriteFile(filepath.Join(dir, "simulate.md"), []byte(p.String()), 0o644)
@@ -39,7 +39,7 @@ func (p *page) write(dir string) error {
 func (p *page) String() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	s, c := &p.seeds, &p.control
+	s, c := &p.seeds[noKeys], &p.control[noKeys]
 	line("# Simulation: the whole proxy under seeded faults\n")
 	line("Written by `make simulate` (seeds %d to %d) in %v on one CPU, with Oncegate %s, %s, %s.\n", *firstFlag, *firstFlag+uint64(s.runs)-1, p.took.Round(time.Second), revision(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
 	line("The whole proxy, with its journal, runs between model clients and model brokers, with an in-memory network and simulated time. The seed determines the clients, the network and the faults ([test/simulate](../../test/simulate)). The workloads contain many repetitions, since these are hard to tell from retries: equal records, also from several producers with the same client id, equal or missing timestamps, a new process for each message, clients that close or reset the connection before the answer, acks=0.\n")
@@ -71,22 +71,51 @@ func (p *page) String() string {
 	line("## Faults\n")
 	line("| fault | through Oncegate | control |")
 	line("|---|---|---|")
-	for a, name := range actionNames {
+	for a, name := range actionNames[:cutStore] {
 		line("| %s | %d | %d |", name, s.struck[a], c.struck[a])
 	}
+	p.keys(line)
 	line("\n## Planted bugs\n")
-	line("These runs show that the checks find bugs. The proxy's requests and answers are changed so that it seems to have a bug. Each bug must be found within 200 seeds. The plan that found it is then reduced as long as it still fails; without the bug it must not fail.\n")
-	line("| bug | found by seed | violation | clients, batches and faults in the plan | in the reduced plan |")
-	line("|---|---|---|---|---|")
+	line("These runs show that the checks find bugs. The proxy's requests, answers or settings are changed so that it seems to have a bug. Each bug must be found within 200 seeds. The plan that found it is then reduced as long as it still fails; without the bug it must not fail.\n")
+	line("| bug | keys | found by seed | violation | clients, batches and faults in the plan | in the reduced plan |")
+	line("|---|---|---|---|---|---|")
 	for _, f := range p.planted {
-		line("| %s | %d | %s | %v | %v |", bugNames[f.bug], f.plan.seed, f.found, f.plan.size(), f.shrunk.size())
+		line("| %s | %s | %d | %s | %v | %v |", f.bug, placeNames[f.plan.keys.place], f.plan.seed, f.found, f.plan.size(), f.shrunk.size())
 	}
 	line("\n## How to repeat a failing seed\n")
 	f := p.planted[slices.IndexFunc(p.planted, func(f plantedFind) bool { return f.bug == retryIsNew })]
 	line("This command runs a seed and prints its trace. If the seed fails, it also prints a reduced plan. Here it has one of the planted bugs:\n")
-	line("    %s\n", again(f.plan.seed, options{bug: f.bug}))
+	line("    %s\n", again(f.plan, options{bug: f.bug}))
 	line("The plan of this seed:\n\n```\n%v```\n\nThe reduced plan:\n\n```\n%v```\n\nIt ends with `%s`.", f.plan, f.shrunk, f.found)
 	return b.String()
+}
+
+// keys writes the section about topics with keys.
+func (p *page) keys(line func(format string, args ...any)) {
+	line("\n## Idempotency keys\n")
+	line("In these plans the topic has a [rule](../keys.md). The applications repeat keys of other producers, sessions and partitions. With a shared store, up to three Oncegates run at the same time, and clients move between them. In every run, each of these must be true:\n")
+	line("- When a client gets a success, a record with each of its keys is in the log.")
+	line("- The log has each key once, and in a partition to which it was sent.")
+	line("- An offset is right, or it is −1.")
+	line("- An idempotent producer gets no success for a batch while an earlier one is missing.\n")
+	line("| | keys in memory | its control | a shared store | its control |")
+	line("|---|---|---|---|---|")
+	row := func(what string, of func(*tally) int) {
+		line("| %s | %d | %d | %d | %d |", what, of(&p.seeds[inMemory]), of(&p.control[inMemory]), of(&p.seeds[inStore]), of(&p.control[inStore]))
+	}
+	row("seeds", func(t *tally) int { return t.runs })
+	row("records", func(t *tally) int { return t.records })
+	row("keys", func(t *tally) int { return t.keys })
+	row("records that repeat a key", func(t *tally) int { return t.repeats })
+	row("retries of batches by clients", func(t *tally) int { return t.retries })
+	row("**seeds with a broken invariant**", func(t *tally) int { return t.broken })
+	row("**lost messages**", func(t *tally) int { return t.lost })
+	row("**duplicates, except those that the promise allows**", func(t *tally) int { return t.duplicates - t.allowed })
+	row("duplicates that the promise allows (3)", func(t *tally) int { return t.allowed })
+	for a, name := range actionNames {
+		row("fault: "+name, func(t *tally) int { return t.struck[a] })
+	}
+	line("\nThe controls have no rule, no store, no producer ids and no stamping. (3) The keys were lost with the store, or with an Oncegate without `STATE_DIR`. Or the store was down, and `IDEMPOTENCY_STORE_DOWN` is `forward`. Or the record has neither a key nor a producer id.")
 }
 
 // size returns the numbers of clients, batches and faults of a plan.

@@ -15,6 +15,7 @@ type plan struct {
 	giveUp     time.Duration
 	idle       time.Duration
 	journal    bool
+	keys       keysPlan
 	clients    []clientPlan
 	faults     []fault
 }
@@ -39,15 +40,21 @@ type clientPlan struct {
 	records    int           // in each batch, at most
 	timeout    time.Duration // for an answer; 0: none
 	think      time.Duration // between batches, at most
+
+	// Only for a topic with keys:
+	ids     ids
+	keyless int  // percentage of the records that have no key
+	site    int  // where it connects first
+	roams   bool // may go to another site when it has lost a connection
 }
 
 // content is the kind of records that a client sends.
 type content int
 
 const (
-	unique content = iota
-	equal          // all records are equal, also to those of other clients
-	keyed          // the client has a few keys, whose values change between on and off
+	unique  content = iota
+	equal           // all records are equal, also to those of other clients
+	toggled         // the client has a few keys, whose values change between on and off
 )
 
 // times is the kind of timestamps that a client sends.
@@ -57,13 +64,14 @@ const (
 	rising times = iota
 	level        // always the same
 	missing
+	current // the time at which the run began
 )
 
 func (c clientPlan) value(partition int32, batch, record int) string {
 	switch c.content {
 	case equal:
 		return "same"
-	case keyed:
+	case toggled:
 		return fmt.Sprintf("c%d.%d=%s", c.id, record, [...]string{"on", "off"}[batch%2])
 	}
 	return fmt.Sprintf("c%d.%d.%d.%d", c.id, partition, batch, record)
@@ -74,6 +82,9 @@ func (c clientPlan) time(b *clientBatch) int64 {
 		return -1
 	}
 	at := int64(1_000_000)
+	if c.times == current {
+		at = b.c.w.started.UnixMilli()
+	}
 	if c.times == rising {
 		at += int64(1000 * b.place)
 	}
@@ -100,10 +111,16 @@ const (
 	appended                // the broker has appended its batches
 	answered                // the broker has answered
 	answering               // the proxy has answered
+	claiming                // the shared store gets claims, or news of their keys
+	claimed                 // the shared store has carried them out
 	moments
 )
 
-var momentNames = [moments]string{"a client has sent", "the proxy has forwarded", "a broker begins", "a broker has appended", "a broker has answered", "the proxy has answered"}
+var momentNames = [moments]string{
+	"a client has sent Produce request", "the proxy has forwarded Produce request", "a broker begins Produce request",
+	"a broker has appended Produce request", "a broker has answered Produce request", "the proxy has answered Produce request",
+	"the store gets pipeline", "the store has run pipeline",
+}
 
 type action int
 
@@ -121,6 +138,10 @@ const (
 	moveLeader
 	killProxy
 	drainProxy
+	cutStore
+	stallStore
+	restartStore
+	emptyStore
 	actions
 )
 
@@ -129,6 +150,7 @@ var actionNames = [actions]string{
 	"the connection to the broker is reset, but sent data arrive", "the connection to the broker becomes silent", "a delay",
 	"the broker refuses the request", "the broker returns an error after it has appended the batch", "the broker stops and starts again", "another broker becomes leader",
 	"the proxy is killed and started again", "the proxy is shut down and started again",
+	"a connection to the store is reset", "the store stands still", "the store stops and starts again", "the store stops and starts again without its keys",
 }
 
 // fault strikes at the nth occurrence of a moment.
@@ -142,11 +164,13 @@ type fault struct {
 }
 
 func (f fault) String() string {
-	s := fmt.Sprintf("when %s Produce request %d: %s", momentNames[f.moment], f.nth, actionNames[f.action])
+	s := fmt.Sprintf("when %s %d: %s", momentNames[f.moment], f.nth, actionNames[f.action])
 	switch f.action {
 	case slow:
 		s += fmt.Sprintf(" of %v", f.time)
-	case restartBroker, killProxy, drainProxy:
+	case stallStore:
+		s += fmt.Sprintf(" for %v", f.time)
+	case restartBroker, killProxy, drainProxy, restartStore, emptyStore:
 		s += fmt.Sprintf(" after %v", f.time)
 	case refuse, failAfter:
 		s += fmt.Sprintf(", code %d", f.code)
@@ -171,7 +195,7 @@ func draw(seed uint64) plan {
 	for i := range 1 + r.IntN(4) {
 		c := clientPlan{
 			id: i, idempotent: r.IntN(5) < 2, version: pick(r, int16(3), 7, 9, 11, 13),
-			content: pick(r, unique, unique, equal, equal, keyed), times: pick(r, rising, level, missing),
+			content: pick(r, unique, unique, equal, equal, toggled), times: pick(r, rising, level, missing),
 			shared: r.IntN(2) == 0, short: r.IntN(4) == 0, hasty: r.IntN(4) == 0, resets: r.IntN(3) == 0,
 			batches: 2 + r.IntN(8), records: 1 + r.IntN(3), timeout: pick(r, 0, time.Second, 4*time.Second, 30*time.Second),
 			think: pick(r, 0, 5*time.Millisecond, 50*time.Millisecond, 2*time.Second), wide: r.IntN(3) == 0,
@@ -189,7 +213,7 @@ func draw(seed uint64) plan {
 		if c.noAcks && r.IntN(2) == 0 {
 			c.think = 0 // it sends everything at once and closes
 		}
-		if c.short || c.content == keyed {
+		if c.short || c.content == toggled {
 			c.inFlight = 1
 		}
 		for part := range p.partitions {
@@ -206,32 +230,40 @@ func draw(seed uint64) plan {
 	for _, c := range p.clients {
 		requests += c.batches * len(c.partitions)
 	}
+	for range r.IntN(9) {
+		p.faults = append(p.faults, drawFault(r, weights, requests))
+	}
+	return p
+}
+
+// drawFault returns a fault that strikes a Produce request. The clients send at least so many
+// requests.
+func drawFault(r *rand.Rand, weights [actions]int, requests int) fault {
 	total := 0
 	for _, weight := range weights {
 		total += weight
 	}
-	for range r.IntN(9) {
-		f := fault{moment: moment(r.IntN(int(moments))), nth: 1 + r.IntN(requests+requests/3)}
-		n := r.IntN(total)
-		for n >= weights[f.action] {
-			n -= weights[f.action]
-			f.action++
-		}
-		switch f.action {
-		case slow:
-			f.time = pick(r, 20*time.Millisecond, 300*time.Millisecond, 1500*time.Millisecond, 3*time.Second)
-		case refuse:
-			f.moment, f.code = taken, pick(r, int16(codeNotLeader), codeNotEnoughReplicas, codeTimedOut)
-		case failAfter:
-			f.moment, f.code = appended, pick(r, int16(codeTimedOut), codeNotEnoughAfter, codeNotLeader)
-		case restartBroker:
-			f.time, f.forget = pick(r, 50*time.Millisecond, 500*time.Millisecond, 3*time.Second, 8*time.Second), r.IntN(2) == 0
-		case killProxy, drainProxy:
-			f.time = pick(r, time.Millisecond, 200*time.Millisecond, 2*time.Second)
-		}
-		p.faults = append(p.faults, f)
+	f := fault{moment: moment(r.IntN(int(answering) + 1)), nth: 1 + r.IntN(requests+requests/3)}
+	n := r.IntN(total)
+	for n >= weights[f.action] {
+		n -= weights[f.action]
+		f.action++
 	}
-	return p
+	switch f.action {
+	case slow:
+		f.time = pick(r, 20*time.Millisecond, 300*time.Millisecond, 1500*time.Millisecond, 3*time.Second)
+	case refuse:
+		f.moment, f.code = taken, pick(r, int16(codeNotLeader), codeNotEnoughReplicas, codeTimedOut)
+	case failAfter:
+		f.moment, f.code = appended, pick(r, int16(codeTimedOut), codeNotEnoughAfter, codeNotLeader)
+	case restartBroker:
+		f.time, f.forget = pick(r, 50*time.Millisecond, 500*time.Millisecond, 3*time.Second, 8*time.Second), r.IntN(2) == 0
+	case killProxy, drainProxy:
+		f.time = pick(r, time.Millisecond, 200*time.Millisecond, 2*time.Second)
+	case stallStore, restartStore, emptyStore:
+		f.time = pick(r, 30*time.Millisecond, 500*time.Millisecond, 2500*time.Millisecond, 6*time.Second)
+	}
+	return f
 }
 
 func pick[T any](r *rand.Rand, among ...T) T { return among[r.IntN(len(among))] }
@@ -243,7 +275,7 @@ func (c clientPlan) String() string {
 	}
 	s := fmt.Sprintf("client %d, client id %s, %s: Produce v%d, %d in flight, %d batches of up to %d records for each of the partitions %v, %s values, %s timestamps, timeout %v, up to %v between batches",
 		c.id, c.clientID(), kind, c.version, c.inFlight, c.batches, c.records, c.partitions,
-		[...]string{"unique", "equal", "keyed"}[c.content], [...]string{"rising", "equal", "no"}[c.times], c.timeout, c.think)
+		[...]string{"unique", "equal", "toggled"}[c.content], [...]string{"rising", "equal", "no", "current"}[c.times], c.timeout, c.think)
 	for _, more := range []struct {
 		is   bool
 		text string
@@ -255,6 +287,10 @@ func (c clientPlan) String() string {
 		{c.resets, "closes with a reset"},
 		{c.noAcks, "acks=0"},
 		{c.tries > 0, fmt.Sprintf("gives up after %d tries", c.tries)},
+		{c.ids != noIDs, idNames[c.ids]},
+		{c.keyless > 0, fmt.Sprintf("%d%% of its records have no key", c.keyless)},
+		{c.site > 0, fmt.Sprintf("begins at site %d", c.site)},
+		{c.roams, "moves between sites"},
 	} {
 		if more.is {
 			s += ", " + more.text
@@ -266,6 +302,9 @@ func (c clientPlan) String() string {
 func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d brokers, %d partitions, UPSTREAM_GIVE_UP=%v, DEDUP_IDLE=%v, STATE_DIR set: %v\n", p.seed, p.brokers, p.partitions, p.giveUp, p.idle, p.journal)
+	if p.keys.place != noKeys {
+		fmt.Fprintf(&b, "  %v\n", p.keys)
+	}
 	for _, c := range p.clients {
 		fmt.Fprintf(&b, "  %v\n", c)
 	}

@@ -24,41 +24,83 @@ const (
 	offsetIsWrong       // a retry is acknowledged with a wrong offset
 	answersSwapped      // two answers come in the wrong order
 	equalIsRetry        // an equal message with the same client id is treated as a retry
+
+	// On a topic with keys (keybugs_test.go):
+	seenIsStored    // a key counts as stored as soon as it has arrived
+	retryHasNewSlot // a pending key is written again outside its slot
+	slotNotRead     // a broker's success counts, although the slot may hold other records
+	slotMisread     // the records in a slot are not recognised
+	keysNotRestored // a new process begins without the keys
+	keysForgotten   // keys are forgotten within the window
+	pendingIsStored // a key that is pending in the store counts as stored
+	claimExpires    // a pending key is free again after a moment
+	storeNotShared  // the Oncegates don't see each other's keys
+	outageIgnored   // records are written while the store is down
 	bugs
 )
 
-var bugNames = [bugs]string{"none", "acknowledged too early", "doubt is stored", "error is stored", "retry is new", "offset is wrong", "answers swapped", "equal is a retry"}
+// planted says how each bug is found.
+var planted = [bugs]struct {
+	name   string
+	place  keyPlace // of its plans
+	breaks string   // the invariant
+	seed   uint64   // where the search begins: this seed has found it before
+}{
+	noBug:           {name: "none"},
+	storedOnForward: {"acknowledged too early", noKeys, "lost", 1},
+	doubtIsStored:   {"doubt is stored", noKeys, "lost", 1},
+	errorIsStored:   {"error is stored", noKeys, "lost", 1},
+	retryIsNew:      {"retry is new", noKeys, "twice", 1},
+	offsetIsWrong:   {"offset is wrong", noKeys, "offset", 1},
+	answersSwapped:  {"answers swapped", noKeys, "answers", 5},
+	equalIsRetry:    {"equal is a retry", noKeys, "lost", 1},
+	seenIsStored:    {"a seen key is stored", inMemory, "lost", 2},
+	retryHasNewSlot: {"a retry has a new slot", inMemory, "twice", 1},
+	slotNotRead:     {"the slot is not read", inStore, "lost", 18},
+	slotMisread:     {"the slot is misread", inStore, "twice", 3},
+	keysNotRestored: {"keys are not restored", inMemory, "twice", 4},
+	keysForgotten:   {"keys are forgotten early", inMemory, "twice", 1},
+	pendingIsStored: {"a pending key is stored", inStore, "lost", 2},
+	claimExpires:    {"a claim expires", inStore, "twice", 3},
+	storeNotShared:  {"the store is not shared", inStore, "twice", 4},
+	outageIgnored:   {"an outage is ignored", inStore, "twice", 3},
+}
 
-// bugFinds are the invariants that the bugs break.
-var bugFinds = [bugs]string{"", "lost: ", "lost: ", "lost: ", "twice: ", "offset: ", "answers: ", "lost: "}
+func (g bug) String() string { return planted[g].name }
 
 // broke reports whether the run broke an invariant.
 func (w *world) broke(invariant string) bool {
 	return slices.ContainsFunc(w.found, func(s string) bool { return strings.HasPrefix(s, invariant) })
 }
 
-// Each planted bug is found within 200 seeds, and it breaks the expected invariant.
+// Each planted bug is found within 200 seeds, and it breaks the expected invariant. Usually the first
+// seed finds it. With -short, the plan is not reduced.
 func TestPlantedBugsAreFound(t *testing.T) {
 	for g := noBug + 1; g < bugs; g++ {
-		t.Run(bugNames[g], func(t *testing.T) {
+		t.Run(g.String(), func(t *testing.T) {
+			how := planted[g]
 			// A plan that also fails without the bug doesn't count.
 			finds := func(p plan) bool {
-				return simulate(t, p, options{bug: g}).broke(bugFinds[g]) && len(simulate(t, p, options{}).found) == 0
+				return simulate(t, p, options{bug: g}).broke(how.breaks) && len(simulate(t, p, options{}).found) == 0
 			}
-			for seed := uint64(1); seed <= 200; seed++ {
-				p := draw(seed)
+			for i := range uint64(200) {
+				p := how.place.plan(how.seed + i)
 				if !finds(p) {
 					continue
 				}
-				small := shrink(p, finds)
-				w := simulate(t, small, options{bug: g})
-				if !w.broke(bugFinds[g]) {
-					t.Errorf("seed %d: the smallest plan that failed does not fail again:\n%v", seed, small)
+				if testing.Short() {
+					t.Logf("seed %d found it", p.seed)
 					return
 				}
-				found := w.found[slices.IndexFunc(w.found, func(s string) bool { return strings.HasPrefix(s, bugFinds[g]) })]
+				small := shrink(p, finds)
+				w := simulate(t, small, options{bug: g})
+				if !w.broke(how.breaks) {
+					t.Errorf("seed %d: the smallest plan that failed does not fail again:\n%v", p.seed, small)
+					return
+				}
+				found := w.found[slices.IndexFunc(w.found, func(s string) bool { return strings.HasPrefix(s, how.breaks) })]
 				results.planted = append(results.planted, plantedFind{g, p, small, found})
-				t.Logf("seed %d, with %d clients and %d faults, found %q; the smallest plan that finds it:\n%v", seed, len(p.clients), len(p.faults), found, small)
+				t.Logf("seed %d, with %d clients and %d faults, found %q; the smallest plan that finds it:\n%v", p.seed, len(p.clients), len(p.faults), found, small)
 				return
 			}
 			t.Error("200 seeds did not find the bug")
@@ -70,7 +112,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 func (g bug) forward(w *world, c *conn, h *wire.RequestHeader, frame []byte) []byte {
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(h.Version)
-	if g != storedOnForward && g != retryIsNew || req.ReadFrom(frame[h.Len:]) != nil || req.Acks == 0 {
+	if g != storedOnForward && g != retryIsNew && g != retryHasNewSlot || req.ReadFrom(frame[h.Len:]) != nil || req.Acks == 0 {
 		return frame
 	}
 	if g == storedOnForward {
@@ -128,6 +170,8 @@ func (g bug) request(w *world, l *link, a *request) []byte {
 	switch b := a.batches[0]; g {
 	case doubtIsStored:
 		stored = b.tries > 1
+	case seenIsStored:
+		stored = w.sentBefore(b)
 	case equalIsRetry:
 		for _, c := range w.clients {
 			for _, part := range c.parts {

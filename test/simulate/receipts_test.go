@@ -20,6 +20,10 @@ type receipts struct {
 // the proxy must recognize the retry. If no copy is open, the promise allows a duplicate.
 func (w *world) arrived(c *client, a *request) {
 	for _, b := range a.batches {
+		if w.ledger != nil {
+			w.keysArrived(b)
+			continue
+		}
 		if w.outrun(a, b) {
 			continue
 		}
@@ -28,7 +32,7 @@ func (w *world) arrived(c *client, a *request) {
 		open := func(x *request) bool {
 			// A new value of the key closes the copy. And if a later request has a newer timestamp,
 			// its copy is different from this one.
-			ended, unequal := c.plan.content == keyed && b.part.disorder, c.plan.newTimes && x.correlation > a.correlation
+			ended, unequal := c.plan.content == toggled && b.part.disorder, c.plan.newTimes && x.correlation > a.correlation
 			return !ended && !unequal && w.open(x, b, a.on.gate)
 		}
 		if i := slices.IndexFunc(b.came, open); i >= 0 {

@@ -87,7 +87,7 @@ var regressions = []struct {
 		"a value that comes back is a new one",
 		plan{
 			seed: 113, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, journal: true,
-			clients: []clientPlan{{id: 2, version: 9, content: keyed, times: missing, short: true, inFlight: 1, partitions: []int32{0}, batches: 3, records: 1}},
+			clients: []clientPlan{{id: 2, version: 9, content: toggled, times: missing, short: true, inFlight: 1, partitions: []int32{0}, batches: 3, records: 1}},
 		},
 	},
 	{

@@ -13,10 +13,11 @@ import (
 
 var (
 	seedFlag    = flag.Uint64("seed", 0, "the seed that TestSeed runs; it prints the trace")
-	seedsFlag   = flag.Int("seeds", 300, "how many seeds TestSeeds runs; TestControl runs a tenth of them, but at least 100")
-	firstFlag   = flag.Uint64("first", 1, "the first seed of TestSeeds and TestControl")
-	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl; they fail if it is too short for all seeds")
-	bugFlag     = flag.String("bug", "", "the `name` of a planted bug for TestSeed")
+	seedsFlag   = flag.Int("seeds", 0, "how many seeds of each kind TestSeeds and TestDigests run (default 300, with -short 20); TestControl and TestDeterminism run a tenth of them")
+	keysFlag    = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory or shared")
+	firstFlag   = flag.Uint64("first", 1, "the first seed")
+	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl for each kind of plan; they fail if it is too short for all seeds")
+	bugFlag     = flag.String("bug", "none", "the `name` of a planted bug for TestSeed")
 	controlFlag = flag.Bool("control", false, "run TestSeed without deduplication")
 	pageFlag    = flag.String("results", "", "write the results as Markdown to this `folder`")
 )
@@ -36,28 +37,65 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// seeds returns how many seeds of each kind of plan a test runs.
+func seeds() int {
+	switch {
+	case *seedsFlag > 0:
+		return *seedsFlag
+	case testing.Short():
+		return 20
+	}
+	return 300
+}
+
+// tenth returns a tenth of seeds, but at least least, or with -short at least 10.
+func tenth(least int) int {
+	if testing.Short() {
+		least = 10
+	}
+	return max(least, seeds()/10)
+}
+
+// eachPlace runs a subtest for the plans without keys, with keys in memory, and with a shared store.
+func eachPlace(t *testing.T, test func(*testing.T, keyPlace)) {
+	for place := range keyPlaces {
+		t.Run("keys="+placeNames[place], func(t *testing.T) { test(t, place) })
+	}
+}
+
 // In each of many plans, all invariants of the package comment must hold.
 func TestSeeds(t *testing.T) {
-	began := time.Now()
-	sum := many(t, *seedsFlag, options{})
-	results.seeds, results.took = sum, time.Since(began)
-	t.Logf("%d seeds, %d faults, %d batches, %d retries; %d acknowledged records, %d of them lost; duplicates: %d that the promise allows, %d that it forbids; %d batches acknowledged without an offset, %d forgotten by their broker",
-		sum.runs, sum.faults(), sum.batches, sum.retries, sum.acknowledged, sum.lost, sum.allowed, sum.forbidden, sum.withoutOffset, sum.forgotten)
-	if !t.Failed() && sum.faults() < sum.runs {
-		t.Errorf("only %d faults struck in %d runs", sum.faults(), sum.runs)
-	}
+	eachPlace(t, func(t *testing.T, place keyPlace) {
+		began := time.Now()
+		sum := many(t, place, seeds(), options{})
+		results.seeds[place] = sum
+		results.took += time.Since(began)
+		t.Logf("%d seeds, %d faults, %d batches, %d retries, %d keys, %d repeats of them; %d acknowledged records, %d of them lost; duplicates: %d that the promise allows, %d that it forbids; %d batches acknowledged without an offset, %d forgotten by their broker",
+			sum.runs, sum.faults(), sum.batches, sum.retries, sum.keys, sum.repeats, sum.acknowledged, sum.lost, sum.allowed, sum.forbidden, sum.withoutOffset, sum.forgotten)
+		switch {
+		case t.Failed():
+		case sum.faults() < sum.runs:
+			t.Errorf("only %d faults struck in %d runs", sum.faults(), sum.runs)
+		case place != noKeys && sum.repeats == 0:
+			t.Error("no application has repeated a key")
+		case place == inStore && sum.pipelines == 0:
+			t.Error("no claim has travelled through the simulated network, so no fault could strike one")
+		}
+	})
 }
 
 // TestControl runs the same plans without deduplication. There must be duplicates: otherwise the
 // faults would be harmless, and TestSeeds would show nothing. If the checks find a lost record
 // here, they are wrong.
 func TestControl(t *testing.T) {
-	sum := many(t, max(100, *seedsFlag/10), options{control: true})
-	results.control = sum
-	t.Logf("control, without deduplication: %d seeds, %d batches, %d faults: %d duplicates", sum.runs, sum.batches, sum.faults(), sum.duplicates)
-	if sum.duplicates == 0 {
-		t.Error("the faults caused no duplicates, so the test has shown nothing")
-	}
+	eachPlace(t, func(t *testing.T, place keyPlace) {
+		sum := many(t, place, tenth(100), options{control: true})
+		results.control[place] = sum
+		t.Logf("control, without deduplication: %d seeds, %d batches, %d faults, %d repeats of keys: %d duplicates", sum.runs, sum.batches, sum.faults(), sum.repeats, sum.duplicates)
+		if sum.duplicates <= sum.repeats {
+			t.Error("the faults caused no duplicates, so the test has shown nothing")
+		}
+	})
 }
 
 // TestSeed runs one seed and prints its trace. If the seed fails, it also prints the smallest plan
@@ -66,14 +104,22 @@ func TestSeed(t *testing.T) {
 	if *seedFlag == 0 {
 		t.Skip("run it with -seed N")
 	}
-	o := options{control: *controlFlag}
-	if *bugFlag != "" {
-		if o.bug = bug(slices.Index(bugNames[:], *bugFlag)); o.bug < 0 {
-			t.Fatalf("-bug %q is unknown; use one of %q", *bugFlag, bugNames[1:])
-		}
+	place := keyPlace(slices.Index(placeNames[:], *keysFlag))
+	if place < 0 {
+		t.Fatalf("-keys %q is unknown; use one of %q", *keysFlag, placeNames)
 	}
-	o.loud = true
-	w := simulate(t, draw(*seedFlag), o)
+	var names []string
+	for g := range bugs {
+		names = append(names, g.String())
+	}
+	o := options{control: *controlFlag, bug: bug(slices.Index(names, *bugFlag)), loud: true}
+	if o.bug < 0 {
+		t.Fatalf("-bug %q is unknown; use one of %q", *bugFlag, names[1:])
+	}
+	if planted[o.bug].place != noKeys && place == noKeys {
+		t.Fatalf("-bug %q needs -keys %s", o.bug, placeNames[planted[o.bug].place])
+	}
+	w := simulate(t, place.plan(*seedFlag), o)
 	t.Logf("%v\n%s", w.plan, strings.Join(w.trace, "\n"))
 	if len(w.found) > 0 {
 		explain(t, w, o)
@@ -81,7 +127,7 @@ func TestSeed(t *testing.T) {
 }
 
 // many runs n seeds and reports the first three that fail.
-func many(t *testing.T, n int, o options) (sum tally) {
+func many(t *testing.T, place keyPlace, n int, o options) (sum tally) {
 	t.Helper()
 	until := time.Now().Add(*timeFlag)
 	for i := range uint64(n) {
@@ -89,7 +135,7 @@ func many(t *testing.T, n int, o options) (sum tally) {
 			t.Errorf("only %d of %d seeds were run in %v: use fewer seeds, or a longer time with -for", i, n, *timeFlag)
 			break
 		}
-		w := simulate(t, draw(*firstFlag+i), o)
+		w := simulate(t, place.plan(*firstFlag+i), o)
 		sum.add(w.sum)
 		if len(w.found) > 0 {
 			explain(t, w, o)
@@ -107,20 +153,23 @@ func explain(t *testing.T, w *world, o options) {
 	t.Helper()
 	invariant, _, _ := strings.Cut(w.found[0], ":")
 	o.loud = false
-	small := shrink(draw(w.plan.seed), func(p plan) bool { return simulate(t, p, o).broke(invariant) })
+	small := shrink(w.plan.keys.place.plan(w.plan.seed), func(p plan) bool { return simulate(t, p, o).broke(invariant) })
 	o.loud = true
 	least := simulate(t, small, o)
-	t.Errorf("seed %d fails. To repeat it:\n\n  %s\n\nThe smallest plan that still fails:\n%v\n%s\n%s", w.plan.seed, again(w.plan.seed, o), small, strings.Join(least.trace, "\n"), least.report())
+	t.Errorf("seed %d fails: %s\nTo repeat it:\n\n  %s\n\nThe smallest plan that still fails:\n%v\n%s\n%s", w.plan.seed, w.found[0], again(w.plan, o), small, strings.Join(least.trace, "\n"), least.report())
 }
 
-// again returns the command that repeats a run.
-func again(seed uint64, o options) string {
-	s := fmt.Sprintf("go test ./test/simulate -count=1 -v -run TestSeed$ -seed %d", seed)
+// again returns the command that repeats the run of a plan's seed.
+func again(p plan, o options) string {
+	s := fmt.Sprintf("go test ./test/simulate -count=1 -v -run TestSeed$ -seed %d", p.seed)
+	if p.keys.place != noKeys {
+		s += " -keys " + placeNames[p.keys.place]
+	}
 	if o.control {
 		s += " -control"
 	}
 	if o.bug != noBug {
-		s += fmt.Sprintf(" -bug %q", bugNames[o.bug])
+		s += fmt.Sprintf(" -bug %q", o.bug)
 	}
 	return s
 }
@@ -169,6 +218,9 @@ func (p plan) smaller() (all []plan) {
 			func(c *clientPlan) { c.newTimes = false },
 			func(c *clientPlan) { c.tries = 0 },
 			func(c *clientPlan) { c.think = 0 },
+			func(c *clientPlan) { c.keyless = 0 },
+			func(c *clientPlan) { c.roams = false },
+			func(c *clientPlan) { c.site = 0 },
 		} {
 			if q := p.with(i, simpler); q.String() != p.String() {
 				all = append(all, q)
@@ -186,44 +238,4 @@ func (p plan) with(i int, change func(*clientPlan)) plan {
 
 func without[T any](all []T, i int) []T {
 	return append(append([]T(nil), all[:i]...), all[i+1:]...)
-}
-
-// Two runs of the same seed have the same trace. There is one rare exception, so a seed has three
-// tries: on a busy machine the kernel may suspend the process for more than 10 ms, and then Go
-// switches to another goroutine.
-func TestDeterminism(t *testing.T) {
-	const tries = 3
-	for seed := range uint64(max(20, *seedsFlag/10)) {
-		p := draw(*firstFlag + seed)
-		for try := 1; ; try++ {
-			first, second := simulate(t, p, options{loud: true}), simulate(t, p, options{loud: true})
-			if first.digest == second.digest {
-				break
-			}
-			difference := difference(first.trace, second.trace)
-			if t.Logf("seed %d has different traces, try %d: %s", p.seed, try, difference); try == tries {
-				t.Errorf("seed %d has different traces in each of %d tries", p.seed, tries)
-				break
-			}
-		}
-	}
-}
-
-// difference returns the first lines in which two traces differ. It ignores the proxy's log.
-func difference(a, b []string) string {
-	pure := func(lines []string) (out []string) {
-		for _, l := range lines {
-			if len(l) < 16 || l[12:18] != "      " {
-				out = append(out, l)
-			}
-		}
-		return out
-	}
-	a, b = pure(a), pure(b)
-	for i := range min(len(a), len(b)) {
-		if anyProducer(a[i]) != anyProducer(b[i]) {
-			return fmt.Sprintf("line %d:\n%s\n%s", i, a[i], b[i])
-		}
-	}
-	return fmt.Sprintf("they have %d and %d lines", len(a), len(b))
 }

@@ -2,14 +2,13 @@ package simulate
 
 import (
 	"context"
-	"fmt"
 	"time"
 )
 
 // where says which connection, broker and client a moment concerns.
 type where struct {
 	conn   *conn
-	broker *broker // nil if conn is a client's connection
+	broker *broker // nil if conn is a client's connection, or one to the store
 	client string
 }
 
@@ -84,7 +83,11 @@ func (w *world) do(f fault, at where, s *strike) {
 			}
 		}
 	case killProxy, drainProxy:
-		w.restartProxy(f)
+		w.restartProxy(w.siteOf(at.conn), f)
+	case cutStore, stallStore, restartStore, emptyStore:
+		if w.store != nil {
+			w.store.strike(f, at.conn)
+		}
 	}
 }
 
@@ -92,15 +95,15 @@ func (w *world) do(f fault, at where, s *strike) {
 const keepAlive = 30 * time.Second
 
 // restartProxy ends the proxy and starts it again after a while.
-func (w *world) restartProxy(f fault) {
-	g := w.gate()
-	if w.ending == g {
-		return // it is already being restarted
+func (w *world) restartProxy(s *site, f fault) {
+	if s.restarting {
+		return
 	}
-	w.ending = g
+	g := s.gate
+	s.restarting = true
 	if f.action == killProxy {
 		w.kill(g)
-		w.after(f.time, w.startGate)
+		w.after(f.time, func() { w.startGate(s) })
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -113,17 +116,12 @@ func (w *world) restartProxy(f fault) {
 		select {
 		case <-g.ended:
 			w.leaveJournal(g)
-			w.startGate()
+			w.startGate(s)
 		default:
 			w.after(f.time, again)
 		}
 	}
 	w.after(f.time, again)
-}
-
-// listenerOf returns the address at which the proxy listens for a broker's clients.
-func (w *world) listenerOf(b *broker) string {
-	return fmt.Sprintf("127.0.0.1:%d", brokerBase+b.id)
 }
 
 func (w *world) brokerAt(addr string) *broker {
@@ -144,7 +142,7 @@ func (w *world) clientConn(at where) *conn {
 		if c.name != at.client {
 			continue
 		}
-		if l := c.links[w.listenerOf(at.broker)]; l != nil {
+		if l := c.links[w.siteOf(at.conn).listenerOf(at.broker)]; l != nil {
 			return l.conn
 		}
 	}
@@ -160,7 +158,7 @@ func (w *world) upstreamConn(at where) *conn {
 	defer w.net.mu.Unlock()
 	for i := len(w.net.all) - 1; i >= 0; i-- {
 		c := w.net.all[i]
-		if b, ok := c.peer.(*broker); ok && !c.cut && c.of == at.client && w.listenerOf(b) == at.conn.addr {
+		if b, ok := c.peer.(*broker); ok && !c.cut && c.of == at.client && w.siteOf(c).listenerOf(b) == at.conn.addr {
 			return c
 		}
 	}
@@ -173,7 +171,7 @@ func (w *world) nearBroker(at where) *broker {
 		return at.broker
 	}
 	for _, b := range w.brokers {
-		if w.listenerOf(b) == at.conn.addr {
+		if w.siteOf(at.conn).listenerOf(b) == at.conn.addr {
 			return b
 		}
 	}

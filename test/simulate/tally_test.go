@@ -16,6 +16,9 @@ type tally struct {
 	allowed       int // duplicates that the promise allows
 	withoutOffset int // batches that were acknowledged without an offset
 	forgotten     int // retried batches that their broker no longer knew
+	keys          int // that reached the proxy
+	repeats       int // records of the applications whose key another record had before
+	pipelines     int // with claims or news, that the shared store got
 }
 
 func (t *tally) batch(b *clientBatch) {
@@ -48,6 +51,9 @@ func (t *tally) add(o tally) {
 	t.allowed += o.allowed
 	t.withoutOffset += o.withoutOffset
 	t.forgotten += o.forgotten
+	t.keys += o.keys
+	t.repeats += o.repeats
+	t.pipelines += o.pipelines
 }
 
 func (t *tally) faults() (all int) {

@@ -20,6 +20,12 @@ func (w *world) acknowledged(b *clientBatch) {
 	p := w.log.partitions[b.part.index]
 	if b.offset < 0 {
 		w.sum.withoutOffset++
+	}
+	if w.ledger != nil {
+		w.keysAcknowledged(b)
+		return
+	}
+	if b.offset < 0 {
 		if !slices.Contains(p.log, b.values[0]) {
 			w.violate("early: %s is acknowledged, but not in the log yet", b)
 		}
@@ -63,6 +69,18 @@ func (w *world) verify() {
 	for _, f := range w.struck {
 		w.sum.struck[f.action]++
 	}
+	if w.ledger != nil {
+		w.verifyKeys()
+	} else {
+		w.verifyRecords()
+	}
+	if len(w.found) > 0 {
+		w.sum.broken = 1
+	}
+}
+
+// verifyRecords checks the log of a topic without keys.
+func (w *world) verifyRecords() {
 	for _, p := range w.log.partitions {
 		w.count(p)
 	}
@@ -73,9 +91,6 @@ func (w *world) verify() {
 				w.order(part)
 			}
 		}
-	}
-	if len(w.found) > 0 {
-		w.sum.broken = 1
 	}
 }
 

@@ -31,10 +31,12 @@ type world struct {
 	unique  map[string]*clientBatch   // by the values of their records; only batches with unique values
 	claimed map[position]*clientBatch // the batch that was acknowledged with a record of the log
 	lossy   time.Duration             // when the first fault struck, apart from closeClient; 0: none yet
-	gates   []*gate
+	sites   []*site
+	gates   []*gate // of all sites, in the order of their starts
+	store   *store  // nil unless the sites share their keys
+	ledger  ledger  // nil unless the topic has keys
 	dir     string
-	over    bool  // the clients stop
-	ending  *gate // the gate that is being restarted, or was
+	over    bool // the clients stop
 
 	started time.Time
 	events  events // future events, by time
@@ -57,7 +59,7 @@ type world struct {
 
 // options select how a plan is run.
 type options struct {
-	control bool // no producer ids, no stamping
+	control bool // no producer ids, no stamping, no rule for keys
 	bug     bug
 	loud    bool // keep the trace
 }
@@ -78,6 +80,13 @@ func simulate(t *testing.T, p plan, o options) (w *world) {
 	}
 	defer os.RemoveAll(dir)
 	w.dir = dir
+	if p.keys.place != noKeys {
+		w.ledger = make(ledger)
+	}
+	if p.keys.place == inStore && w.dedup {
+		w.store = newStore(t, w)
+		defer w.store.close()
+	}
 	defer func() {
 		if problem := recover(); problem != nil { // synctest panics if goroutines of the proxy are left
 			w.violate("the proxy does not end: %v", problem)
@@ -106,13 +115,20 @@ func (w *world) run() {
 			of: &w.log, index: int32(i), leader: int32(i % w.plan.brokers), producers: make(map[int64]*producer),
 		})
 	}
-	w.startGate()
+	for i := range max(1, w.plan.keys.sites) {
+		s := &site{number: i}
+		w.sites = append(w.sites, s)
+		if i > 0 { // the order of timers that expire at the same moment is not determined
+			w.until(w.now()+137*time.Microsecond, func() bool { return false })
+		}
+		w.startGate(s)
+	}
 	for _, plan := range w.plan.clients {
 		c := newClient(w, plan)
 		w.clients = append(w.clients, c)
 		for _, part := range c.parts {
 			for _, b := range part.batches {
-				if plan.content == unique {
+				if plan.content == unique && w.ledger == nil {
 					for _, v := range b.values {
 						w.unique[v] = b
 					}
@@ -130,15 +146,20 @@ func (w *world) run() {
 	end := w.now() + 15*time.Second
 	w.until(end, func() bool { return len(w.found) > 0 && w.bug == noBug })
 	w.over = true
-	w.until(w.now()+time.Minute, func() bool { return w.ending != w.gate() }) // if the proxy is being restarted, wait
+	w.until(w.now()+time.Minute, func() bool { return !slices.ContainsFunc(w.sites, func(s *site) bool { return s.restarting }) })
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	go w.shutDown(ctx, w.gate())
+	for _, s := range w.sites {
+		go w.shutDown(ctx, s.gate)
+	}
 	w.until(w.now()+2*time.Minute, w.allFinished)
 	cancel()
 	if !w.allFinished() {
 		w.violate("the proxy does not end")
 	}
 	w.verify()
+	if w.store != nil {
+		time.Sleep(5 * time.Second) // go-redis sleeps between its tries to connect, and only then sees that it is closed
+	}
 }
 
 // clientsDone reports whether all batches are acknowledged or given up.
@@ -182,6 +203,9 @@ func (w *world) until(end time.Duration, done func() bool) {
 func (w *world) settle() {
 	for {
 		synctest.Wait()
+		if w.store != nil {
+			w.store.collect()
+		}
 		select {
 		case <-w.net.activity:
 			w.net.collect()

@@ -1,0 +1,121 @@
+package simulate
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	writeFlag   = flag.String("write-digests", "", "TestDigests writes the digests of the seeds' traces to this `file`")
+	compareFlag = flag.String("compare-digests", "", "TestDigests runs the seeds in this `file`, and fails if a trace has another digest")
+)
+
+// tries is how often a seed is run before its traces count as different. On a busy machine the kernel
+// may suspend the process for more than 10 ms, and then Go switches to another goroutine.
+const tries = 3
+
+// Two runs of the same seed have the same trace.
+func TestDeterminism(t *testing.T) {
+	eachPlace(t, func(t *testing.T, place keyPlace) {
+		for seed := range uint64(tenth(20)) {
+			steadyDigest(t, place.plan(*firstFlag+seed))
+		}
+	})
+}
+
+// steadyDigest returns the digest of a plan's trace, once two runs in a row have the same.
+func steadyDigest(t *testing.T, p plan) uint64 {
+	t.Helper()
+	for try := 1; try <= tries; try++ {
+		first, second := simulate(t, p, options{loud: true}), simulate(t, p, options{loud: true})
+		if first.digest == second.digest {
+			return first.digest
+		}
+		t.Logf("seed %d has different traces, try %d: %s", p.seed, try, difference(first.trace, second.trace))
+	}
+	t.Errorf("seed %d has different traces in each of %d tries", p.seed, tries)
+	return 0
+}
+
+// digestLine is the form of a line in a file of digests: the kind of plan, the seed and the digest.
+const digestLine = "%s %d %016x\n"
+
+// TestDigests shows that a change leaves the proxy's behaviour as it is. Write the digests before the
+// change, and compare them after it:
+//
+//	go test ./test/simulate -run TestDigests -seeds 1000 -write-digests $PWD/digests.txt
+//	go test ./test/simulate -run TestDigests -compare-digests $PWD/digests.txt
+func TestDigests(t *testing.T) {
+	switch {
+	case *writeFlag != "" && *compareFlag != "":
+		t.Fatal("use either -write-digests or -compare-digests")
+	case *writeFlag != "":
+		var file []byte
+		for place := range keyPlaces {
+			for i := range uint64(seeds()) {
+				p := place.plan(*firstFlag + i)
+				file = fmt.Appendf(file, digestLine, placeNames[place], p.seed, steadyDigest(t, p))
+			}
+		}
+		if err := os.WriteFile(*writeFlag, file, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	case *compareFlag != "":
+		compareDigests(t, *compareFlag)
+	default:
+		t.Skip("run it with -write-digests FILE or -compare-digests FILE")
+	}
+}
+
+func compareDigests(t *testing.T, name string) {
+	file, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines, different := 0, 0
+	for line := range strings.Lines(string(file)) {
+		lines++
+		var kind string
+		var seed, digest uint64
+		_, err := fmt.Sscanf(line, digestLine, &kind, &seed, &digest)
+		place := keyPlace(slices.Index(placeNames[:], kind))
+		if err != nil || place < 0 {
+			t.Fatalf("%s:%d: %q is no line of -write-digests", name, lines, line)
+		}
+		p, same := place.plan(seed), false
+		for try := 0; try < tries && !same; try++ {
+			same = simulate(t, p, options{loud: true}).digest == digest
+		}
+		if !same {
+			different++
+			t.Errorf("the trace has changed; compare it before and after the change: %s", again(p, options{}))
+		}
+	}
+	if lines == 0 {
+		t.Errorf("%s has no digests", name)
+	}
+	t.Logf("%d of %d traces have changed", different, lines)
+}
+
+// difference returns the first lines in which two traces differ. It ignores the proxy's log.
+func difference(a, b []string) string {
+	pure := func(lines []string) (out []string) {
+		for _, l := range lines {
+			if len(l) < 16 || l[12:18] != "      " {
+				out = append(out, l)
+			}
+		}
+		return out
+	}
+	a, b = pure(a), pure(b)
+	for i := range min(len(a), len(b)) {
+		if anyProducer(a[i]) != anyProducer(b[i]) {
+			return fmt.Sprintf("line %d:\n%s\n%s", i, a[i], b[i])
+		}
+	}
+	return fmt.Sprintf("they have %d and %d lines", len(a), len(b))
+}

@@ -1,0 +1,93 @@
+package simulate
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// The bugs for topics with keys are planted in the proxy's settings, in what it reads from the log,
+// and in what it says to the store. None of them depends on a line of its source.
+
+// configure may change a gate's settings for keys.
+func (g bug) configure(at *gate, cfg *keyed.Config) {
+	switch g {
+	case keysNotRestored:
+		if at.dir != "" {
+			os.RemoveAll(cfg.Journal.Dir)
+		}
+		cfg.Rebuild = false
+	case keysForgotten:
+		cfg.Bytes = 200
+	case outageIgnored:
+		cfg.Forward = true
+	}
+}
+
+// fetched may change a batch that the proxy reads from a partition.
+func (g bug) fetched(p *partition, batch []byte) []byte {
+	h, _ := wire.PeekBatch(batch)
+	switch g {
+	case slotNotRead: // the slot seems to hold what was written to it last
+		for _, tried := range slices.Backward(p.tried) {
+			if t, _ := wire.PeekBatch(tried); t.ProducerID == h.ProducerID && t.BaseSequence == h.BaseSequence {
+				return append(binary.BigEndian.AppendUint64(nil, uint64(h.BaseOffset)), tried[8:]...)
+			}
+		}
+	case slotMisread: // none of its records is recognised
+		batch = slices.Clone(batch)
+		for _, first := range "kjo" {
+			for _, second := range "0123456789c" {
+				copy(batch[wire.BatchHeaderLen:], bytes.ReplaceAll(batch[wire.BatchHeaderLen:], []byte{byte(first), byte(second)}, []byte{'x', byte(second)}))
+			}
+		}
+		wire.SealBatch(batch)
+	}
+	return batch
+}
+
+// command may change a command on its way to the store.
+func (g bug) command(c *storeConn, command []string) []string {
+	command = slices.Clone(command)
+	switch {
+	case g == storeNotShared:
+		for i, word := range command {
+			if len(word) > len(storePrefix) && word[:len(storePrefix)] == storePrefix {
+				command[i] = fmt.Sprint(word, c.site)
+			}
+		}
+	case g == claimExpires && isClaim(command):
+		command[slices.Index(command, "px")+1] = fmt.Sprint((10 * time.Millisecond).Milliseconds())
+	}
+	return command
+}
+
+// storePrefix begins the names of all keys in the store.
+const storePrefix = "oncegate:"
+
+// result may change the store's answer to a command.
+func (g bug) result(command []string, answer []byte) []byte {
+	_, value, _ := bytes.Cut(answer, []byte("\r\n"))
+	if g != pendingIsStored || !isClaim(command) || !bytes.HasPrefix(value, []byte("P")) {
+		return answer
+	}
+	// The key is stored in the slot's partition, at offset −1 (see internal/keystore/value.go).
+	stored := slices.Concat([]byte("S"), value[1:5], bytes.Repeat([]byte{0xff}, 8), []byte{0, 0})
+	return fmt.Appendf(nil, "$%d\r\n%s\r\n", len(stored), stored)
+}
+
+// sentBefore reports whether other requests have brought all messages of a batch to a proxy.
+func (w *world) sentBefore(b *clientBatch) bool {
+	for i := range b.values {
+		if w.entryOf(b, i).arrivals == 0 {
+			return false
+		}
+	}
+	return true
+}

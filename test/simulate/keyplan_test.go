@@ -1,0 +1,146 @@
+package simulate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// keysPlan says how the topic's records are stored by their keys.
+type keysPlan struct {
+	place   keyPlace
+	by      records.By
+	sites   int  // Oncegates that run at the same time; more than one only with a shared store
+	rebuild bool // IDEMPOTENCY_REBUILD=on
+	forward bool // IDEMPOTENCY_STORE_DOWN=forward
+}
+
+// keyPlace is where the keys are kept. Each place has its own plans.
+type keyPlace int
+
+const (
+	noKeys keyPlace = iota
+	inMemory
+	inStore
+	keyPlaces
+)
+
+var placeNames = [keyPlaces]string{"none", "memory", "shared"}
+
+// ids says where an application takes the keys of its records from.
+type ids int
+
+const (
+	noIDs    ids = iota // the topic has no keys
+	ownIDs              // each record has a new one
+	drawnIDs            // from a few that all applications use at about the same time, in any order
+	jobIDs              // from a list that other applications send, too: in the same order, but in other batches
+)
+
+var idNames = [...]string{"", "keys of its own", "keys that others draw, too", "the keys of a job that others run, too"}
+
+// keyWeights are the relative frequencies of the actions on a topic with keys.
+var keyWeights = [keyPlaces][actions]int{
+	inMemory: {6, 6, 2, 8, 10, 2, 10, 8, 8, 4, 5, 10, 3},
+	inStore:  {6, 6, 2, 8, 10, 2, 12, 8, 8, 4, 5, 12, 3, cutStore: 12, stallStore: 8, restartStore: 6, emptyStore: 3},
+}
+
+// plan returns the plan of a seed. With keys, it has the brokers and the kinds of clients of the
+// plan without keys.
+func (place keyPlace) plan(seed uint64) plan {
+	p := draw(seed)
+	if place == noKeys {
+		return p
+	}
+	r := rand.New(rand.NewPCG(seed, uint64(place)))
+	p.keys = keysPlan{place: place, by: pick(r, records.ByHeader, records.ByHeader, records.ByKey, records.ByContent), sites: 1}
+	if place == inStore {
+		p.keys.sites, p.keys.forward = pick(r, 1, 2, 2, 3), r.IntN(8) == 0
+	} else {
+		p.journal, p.keys.rebuild = r.IntN(3) > 0, r.IntN(3) == 0
+	}
+	requests, common := 0, pick(r, drawnIDs, jobIDs)
+	for i := range p.clients {
+		c := &p.clients[i]
+		c.ids, c.keyless = pick(r, ownIDs, common, common, common), pick(r, 0, 0, 0, 0, 30, 100)
+		c.records, c.site, c.roams = 1+r.IntN(4), r.IntN(p.keys.sites), p.keys.sites > 1 && r.IntN(2) == 0
+		c.think = pick(r, 0, 5*time.Millisecond, 50*time.Millisecond, c.think)
+		c.noAcks = false
+		if c.content == toggled {
+			c.content = unique
+		}
+		if p.keys.rebuild || r.IntN(4) > 0 { // keys are rebuilt only from records within the window
+			c.times = current
+		}
+		requests += c.batches * len(c.partitions)
+	}
+	p.faults = nil
+	for range r.IntN(9) {
+		// Batches whose keys are known reach no broker.
+		f := drawFault(r, keyWeights[place], 1+requests/2)
+		aboutStore := f.action >= cutStore || place == inStore && slices.Contains([]action{slow, killProxy, drainProxy}, f.action)
+		if f.action == cutStore || aboutStore && r.IntN(2) == 0 {
+			f.moment = pick(r, claiming, claimed)
+		}
+		p.faults = append(p.faults, f)
+	}
+	return p
+}
+
+// record returns the content of a batch's record i. It is called for all records of a partition in
+// their order.
+func (c *client) record(b *clientBatch, i int) string {
+	value := c.plan.value(b.part.index, b.place, i)
+	draw := func(what string, n int) int {
+		return int(c.w.hash(what, c.name, int(b.part.index), b.place, i) % uint64(n))
+	}
+	if c.plan.ids == noIDs || draw("keyless", 100) < c.plan.keyless {
+		return value
+	}
+	var id string
+	switch c.plan.ids {
+	case ownIDs:
+		id = "o" + b.recordName(i)
+	case drawnIDs:
+		id = fmt.Sprint("k", 2*b.place+draw("id", 6))
+	case jobIDs: // some applications choose another partition than others
+		id = fmt.Sprintf("j%d.%d", (int(b.part.index)+c.plan.id/2)%c.w.plan.partitions, b.part.records+i)
+	}
+	switch c.w.plan.keys.by {
+	case records.ByHeader:
+		return id + "#" + value
+	case records.ByKey:
+		return id + "=" + [...]string{"a", "a", "a", "b"}[draw("value", 4)] // another value is another message
+	}
+	return id
+}
+
+// recordName returns a name for record i that no other record has.
+func (b *clientBatch) recordName(i int) string {
+	return fmt.Sprintf("%s.%d.%d.%d", b.c.name, b.part.index, b.place, i)
+}
+
+// keyOf returns what makes a record unique, as docs/keys.md defines it. has is false if the record
+// has no key.
+func (p keysPlan) keyOf(content string) (key string, has bool) {
+	switch p.by {
+	case records.ByHeader:
+		key, _, has = strings.Cut(content, "#")
+		return key, has
+	case records.ByKey:
+		return content, strings.Contains(content, "=")
+	}
+	return content, true
+}
+
+func (p keysPlan) String() string {
+	s := "keys by " + map[records.By]string{records.ByHeader: "header", records.ByKey: "record key", records.ByContent: "content"}[p.by]
+	if p.place == inMemory {
+		return fmt.Sprintf("%s in memory, IDEMPOTENCY_REBUILD: %v", s, p.rebuild)
+	}
+	return fmt.Sprintf("%s in a store that %d sites share, IDEMPOTENCY_STORE_DOWN=forward: %v", s, p.sites, p.forward)
+}

@@ -1,0 +1,221 @@
+package simulate
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// ledger is the referee's book for a topic with keys. It has an entry for each message. All records
+// with the same key are one message, whoever sends them to whatever partition. A record without a key
+// is a message of its own. The referee looks only at the clients and at the log.
+type ledger map[string]*entry
+
+type entry struct {
+	account    string // see accountOf
+	keyless    bool
+	records    int // of the applications
+	arrivals   int // how often it has reached a proxy
+	successes  int
+	excused    int     // further copies that the promise allows, if it has arrived often enough
+	partitions []int32 // to which it was sent
+}
+
+// accountOf returns the name under which the copies of a record are counted. Equal records without a
+// key can't be told apart in the log, so they share an account for each partition.
+func (w *world) accountOf(partition int32, content string) string {
+	if key, has := w.plan.keys.keyOf(content); has {
+		return "key " + key
+	}
+	return fmt.Sprintf("%s in partition %d", content, partition)
+}
+
+// entryOf returns the entry for record i of a batch.
+func (w *world) entryOf(b *clientBatch, i int) *entry {
+	account := w.accountOf(b.part.index, b.values[i])
+	name := account
+	_, has := w.plan.keys.keyOf(b.values[i])
+	if !has {
+		name = b.recordName(i)
+	}
+	if w.ledger[name] == nil {
+		w.ledger[name] = &entry{account: account, keyless: !has}
+	}
+	return w.ledger[name]
+}
+
+// copies counts the records of the log, by account.
+func (w *world) copies() map[string]int {
+	all := make(map[string]int)
+	for _, p := range w.log.partitions {
+		for _, content := range p.log {
+			all[w.accountOf(p.index, content)]++
+		}
+	}
+	return all
+}
+
+// keysArrived notes that a batch has reached a proxy.
+func (w *world) keysArrived(b *clientBatch) {
+	unchecked := w.plan.keys.forward && w.store != nil && w.now() < w.store.troubled
+	for i := range b.values {
+		e := w.entryOf(b, i)
+		e.arrivals++
+		e.partitions = append(e.partitions, b.part.index)
+		if b.reached == 0 {
+			e.records++
+		}
+		// Nothing tells the retry of a record without a key or a producer id from a new record.
+		if unchecked || e.keyless && !b.c.plan.idempotent {
+			e.excused++
+		}
+	}
+	b.reached = w.now()
+}
+
+// keysLost notes that the keys are gone: the store has started empty, or a process without STATE_DIR.
+// Each message that came before may be stored once more, unless its key is rebuilt from the log.
+func (w *world) keysLost() {
+	copies := w.copies()
+	for _, e := range w.ledger {
+		if rebuilt := w.plan.keys.rebuild && !e.keyless && copies[e.account] > 0; !rebuilt {
+			e.excused++
+		}
+	}
+}
+
+// keysUnchecked notes that requests which have arrived may be forwarded without a look at their keys.
+func (w *world) keysUnchecked() {
+	for _, e := range w.ledger {
+		e.excused += e.arrivals
+	}
+}
+
+// keysAcknowledged checks a success when the client gets it.
+func (w *world) keysAcknowledged(b *clientBatch) {
+	copies := w.copies()
+	for i, content := range b.values {
+		e := w.entryOf(b, i)
+		e.successes++
+		if copies[e.account] == 0 {
+			w.violate("early: %s is acknowledged, but %s is not in the log", b, content)
+			return
+		}
+	}
+	if b.offset >= 0 {
+		w.checkOffset(b)
+	}
+	if !w.keepsOrder(b.part) {
+		return
+	}
+	// Some clients take a success as one for all earlier batches, too.
+	for _, earlier := range b.part.batches[:b.place] {
+		for i, content := range earlier.values {
+			if earlier.state != gaveUp && copies[w.entryOf(earlier, i).account] == 0 {
+				w.violate("order: %s is acknowledged, but %s of an earlier batch is not in the log", b, content)
+				return
+			}
+		}
+	}
+}
+
+// checkOffset checks that the log has a batch's messages at the offset that the client got.
+func (w *world) checkOffset(b *clientBatch) {
+	p := w.log.partitions[b.part.index]
+	there := p.log[min(int(b.offset), len(p.log)):min(int(b.offset)+len(b.values), len(p.log))]
+	accounts := func(contents []string) (all []string) {
+		for _, content := range contents {
+			all = append(all, w.accountOf(p.index, content))
+		}
+		return all
+	}
+	if !slices.Equal(accounts(there), accounts(b.values)) {
+		w.violate("offset: %q were acknowledged at offset %d of partition %d, but there the log has %q", b.values, b.offset, p.index, there)
+	}
+}
+
+// keepsOrder reports whether the promise says that a client's batches are stored in their order.
+func (w *world) keepsOrder(part *clientPart) bool {
+	c := part.batches[0].c
+	if c.plan.inFlight == 1 {
+		return !c.plan.noAcks
+	}
+	return w.dedup && c.plan.idempotent && !c.moved && w.log.partitions[part.index].leaderEpoch == 0
+}
+
+// verifyKeys checks the log of a topic with keys. It counts each account both ways: a message that was
+// acknowledged needs a copy, and a copy needs a message.
+func (w *world) verifyKeys() {
+	type sums struct {
+		owed, meant, allowed int
+		partitions           []int32
+	}
+	accounts, copies := make(map[string]sums), w.copies()
+	for name := range copies {
+		accounts[name] = sums{}
+	}
+	for _, e := range w.ledger {
+		a := accounts[e.account]
+		a.owed += min(1, e.successes)
+		a.meant += min(1, e.arrivals)
+		a.allowed += min(e.excused, max(0, e.arrivals-1))
+		a.partitions = append(a.partitions, e.partitions...)
+		accounts[e.account] = a
+		if !e.keyless && e.records > 0 {
+			w.sum.keys++
+			w.sum.repeats += e.records - 1
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(accounts)) {
+		a, n := accounts[name], copies[name]
+		more := max(0, n-a.meant)
+		w.sum.duplicates += more
+		switch {
+		case n < a.owed:
+			w.sum.lost += a.owed - n
+			w.violate("lost: %s was acknowledged for %d messages, but the log has only %d copies", name, a.owed, n)
+		case !w.dedup:
+		case more > a.allowed:
+			w.sum.forbidden += more - a.allowed
+			w.violate("twice: %s must be stored %d times, and the promise allows %d duplicates, but the log has %d copies", name, a.meant, a.allowed, n)
+		default:
+			w.sum.allowed += more
+		}
+	}
+	for _, p := range w.log.partitions {
+		for _, content := range p.log {
+			if !slices.Contains(accounts[w.accountOf(p.index, content)].partitions, p.index) {
+				w.violate("astray: %s is in partition %d, but nobody sent it there", content, p.index)
+			}
+		}
+	}
+	for _, c := range w.clients {
+		for _, part := range c.parts {
+			for _, b := range part.batches {
+				w.sum.batch(b)
+			}
+			if c.plan.ids == ownIDs && w.keepsOrder(part) {
+				w.keyOrder(part)
+			}
+		}
+	}
+	w.sum.pipelines = w.counted[claimed]
+}
+
+// keyOrder checks that the log has a client's records in their order. Nobody else has their keys.
+// Records without a key don't count, since an error can change their place.
+func (w *world) keyOrder(part *clientPart) {
+	log, last := w.log.partitions[part.index].log, -1
+	for _, b := range part.batches {
+		for i, content := range b.values {
+			first := slices.Index(log, content)
+			if e := w.entryOf(b, i); first < 0 || b.state == gaveUp || e.keyless || e.records > 1 {
+				continue
+			}
+			if first < last {
+				w.violate("order: in the log of partition %d, %s is in front of a record that was sent earlier", part.index, content)
+			}
+			last = max(last, first)
+		}
+	}
+}

@@ -1,0 +1,287 @@
+package simulate
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/proto"
+	"github.com/alicebob/miniredis/v2/server"
+)
+
+const storeAddr = "store:6379"
+
+// store is the shared store of keys. The proxy talks to it through the real internal/keystore and
+// go-redis. miniredis runs the commands and the Lua scripts. It is called directly, so that the
+// simulation decides when a command runs.
+type store struct {
+	w *world
+
+	mu      sync.Mutex // protects what the proxy's goroutines use
+	data    *miniredis.Miniredis
+	aged    time.Duration // up to when keys have expired
+	starts  int
+	down    bool
+	stalled time.Duration // until when no command runs
+	written []*pipeline   // since the last call of collect
+
+	// Only the simulation's goroutine uses these:
+	sent     map[int]int   // number of pipelines, by gate
+	troubled time.Duration // until when an Oncegate may take the store to be down
+}
+
+// storeConn is a connection from the proxy to the store.
+type storeConn struct {
+	*conn
+	store   *store
+	site    int
+	session *server.Peer
+	answers bytes.Buffer // of session
+}
+
+// pipeline is the commands that the proxy has written at once.
+type pipeline struct {
+	on       *storeConn
+	commands [][]string
+}
+
+// newStore must be called outside the bubble, since miniredis waits on a real socket. Nobody
+// connects to it.
+func newStore(t *testing.T, w *world) *store {
+	data, err := miniredis.Run()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &store{w: w, data: data, sent: make(map[int]int)}
+}
+
+func (s *store) close() {
+	s.data.Close()
+	// go-redis keeps timers in a sync.Pool, and the next bubble must not get them. Two collections
+	// empty a pool.
+	runtime.GC()
+	runtime.GC()
+}
+
+// offBeat is added to the waits of the store's client. These are whole seconds, like the beat of the
+// proxy's tickers, and the order of timers that expire at the same moment is not determined.
+const offBeat = 7 * time.Microsecond
+
+func (s *store) dial(ctx context.Context, g *gate) (net.Conn, error) {
+	time.Sleep(offBeat)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	n := s.w.net
+	n.mu.Lock()
+	killed := n.killed[g.number]
+	n.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if killed || s.down {
+		return nil, refused(storeAddr)
+	}
+	c := &storeConn{conn: n.newConn(g.number, storeAddr), store: s, site: g.site.number}
+	c.peer, c.session = c, server.NewPeer(bufio.NewWriter(&c.answers))
+	return c, nil
+}
+
+// SetReadDeadline lets a read end after its context, not at the same moment.
+func (c *storeConn) SetReadDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(offBeat)
+	}
+	return c.conn.SetReadDeadline(t)
+}
+
+func (*storeConn) frame(*conn, []byte) {}
+func (*storeConn) ended(*conn)         {}
+
+// Write takes a pipeline. Claims and news travel through the simulated network. Other commands run
+// at once, for the reason given at answerNow: the proxy sends some of them while it holds a mutex.
+func (c *storeConn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	closed, broken := c.closed, c.broken
+	c.mu.Unlock()
+	switch {
+	case closed:
+		return 0, net.ErrClosed
+	case broken:
+		return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
+	}
+	p := &pipeline{on: c}
+	in := bytes.NewReader(b)
+	for r := bufio.NewReader(in); in.Len()+r.Buffered() > 0; {
+		raw, err := proto.Read(r)
+		command, _ := proto.ReadStrings(raw)
+		if err != nil || len(command) == 0 {
+			panic(fmt.Sprintf("the store gets a part of a command: %q", b))
+		}
+		p.commands = append(p.commands, command)
+	}
+	s := c.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if claims, news := p.count(); claims+news > 0 || s.w.now() < s.stalled {
+		s.written = append(s.written, p)
+		c.net.poke()
+	} else {
+		c.arrive(s.run(c, p.commands))
+	}
+	return len(b), nil
+}
+
+// isClaim reports whether a command sets a key and asks what it held.
+func isClaim(command []string) bool { return command[0] == "set" && slices.Contains(command, "get") }
+
+// count returns how many claims and scripts a pipeline has.
+func (p *pipeline) count() (claims, news int) {
+	for _, command := range p.commands {
+		if isClaim(command) {
+			claims++
+		} else if strings.HasPrefix(command[0], "eval") {
+			news++
+		}
+	}
+	return claims, news
+}
+
+// run runs commands and returns their answers; mu is held.
+func (s *store) run(c *storeConn, commands [][]string) []byte {
+	now := s.w.now()
+	s.data.FastForward(now - s.aged)
+	s.aged = now
+	var all []byte
+	for _, command := range commands {
+		if command[0] == "info" {
+			c.session.WriteBulk(fmt.Sprintf("run_id:%d\r\nmaxmemory_policy:noeviction\r\n", s.starts))
+		} else {
+			s.data.Server().Dispatch(c.session, s.w.bug.command(c, command))
+		}
+		c.session.Flush()
+		all = append(all, s.w.bug.result(command, c.answers.Bytes())...)
+		c.answers.Reset()
+	}
+	return all
+}
+
+// collect sends the pipelines on their way that the proxy has written. Neither their order nor their
+// delays depend on which connection go-redis has chosen.
+func (s *store) collect() {
+	s.mu.Lock()
+	written := s.written
+	s.written = nil
+	s.mu.Unlock()
+	slices.SortStableFunc(written, func(a, b *pipeline) int {
+		return cmp.Or(cmp.Compare(a.on.gate, b.on.gate), slices.CompareFunc(a.commands, b.commands, slices.Compare))
+	})
+	for _, p := range written {
+		s.sent[p.on.gate]++
+		s.carry(p, fmt.Sprintf("pipeline %d of gate %d", s.sent[p.on.gate], p.on.gate))
+	}
+}
+
+// carry brings a pipeline to the store, and its answers back. The store runs it even if the proxy has
+// stopped waiting for it. It runs one command at a time, so other pipelines can come in between.
+func (s *store) carry(p *pipeline, name string) {
+	w, c := s.w, p.on
+	claims, news := p.count()
+	moment := func(m moment) (delay time.Duration) {
+		if claims+news > 0 {
+			delay = w.moment(m, where{conn: c.conn}).delay
+		}
+		if delay > 0 {
+			s.trouble(delay)
+		}
+		return delay
+	}
+	// step runs some commands as soon as the store moves.
+	var answers []byte
+	var step func(commands [][]string, then func())
+	step = func(commands [][]string, then func()) {
+		if wait := s.stalled - w.now(); wait > 0 {
+			w.after(wait, func() { step(commands, then) })
+			return
+		}
+		if c.gone {
+			return
+		}
+		s.mu.Lock()
+		answers = append(answers, s.run(c, commands)...)
+		s.mu.Unlock()
+		then()
+	}
+	answer := func() {
+		if claims+news > 0 {
+			w.tracef("store: %s: %d claims, %d news", name, claims, news)
+		}
+		w.after(w.latency(name, "answer")+moment(claimed), func() { c.arrive(answers) })
+	}
+	k := int(w.hash(name, "part") % uint64(len(p.commands)))
+	w.after(w.latency(name), func() {
+		step(p.commands[:k], func() {
+			w.after(w.latency(name, "rest")/4+moment(claiming), func() { step(p.commands[k:], answer) })
+		})
+	})
+}
+
+// strike runs a fault. on is the connection whose moment it is.
+func (s *store) strike(f fault, on *conn) {
+	w := s.w
+	s.trouble(f.time)
+	if f.action == cutStore {
+		w.net.reset(on, false)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.action == stallStore {
+		s.stalled = max(s.stalled, w.now()+f.time)
+		return
+	}
+	if s.down {
+		return
+	}
+	s.down = true
+	s.starts++
+	w.net.mu.Lock()
+	all := slices.Clone(w.net.all)
+	w.net.mu.Unlock()
+	for _, c := range all {
+		if c.addr == storeAddr {
+			w.net.reset(c, false)
+		}
+	}
+	if f.action == emptyStore {
+		s.data.FlushAll()
+		w.keysLost()
+	}
+	w.after(f.time, func() {
+		w.tracef("the store is back")
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.down = false
+	})
+}
+
+// noticing is longer than an Oncegate needs to notice that the store is back.
+const noticing = 5 * time.Second
+
+// trouble notes that the store may not answer for some time from now.
+func (s *store) trouble(d time.Duration) {
+	s.troubled = max(s.troubled, s.w.now()+d+noticing)
+	if s.w.plan.keys.forward {
+		s.w.keysUnchecked()
+	}
+}
