@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -24,9 +23,7 @@ import (
 func (d *Dialer) ClusterID(ctx context.Context, conn net.Conn) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
 	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = 4, []kmsg.MetadataRequestTopic{} // Kafka 0.11; an empty list asks for no topic, nil would ask for all
-	resp, err := roundTrip(ctx, conn, d.cfg.ClientID, req)
+	resp, err := roundTrip(ctx, conn, d.cfg.ClientID, aboutNoTopic())
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
 	}
@@ -41,11 +38,7 @@ func (d *Dialer) ClusterID(ctx context.Context, conn net.Conn) (string, error) {
 
 // NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
 func (c *Cluster) NoteLeaders(topic string, t *kmsg.MetadataResponseTopic) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, watched := c.leaders[topic]; watched {
-		c.leaders[topic] = leadersOf(t)
-	}
+	c.watch.setLeaders(topic, leadersOf(t))
 }
 
 func leadersOf(t *kmsg.MetadataResponseTopic) map[int32]int32 {
@@ -82,7 +75,7 @@ var ErrNotCommitted = errors.New("the leader has batches that not all in-sync re
 func IsTemporary(err error) bool {
 	var dial *DialError
 	return errors.As(err, &dial) && (dial.Step == StepResolve || dial.Step == StepConnect) || slices.ContainsFunc([]error{
-		ErrNotCommitted, errSilent, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
+		ErrNotCommitted, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
 		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
 	}, func(one error) bool { return errors.Is(err, one) })
 }
@@ -174,27 +167,22 @@ func (r *logReader) find(ctx context.Context, producerID int64, epoch int16, fir
 	return 0, nil, nil
 }
 
-// leaderAddr asks the brokers for the address of a partition's leader. What the client
-// remembers may be out of date, since the question often comes after a fault.
+// leaderAddr asks the brokers for the address of a partition's leader. The question often comes
+// after a fault, so it goes to another broker each time.
 func (c *Cluster) leaderAddr(topic string, index int32) (string, error) {
-	addr, err := patiently(nextAddress, func() (string, error) {
-		client, err := c.connected()
-		if err != nil {
-			return "", err
+	return c.askLeaderAddr(another, topic, index)
+}
+
+func (c *Cluster) askLeaderAddr(begin whom, topic string, index int32) (addr string, err error) {
+	r, err := askSoon(c, begin, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))
+		if err == nil && len(r.Brokers) == 0 {
+			err = errNoBrokers
 		}
-		// If another partition has no leader, the refresh fails, but the question can still be
-		// answered.
-		if err := client.RefreshMetadata(topic); err != nil && !errors.Is(err, sarama.ErrLeaderNotAvailable) {
-			return "", err
-		}
-		leader, err := client.Leader(topic, index)
-		if err != nil {
-			return "", err
-		}
-		return leader.Addr(), nil
+		return r, err
 	})
-	if errors.Is(err, errSilent) {
-		addr, err = c.leaderAddrAnywhere(topic, index)
+	if err == nil {
+		addr, err = leaderIn(r, index)
 	}
 	if err != nil {
 		return "", fmt.Errorf("can't find out the leader of %s/%d: %w", topic, index, err)
@@ -202,45 +190,20 @@ func (c *Cluster) leaderAddr(topic string, index int32) (string, error) {
 	return addr, nil
 }
 
-func (c *Cluster) leaderAddrAnywhere(topic string, index int32) (string, error) {
-	r, err := c.metadata([]string{topic}, 4)
-	if err != nil {
-		return "", err
+// leaderIn returns the address of a partition's leader from an answer about one topic.
+func leaderIn(r *kmsg.MetadataResponse, index int32) (string, error) {
+	if len(r.Topics) != 1 {
+		return "", sarama.ErrIncompleteResponse
 	}
-	for _, t := range r.Topics {
-		for _, p := range t.Partitions {
-			for _, b := range r.Brokers {
-				if p.Partition == index && p.Leader == b.NodeID {
-					return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
-				}
-			}
+	t := &r.Topics[0]
+	leader, ok := leadersOf(t)[index]
+	if !ok {
+		return "", cmp.Or(sarama.KError(t.ErrorCode), sarama.ErrUnknownTopicOrPartition)
+	}
+	for _, b := range r.Brokers {
+		if b.NodeID == leader {
+			return addrOf(&b), nil
 		}
 	}
 	return "", sarama.ErrLeaderNotAvailable
-}
-
-var errSilent = errors.New("no answer")
-
-// patiently waits for f, but no longer than limit. sarama accepts no context. If the limit is
-// reached, f continues until sarama's own timeouts end it, which add up over the brokers that
-// it tries. Its result is then lost.
-func patiently[T any](limit time.Duration, f func() (T, error)) (T, error) {
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
-	go func() {
-		v, err := f()
-		done <- result{v, err}
-	}()
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-timer.C:
-		var none T
-		return none, fmt.Errorf("%w within %v", errSilent, limit)
-	}
 }

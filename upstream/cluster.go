@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 )
 
@@ -33,16 +32,16 @@ type Cluster struct {
 	life context.Context
 	end  context.CancelFunc
 
-	connecting sync.Mutex  // only one client is created at a time
-	guarded    atomic.Bool // see Guarded
+	started time.Time
+	links   links
+	watch   watchlist
+	guarded atomic.Bool // see Guarded
+	doubted atomic.Bool // Refresh was called since the last refresh
 
 	mu       sync.Mutex
-	closed   bool
-	client   sarama.Client
 	err      error
 	silent   time.Time // since when there is an error
 	brokers  []Broker
-	leaders  map[string]map[int32]int32 // of the watched topics, by topic and partition
 	onChange func([]Broker)
 	onTopic  func(name string, id [16]byte)
 	onDial   func(net.Conn) (forget func())
@@ -64,7 +63,9 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		reach:   newReach(cfg.Log),
 		refresh: make(chan struct{}, 1),
 		ready:   make(chan struct{}),
-		leaders: make(map[string]map[int32]int32),
+		started: time.Now(),
+		links:   links{room: make(map[string]chan struct{})},
+		watch:   watchlist{topics: make(map[string]*watched)},
 	}
 }
 
@@ -87,12 +88,17 @@ func (c *Cluster) OnConnect(f func(net.Conn) (forget func())) { c.onDial = f }
 // there.
 func (c *Cluster) Move(id string) {
 	c.mu.Lock()
-	client := c.client
-	c.id, c.brokers, c.client = id, nil, nil
+	c.id, c.brokers = id, nil
 	c.mu.Unlock()
-	if client != nil {
-		go client.Close() // it waits for connections that are being opened
-	}
+	c.links.trim(0)
+	c.refreshSoon()
+}
+
+// wanted returns the id of the cluster to ask, "" for any.
+func (c *Cluster) wanted() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.id
 }
 
 // Ready returns a channel that is closed once the brokers are known, or once it is clear that
@@ -127,6 +133,12 @@ func (c *Cluster) Brokers() []Broker {
 // Refresh makes c ask for the brokers and topics again soon. Several calls in a short time
 // lead to one refresh.
 func (c *Cluster) Refresh() {
+	c.doubted.Store(true)
+	c.refreshSoon()
+}
+
+// refreshSoon is Refresh without a reason to doubt the broker that has answered last.
+func (c *Cluster) refreshSoon() {
 	select {
 	case c.refresh <- struct{}{}:
 	default:
@@ -140,18 +152,17 @@ const (
 	// soon is how long a refresh is delayed, since many connections notice a broker's death at
 	// the same time.
 	soon = 50 * time.Millisecond
+	// lastGap is the time between refreshes while they are asked for again and again.
+	lastGap = time.Second
 )
 
 // Run keeps the lists of brokers and topics up to date until ctx ends. Then it closes
 // Oncegate's own connections. While no broker answers, it keeps trying all of them. It logs
 // which address failed and why whenever that changes.
 func (c *Cluster) Run(ctx context.Context) {
-	var explaining sync.WaitGroup
-	defer explaining.Wait()
 	defer c.close()
 	defer context.AfterFunc(ctx, c.end)()
-	explaining.Go(c.explainSilence)
-	backoff := firstBackoff
+	backoff, gap, periodic := firstBackoff, soon, false
 	for ctx.Err() == nil {
 		err := c.learn()
 		if ctx.Err() != nil {
@@ -164,15 +175,25 @@ func (c *Cluster) Run(ctx context.Context) {
 			backoff = min(2*backoff, lastBackoff)
 			continue
 		}
+		if periodic {
+			c.links.trim(1)
+		}
 		backoff = firstBackoff
+		learnt := time.Now()
 		// The time is random, so that sidecars that were started together don't always ask
 		// together.
 		timer := time.NewTimer(c.cfg.RefreshInterval*9/10 + c.cfg.Jitter(c.cfg.RefreshInterval/5+1))
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
+			gap, periodic = soon, true
 		case <-c.refresh:
-			sleep(ctx, soon)
+			quiet := time.Since(learnt)
+			if quiet > lastGap {
+				gap = soon
+			}
+			sleep(ctx, max(soon, gap-quiet))
+			gap, periodic = min(2*gap, lastGap), false
 		}
 		timer.Stop()
 		select {
@@ -217,44 +238,21 @@ func (c *Cluster) learn() error {
 	if c.Guarded() {
 		return c.knock()
 	}
-	err := c.learnOnce()
-	if err != nil && c.becomeGuarded() {
+	begin := usual
+	if c.doubted.Swap(false) {
+		begin = another
+	}
+	names := c.watch.due(int64(time.Since(c.started) / c.cfg.RefreshInterval))
+	told, err := askSome(c.life, c, c.wanted(), begin, func(ctx context.Context, l *link) (overview, error) { return l.overview(ctx, names) })
+	if errors.Is(err, errReachable) && c.becomeGuarded() {
 		return nil
 	}
-	if errors.Is(err, errReachable) || errors.Is(err, sarama.ErrClosedClient) {
-		// The client may have used a password that has changed since. Or a question that
-		// reached no broker has closed the client.
-		err = c.learnOnce()
-	}
-	return err
-}
-
-func (c *Cluster) learnOnce() error {
-	client, err := c.connected()
 	if err != nil {
 		return err
 	}
-	names := c.watched()
-	if len(names) == 0 {
-		// For sarama, an empty list means all topics. This topic costs little, and need not
-		// exist.
-		names = []string{"__consumer_offsets"}
-	}
-	// sarama tries every broker it knows of, and then the bootstrap addresses.
-	if err := client.RefreshMetadata(names...); err != nil && !isTopicError(err) {
-		err = c.describe(err)
-		c.drop(client)
-		return err
-	}
-	brokers := make([]Broker, 0, 8)
-	for _, b := range client.Brokers() {
-		brokers = append(brokers, Broker{ID: b.ID(), Addr: b.Addr()})
-	}
-	if err := c.learnTopics(client, names); err != nil {
-		c.cfg.Log.Debug("can't get topic ids", zap.Error(err))
-	}
-	if c.take(brokers) && c.onChange != nil {
-		c.onChange(slices.Clone(brokers))
+	c.learnTopics(told.topics)
+	if c.take(told.brokers) && c.onChange != nil {
+		c.onChange(slices.Clone(told.brokers))
 	}
 	return nil
 }
@@ -284,97 +282,7 @@ func (c *Cluster) addresses() []string {
 	return all
 }
 
-// connected returns the sarama client. It creates a new one if necessary.
-func (c *Cluster) connected() (sarama.Client, error) {
-	if c.Guarded() {
-		return nil, errGuarded
-	}
-	c.connecting.Lock()
-	defer c.connecting.Unlock()
-	c.mu.Lock()
-	client, ended := c.client, c.closed
-	c.mu.Unlock()
-	if ended {
-		return nil, errClosed
-	}
-	if client != nil && !client.Closed() {
-		return client, nil
-	}
-	cfg := c.cfg.sarama()
-	cfg.Net.Proxy.Dialer = saramaDialer{c}
-	if _, err := c.dialer.auth.configure(context.Background(), cfg, true); err != nil {
-		return nil, err
-	}
-	// Without Metadata.Full, NewClient does not connect yet.
-	addresses, err := c.answering()
-	if err != nil {
-		return nil, err
-	}
-	client, err = sarama.NewClient(addresses, cfg)
-	if err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		client.Close()
-		return nil, errClosed
-	}
-	c.client = client
-	return client, nil
-}
-
-// drop closes a client that reached no broker. The next client reads the passwords again,
-// since they may have changed.
-func (c *Cluster) drop(client sarama.Client) {
-	c.mu.Lock()
-	if c.client == client {
-		c.client = nil
-	}
-	c.mu.Unlock()
-	client.Close()
-}
-
 func (c *Cluster) close() {
 	c.end()
-	c.mu.Lock()
-	client := c.client
-	c.closed, c.client = true, nil
-	c.mu.Unlock()
-	if client != nil {
-		client.Close()
-	}
-}
-
-// saramaDialer connects sarama's client in the same way as the data path, including TLS. It
-// leaves SASL to sarama, which logs in again before a session ends.
-type saramaDialer struct{ c *Cluster }
-
-func (s saramaDialer) Dial(_, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(s.c.life, s.c.cfg.DialTimeout)
-	defer cancel()
-	conn, err := s.c.dialer.connect(ctx, addr)
-	if s.c.life.Err() == nil {
-		s.c.reach.connected(addr, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	end := context.AfterFunc(s.c.life, func() { conn.Close() })
-	forget := func() {}
-	if s.c.onDial != nil {
-		forget = s.c.onDial(conn)
-	}
-	return &mortalConn{conn, func() { end(); forget() }}, nil
-}
-
-// mortalConn is a connection that ends with its cluster.
-type mortalConn struct {
-	net.Conn
-	forget func() // called when the connection is closed
-}
-
-func (c *mortalConn) Close() error {
-	c.forget()
-	return c.Conn.Close()
+	c.links.close()
 }

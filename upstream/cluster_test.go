@@ -204,7 +204,7 @@ func TestSilentPortIsExplained(t *testing.T) {
 	}
 	defer silent.Close()
 	cfg, logs := configFor(silent.Addr().String())
-	cfg.DialTimeout = 1500 * time.Millisecond // sarama takes six times as long
+	cfg.DialTimeout = 1500 * time.Millisecond
 	c := run(t, cfg)
 	eventually(t, "the reason", func() bool { return strings.Contains(c.Err().Error(), "does not answer") })
 	if warnings(logs, "a broker can't be reached") != 1 {
@@ -294,10 +294,10 @@ func TestRefreshesAreCoalesced(t *testing.T) {
 	for range 100 {
 		c.Refresh()
 	}
-	time.Sleep(10 * soon)
-	// One for the brokers, and one for the topic's id.
-	if n := n.Load(); n != 2 {
-		t.Errorf("%d requests, want 2", n)
+	eventually(t, "a refresh", func() bool { return n.Load() > 0 })
+	time.Sleep(4 * soon) // for a second one
+	if n := n.Load(); n != 1 {
+		t.Errorf("%d requests, want 1", n)
 	}
 }
 
@@ -401,7 +401,7 @@ func TestHungBrokerIsNotWaitedFor(t *testing.T) {
 
 // A broker's machine is gone, so connecting to it takes long. Questions that Oncegate can
 // answer at once must not wait for that.
-func TestNobodyWaitsForAClientToClose(t *testing.T) {
+func TestNobodyWaitsForADial(t *testing.T) {
 	cfg, _ := configFor(startKafka(t, kfake.NumBrokers(3)).ListenAddrs()...)
 	cfg.DialTimeout = time.Second
 	var gone atomic.Bool
@@ -428,4 +428,10 @@ func TestNobodyWaitsForAClientToClose(t *testing.T) {
 	if took := time.Since(begun); took > 500*time.Millisecond {
 		t.Errorf("it took %v", took)
 	}
+}
+
+// connected asks a question, whatever comes of it.
+func (c *Cluster) connected() (struct{}, error) {
+	c.LeaseProducerID("")
+	return struct{}{}, nil
 }

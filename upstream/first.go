@@ -18,10 +18,20 @@ const nextAddress = 500 * time.Millisecond
 // when the one before fails or is slow. It returns the first connection, and the index of its
 // address.
 func First(ctx context.Context, all []string, from int, reach func(context.Context, string) (net.Conn, error)) (net.Conn, int, error) {
+	conn, n, errs := first(ctx, all, from, reach, func(late net.Conn) { late.Close() })
+	return conn, n, errors.Join(errs...)
+}
+
+// first is First for any result. discard gets the results that come too late. If all addresses
+// fail, it returns their errors, in the order of the addresses.
+func first[T any](ctx context.Context, all []string, from int, try func(context.Context, string) (T, error), discard func(T)) (value T, n int, errs []error) {
+	if len(all) == 0 {
+		return value, 0, []error{errors.New("no address of a broker is known")}
+	}
 	type result struct {
-		conn net.Conn
-		err  error
-		n    int
+		value T
+		err   error
+		n     int
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan result, len(all))
@@ -30,19 +40,19 @@ func First(ctx context.Context, all []string, from int, reach func(context.Conte
 		n := (from + begun) % len(all)
 		begun++
 		go func() {
-			conn, err := reach(ctx, all[n])
-			results <- result{conn, err, n}
+			value, err := try(ctx, all[n])
+			results <- result{value, err, n}
 		}()
 	}
 	defer func() {
 		cancel()
 		for ; ended < begun; ended++ {
 			if late := <-results; late.err == nil {
-				late.conn.Close()
+				discard(late.value)
 			}
 		}
 	}()
-	var errs []error
+	errs = make([]error, len(all))
 	for begin(); ; {
 		timer := time.NewTimer(nextAddress)
 		select {
@@ -50,13 +60,13 @@ func First(ctx context.Context, all []string, from int, reach func(context.Conte
 			timer.Stop()
 			ended++
 			if r.err == nil {
-				return r.conn, r.n, nil
+				return r.value, r.n, nil
 			}
-			errs = append(errs, r.err)
+			errs[r.n] = r.err
 			if begun < len(all) {
 				begin()
 			} else if ended == begun {
-				return nil, 0, errors.Join(errs...)
+				return value, 0, errs
 			}
 		case <-timer.C:
 			if begun < len(all) {
@@ -66,48 +76,16 @@ func First(ctx context.Context, all []string, from int, reach func(context.Conte
 	}
 }
 
-// answering returns the first address that answers. If none does, it returns all of them.
-// sarama would wait for each address in turn. If the answer must come from a certain cluster,
-// another cluster is an error.
-func (c *Cluster) answering() ([]string, error) {
-	all := c.addresses()
-	c.mu.Lock()
-	wanted := c.id
-	c.mu.Unlock()
-	if len(all) == 1 && wanted == "" {
-		return all, nil
-	}
-	conn, n, err := First(c.life, all, 0, c.dialOurs)
-	switch {
-	case err == nil:
-		conn.Close()
-		return all[n : n+1], nil
-	case wanted != "":
-		return nil, err
-	}
-	return all, nil
-}
-
 // dialOurs connects to a broker of the cluster that c asks.
 func (c *Cluster) dialOurs(ctx context.Context, addr string) (net.Conn, error) {
-	c.mu.Lock()
-	wanted := c.id
-	c.mu.Unlock()
-	return c.dialOf(ctx, wanted, addr)
-}
-
-// ErrOtherCluster means that an address leads to another cluster than expected.
-var ErrOtherCluster = errors.New("wrong Kafka cluster")
-
-// dialOf connects to a broker of the cluster with this id, "" for any.
-func (c *Cluster) dialOf(ctx context.Context, wanted, addr string) (net.Conn, error) {
+	wanted := c.wanted()
 	conn, err := c.dialer.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	id, err := c.dialer.ClusterID(ctx, conn)
 	if err == nil && wanted != "" && id != wanted {
-		err = fmt.Errorf("%w: %s leads to cluster %s, but clients use cluster %s", ErrOtherCluster, addr, id, wanted)
+		err = otherCluster(addr, id, wanted)
 	}
 	if err != nil {
 		conn.Close()
@@ -116,13 +94,16 @@ func (c *Cluster) dialOf(ctx context.Context, wanted, addr string) (net.Conn, er
 	return conn, nil
 }
 
-// askAny asks all brokers, and returns the first answer. It is for questions that the usual
-// broker does not answer. An older broker closes the connection if it doesn't know the
-// request's version.
-func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) { return c.askVia(c.dialOurs, req) }
+// ErrOtherCluster means that an address leads to another cluster than expected.
+var ErrOtherCluster = errors.New("wrong Kafka cluster")
 
-// askVia does the same over connections that dial opens.
-func (c *Cluster) askVia(dial func(context.Context, string) (net.Conn, error), req kmsg.Request) (kmsg.Response, error) {
+func otherCluster(addr, id, wanted string) error {
+	return fmt.Errorf("%w: %s leads to cluster %s, but clients use cluster %s", ErrOtherCluster, addr, id, wanted)
+}
+
+// askAny asks all brokers, and returns the first answer. It is for rare questions, and opens a
+// connection for each: an older broker closes it if it doesn't know the request's version.
+func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) {
 	if c.Guarded() {
 		return nil, errGuarded
 	}
@@ -131,7 +112,7 @@ func (c *Cluster) askVia(dial func(context.Context, string) (net.Conn, error), r
 	all := c.addresses()
 	answers := make(chan kmsg.Response, len(all))
 	conn, _, err := First(ctx, all, 0, func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, addr)
+		conn, err := c.dialOurs(ctx, addr)
 		if err != nil {
 			return nil, err
 		}

@@ -17,8 +17,19 @@ import (
 // authenticate lets sarama do the SASL handshake on conn, and takes the connection back. ends
 // is when the broker will end the session, zero for never.
 func (d *Dialer) authenticate(ctx context.Context, conn net.Conn, addr string) (ends time.Time, err error) {
+	return d.logIn(ctx, conn, addr, d.cfg.sarama())
+}
+
+// authenticateAgain begins a new session on a connection (KIP-368, Kafka 2.2). If the old one has
+// ended, the broker accepts no other request before.
+func (d *Dialer) authenticateAgain(ctx context.Context, conn net.Conn, addr string) (ends time.Time, err error) {
 	cfg := d.cfg.sarama()
-	secrets, err := d.auth.configure(ctx, cfg, false)
+	cfg.Version, cfg.ApiVersionsRequest = sarama.V2_2_0_0, false
+	return d.logIn(ctx, conn, addr, cfg)
+}
+
+func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sarama.Config) (ends time.Time, err error) {
+	secrets, err := d.auth.configure(ctx, cfg)
 	if err != nil {
 		return time.Time{}, &DialError{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
 	}

@@ -1,14 +1,13 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ErrNoProducerIDs means that the brokers give Oncegate no producer ids, and that trying again
@@ -43,7 +42,7 @@ func (c *Cluster) LeaseProducerID(clusterID string) (id int64, epoch int16, err 
 func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*sarama.InitProducerIDResponse, error) {
 	deadline := time.Now().Add(limit)
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
-		r, err := c.initProducerIDOf(clusterID)
+		r, err := c.initProducerID(clusterID)
 		if err == nil && r.Err != sarama.ErrNoError {
 			err = r.Err
 		}
@@ -55,56 +54,16 @@ func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*saram
 	}
 }
 
-func (c *Cluster) initProducerID() (*sarama.InitProducerIDResponse, error) {
-	client, err := c.connected()
-	if err != nil {
-		return nil, err
-	}
-	r, err := client.InitProducerID()
-	// The client forgets each broker that it could not ask.
-	if err != nil && !errors.Is(err, sarama.ErrUnsupportedVersion) {
-		err = c.describe(err)
-		c.drop(client)
-		c.Refresh()
-	}
-	return r, err
-}
-
-// initProducerIDOf asks a broker of the cluster with this id.
-func (c *Cluster) initProducerIDOf(clusterID string) (*sarama.InitProducerIDResponse, error) {
-	if clusterID == "" {
-		r, err := patiently(nextAddress, c.initProducerID)
-		if errors.Is(err, errSilent) {
-			return c.initProducerIDAnywhere(clusterID)
+// initProducerID asks a broker of the cluster with this id. The link stays open afterwards, so that
+// Oncegate notices when the broker ends (see OnConnect).
+func (c *Cluster) initProducerID(clusterID string) (*sarama.InitProducerIDResponse, error) {
+	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
+	defer cancel()
+	return askSome(ctx, c, cmp.Or(clusterID, c.wanted()), usual, func(_ context.Context, l *link) (*sarama.InitProducerIDResponse, error) {
+		broker, err := l.sarama()
+		if err != nil {
+			return nil, err
 		}
-		// sarama's client may fail if several goroutines use it while it connects.
-		if errors.Is(err, errReachable) {
-			if r, again := c.initProducerIDAnywhere(clusterID); again == nil {
-				return r, nil
-			}
-		}
-		return r, err
-	}
-	r, err := c.initProducerIDAnywhere(clusterID)
-	if err != nil && !errors.Is(err, ErrOtherCluster) {
-		// sarama gives the best reason for a failure. Its result can't be used: it connects
-		// again by itself, and may then reach another cluster.
-		if _, why := patiently(nextAddress, c.initProducerID); why != nil && !errors.Is(why, errSilent) {
-			err = why
-		}
-	}
-	return r, err
-}
-
-func (c *Cluster) initProducerIDAnywhere(clusterID string) (*sarama.InitProducerIDResponse, error) {
-	dial := c.dialOurs
-	if clusterID != "" {
-		dial = func(ctx context.Context, addr string) (net.Conn, error) { return c.dialOf(ctx, clusterID, addr) }
-	}
-	answer, err := c.askVia(dial, kmsg.NewPtrInitProducerIDRequest())
-	if err != nil {
-		return nil, err
-	}
-	r := answer.(*kmsg.InitProducerIDResponse)
-	return &sarama.InitProducerIDResponse{Err: sarama.KError(r.ErrorCode), ProducerID: r.ProducerID, ProducerEpoch: r.ProducerEpoch}, nil
+		return broker.InitProducerID(&sarama.InitProducerIDRequest{})
+	})
 }

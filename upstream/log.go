@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -17,26 +18,54 @@ import (
 // log end offset if there is none. It asks the partition's leader (ListOffsets, KIP-79; needs
 // DESCRIBE on the topic).
 func (c *Cluster) offsetSince(topic string, index int32, since time.Time) (offset int64, err error) {
-	offset, err = patiently(2*c.cfg.DialTimeout, func() (int64, error) {
-		client, err := c.connected()
-		if err != nil {
-			return 0, err
-		}
-		// The end comes first: a batch may be stored between the two questions.
-		end, err := client.GetOffset(topic, index, newest)
-		if err != nil {
-			return 0, err
-		}
-		offset, err := client.GetOffset(topic, index, max(0, since.UnixMilli())) // negative timestamps have special meanings
-		if err == nil && offset < 0 {
-			offset = end
-		}
-		return offset, err
-	})
+	// The end comes first: a batch may be stored between the two questions.
+	end, err := c.offsetAt(topic, index, newest)
+	if err == nil {
+		offset, err = c.offsetAt(topic, index, max(0, since.UnixMilli())) // negative timestamps have special meanings
+	}
+	if offset < 0 {
+		offset = end
+	}
 	if err != nil {
 		return 0, fmt.Errorf("can't get the offset of %s/%d at %v: %w", topic, index, since.UTC().Format(time.RFC3339), err)
 	}
 	return offset, nil
+}
+
+// offsetAt asks a partition's leader for the offset at a time, as a consumer. If that fails, it asks
+// another broker who leads, and tries once more.
+func (c *Cluster) offsetAt(topic string, index int32, at int64) (offset int64, err error) {
+	ask := func(_ context.Context, l *link) (*sarama.OffsetResponse, error) {
+		broker, err := l.sarama()
+		if err != nil {
+			return nil, err
+		}
+		req := sarama.NewOffsetRequest(saramaVersion)
+		req.AddBlock(topic, index, at, 1)
+		return broker.GetAvailableOffsets(req)
+	}
+	for _, begin := range []whom{usual, another} {
+		var addr string
+		if addr, err = c.askLeaderAddr(begin, topic, index); errors.Is(err, sarama.ErrOutOfBrokers) {
+			break
+		} else if err != nil {
+			continue
+		}
+		var r *sarama.OffsetResponse
+		if r, err = askAt(c.life, c, c.wanted(), addr, ask); err != nil {
+			err = noAnswer{err}
+			continue
+		}
+		switch told := r.GetBlock(topic, index); {
+		case told == nil:
+			err = sarama.ErrIncompleteResponse
+		case told.Err != sarama.ErrNoError:
+			err = told.Err
+		default:
+			return told.Offset, nil
+		}
+	}
+	return 0, err
 }
 
 // fetchBytes is how much of a log is read at once.

@@ -45,9 +45,12 @@ func (r *reach) connected(addr string, err error) {
 }
 
 // probed records whether the broker at addr answers requests.
-func (r *reach) probed(addr string, err error) {
+func (r *reach) probed(addr string, err error) { r.note(addr, err, isAfterConnecting(err)) }
+
+// isAfterConnecting reports whether a dial has failed at a step behind TLS.
+func isAfterConnecting(err error) bool {
 	var e *DialError
-	r.note(addr, err, errors.As(err, &e) && (e.Step == StepSASL || e.Step == StepRequest))
+	return errors.As(err, &e) && (e.Step == StepSASL || e.Step == StepRequest)
 }
 
 func (r *reach) note(addr string, err error, later bool) {
@@ -101,48 +104,30 @@ func (r *reach) keep(addrs []string) {
 	}
 }
 
-// describe adds the reason for each bootstrap address to sarama's error, which only says that
-// no broker was left to try.
-func (c *Cluster) describe(err error) error {
-	if !errors.Is(err, sarama.ErrOutOfBrokers) && !errors.Is(err, sarama.ErrSASLAuthenticationFailed) {
-		return err
-	}
-	errs := make([]error, len(c.cfg.Brokers))
-	var asking sync.WaitGroup
-	for i, addr := range c.cfg.Brokers {
-		asking.Go(func() {
-			errs[i] = c.probe(addr)
-			if c.life.Err() == nil {
-				c.reach.probed(addr, errs[i])
-			}
-		})
-	}
-	asking.Wait()
-	if all := errors.Join(errs...); all != nil {
-		return all
-	}
-	return fmt.Errorf("%w: %w", errReachable, err)
-}
+// noAnswer is the error of a question that no broker has answered.
+type noAnswer struct{ error }
 
-// patience is how long the first answer may take before Oncegate looks for the reason.
-const patience = time.Second
+func (e noAnswer) Unwrap() []error { return []error{e.error, sarama.ErrOutOfBrokers} }
 
-// explainSilence finds out why there is no answer after the start. With a port that accepts
-// connections and never answers, sarama needs a minute to give up.
-func (c *Cluster) explainSilence() {
-	sleep(c.life, patience)
-	if c.life.Err() != nil || c.Err() != errNotReady {
-		return
+// unanswered records why each address has failed, and returns one error for all.
+func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
+	if c.life.Err() != nil {
+		return errClosed
 	}
-	err := c.describe(sarama.ErrOutOfBrokers)
-	if c.life.Err() != nil || errors.Is(err, errReachable) {
-		return
+	reached := false
+	for _, err := range errs {
+		var dial *DialError
+		if !errors.As(err, &dial) {
+			reached = reached || !errors.Is(err, ErrOtherCluster)
+		} else if ctx.Err() == nil {
+			c.reach.probed(dial.Addr, err)
+		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err == errNotReady {
-		c.err = err
+	err := errors.Join(errs...)
+	if reached {
+		err = fmt.Errorf("%w: %w", errReachable, err)
 	}
+	return noAnswer{err}
 }
 
 var errReachable = errors.New("the bootstrap addresses answer, but no broker returned the cluster's metadata")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/xdg-go/scram"
@@ -132,10 +131,9 @@ func newAuthenticator(cfg SASL) *authenticator {
 	return a
 }
 
-// configure sets the authentication of one connection, or of a whole sarama client. For a
-// client, renew must be set: it then gets a token each time that it connects. The returned
-// secrets must not appear in any error.
-func (a *authenticator) configure(ctx context.Context, cfg *sarama.Config, renew bool) (secrets []string, err error) {
+// configure sets the authentication of one connection. The returned secrets must not appear in
+// any error.
+func (a *authenticator) configure(ctx context.Context, cfg *sarama.Config) (secrets []string, err error) {
 	if a.cfg.Mechanism == "" {
 		return nil, nil
 	}
@@ -160,14 +158,12 @@ func (a *authenticator) configure(ctx context.Context, cfg *sarama.Config, renew
 		net.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA512} }
 	case OAuthBearer, AWSMSKIAM:
 		net.Mechanism = sarama.SASLTypeOAuth
-		provider := tokenProvider{a: a, timeout: cfg.Net.DialTimeout}
-		if !renew {
-			if provider.token, err = a.tokens.get(ctx); err != nil {
-				return nil, err
-			}
-			secrets = append(secrets, provider.token)
+		token, err := a.tokens.get(ctx)
+		if err != nil {
+			return nil, err
 		}
-		net.TokenProvider = provider
+		secrets = append(secrets, token)
+		net.TokenProvider = tokenProvider{token, a.cfg.Extensions}
 	case GSSAPI:
 		net.GSSAPI = a.cfg.Kerberos.sarama(a.cfg.User, net.Password)
 	}
@@ -193,22 +189,12 @@ func (k *Kerberos) sarama(user, password string) sarama.GSSAPIConfig {
 
 // tokenProvider gives sarama a token.
 type tokenProvider struct {
-	a       *authenticator
-	token   string // a token that was fetched already; if empty, Token fetches one
-	timeout time.Duration
+	token      string
+	extensions map[string]string
 }
 
 func (p tokenProvider) Token() (*sarama.AccessToken, error) {
-	token := p.token
-	if token == "" {
-		ctx, cancel := context.WithTimeout(context.Background(), p.timeout)
-		defer cancel()
-		var err error
-		if token, err = p.a.tokens.get(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return &sarama.AccessToken{Token: token, Extensions: p.a.cfg.Extensions}, nil
+	return &sarama.AccessToken{Token: p.token, Extensions: p.extensions}, nil
 }
 
 // scramClient lets sarama use SCRAM (RFC 5802).

@@ -64,13 +64,7 @@ func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [1
 // End returns the offset of a partition's next record. What is written from now on has this
 // offset or a later one.
 func (c *Cluster) End(topic string, index int32) (int64, error) {
-	offset, err := patiently(2*c.cfg.DialTimeout, func() (int64, error) {
-		client, err := c.connected()
-		if err != nil {
-			return 0, err
-		}
-		return client.GetOffset(topic, index, sarama.OffsetNewest)
-	})
+	offset, err := c.offsetAt(topic, index, newest)
 	if err != nil {
 		return 0, fmt.Errorf("can't get the end of %s/%d: %w", topic, index, err)
 	}

@@ -1,59 +1,81 @@
 package upstream
 
 import (
+	"context"
 	"errors"
-	"maps"
-	"slices"
+	"net"
+	"strconv"
 	"strings"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Leader returns the id of the broker that leads a partition of a watched topic, as far as the
-// last refresh tells.
-func (c *Cluster) Leader(topic string, index int32) (id int32, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	id, ok = c.leaders[topic][index]
-	return id, ok
+// overview is what a refresh learns.
+type overview struct {
+	brokers []Broker
+	topics  []*sarama.TopicMetadata
 }
 
-// watchLimit is how many topics a refresh asks for. Usually the producers of a sidecar write
-// to only a few.
-const watchLimit = 1000
+// errNoBrokers is the answer of a broker that is starting (KAFKA-7924).
+var errNoBrokers = errors.New("it knows no broker yet")
 
-// Watch makes each refresh ask for the topic's id and leaders from now on.
-func (c *Cluster) Watch(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, watched := c.leaders[name]; !watched && len(c.leaders) < watchLimit {
-		c.leaders[name] = nil
+// overview asks for the brokers and for some topics, in one request.
+func (l *link) overview(ctx context.Context, names []string) (o overview, err error) {
+	if len(names) == 0 { // for sarama, that would mean all topics
+		r, err := l.metadata(ctx, aboutNoTopic())
+		if err != nil {
+			return o, err
+		}
+		for _, b := range r.Brokers {
+			o.brokers = append(o.brokers, Broker{ID: b.NodeID, Addr: addrOf(&b)})
+		}
+	} else {
+		broker, err := l.sarama()
+		if err != nil {
+			return o, err
+		}
+		r, err := broker.GetMetadata(sarama.NewMetadataRequest(saramaVersion, names))
+		if err != nil {
+			return o, err
+		}
+		for _, b := range r.Brokers {
+			o.brokers = append(o.brokers, Broker{ID: b.ID(), Addr: b.Addr()})
+		}
+		o.topics = r.Topics
 	}
+	if len(o.brokers) == 0 {
+		return o, errNoBrokers
+	}
+	return o, nil
 }
 
-// learnTopics asks for the ids and leaders of topics. The sarama client itself would return
-// only the leaders. What is missing now comes with the next refresh.
-func (c *Cluster) learnTopics(client sarama.Client, names []string) error {
-	broker := client.LeastLoadedBroker()
-	if broker == nil {
-		return errNotReady
-	}
-	r, err := broker.GetMetadata(sarama.NewMetadataRequest(client.Config().Version, names))
-	if err != nil {
-		return err
-	}
-	for _, answer := range r.Topics {
-		if answer.Err != sarama.ErrNoError {
+func addrOf(b *kmsg.MetadataResponseBroker) string {
+	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+}
+
+// learnTopics records the ids and leaders of topics.
+func (c *Cluster) learnTopics(topics []*sarama.TopicMetadata) {
+	for _, t := range topics {
+		if t.Err != sarama.ErrNoError {
 			continue
 		}
-		leaders := make(map[int32]int32, len(answer.Partitions))
-		for _, p := range answer.Partitions {
+		leaders := make(map[int32]int32, len(t.Partitions))
+		for _, p := range t.Partitions {
 			leaders[p.ID] = p.Leader
 		}
-		c.tell(answer.Name, answer.Uuid, leaders)
+		c.tell(t.Name, t.Uuid, leaders)
 	}
-	return nil
+}
+
+// withClusterID is the Metadata version of Kafka 0.11, which all brokers know.
+const withClusterID = 4
+
+// aboutNoTopic returns a Metadata request for the brokers and the cluster's id alone.
+func aboutNoTopic() *kmsg.MetadataRequest {
+	req := AboutTopics(withClusterID, nil)
+	req.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
+	return req
 }
 
 // AcceptsIDs is the first Metadata version that can ask for topics by id. Brokers with Produce by
@@ -80,11 +102,13 @@ func AboutTopics(version int16, names []string, ids ...[16]byte) *kmsg.MetadataR
 // AskName asks for the name of a topic by its id (KIP-516, Kafka 3.1). It passes the name to the
 // function set by OnTopics before it returns. It is no error if there is no such topic.
 func (c *Cluster) AskName(id [16]byte) error {
-	answer, err := c.askAny(AboutTopics(AcceptsIDs, nil, id))
+	r, err := askSoon(c, usual, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+		return l.metadata(ctx, AboutTopics(AcceptsIDs, nil, id))
+	})
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.MetadataResponse).Topics {
+	for _, t := range r.Topics {
 		if t.ErrorCode == 0 && t.Topic != nil && c.onTopic != nil {
 			c.onTopic(*t.Topic, t.TopicID)
 		}
@@ -126,23 +150,8 @@ func (c *Cluster) Compacts(topic string) (bool, error) {
 
 // tell records and passes on what a broker has told about a topic.
 func (c *Cluster) tell(name string, id [16]byte, leaders map[int32]int32) {
-	c.mu.Lock()
-	if _, watched := c.leaders[name]; watched {
-		c.leaders[name] = leaders
-	}
-	c.mu.Unlock()
+	c.watch.setLeaders(name, leaders)
 	if c.onTopic != nil {
 		c.onTopic(name, id)
 	}
-}
-
-func (c *Cluster) watched() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Sorted(maps.Keys(c.leaders))
-}
-
-func isTopicError(err error) bool {
-	return errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, sarama.ErrLeaderNotAvailable) ||
-		errors.Is(err, sarama.ErrTopicAuthorizationFailed) || errors.Is(err, sarama.ErrInvalidTopic)
 }

@@ -2,8 +2,7 @@
 // list of brokers and topics, and the questions that only a broker can answer.
 //
 // Dialer opens the connections that the data path uses. Cluster knows the brokers' addresses,
-// and asks questions through its own sarama client, which connects and logs in in the same
-// way.
+// and asks questions over connections of its own (links.go), which Dialer opens too.
 package upstream
 
 import (
@@ -76,21 +75,18 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// saramaVersion is the oldest version with everything that Oncegate asks for, such as topic ids.
+// Each request uses an older version if its broker needs one.
+var saramaVersion = sarama.V2_8_0_0
+
 // sarama returns the configuration of Oncegate's own connections, without SASL.
 func (c *Config) sarama() *sarama.Config {
 	cfg := sarama.NewConfig()
 	cfg.ClientID = c.ClientID
-	// This is the oldest version with everything that Oncegate asks for, such as topic ids.
-	// Each request uses an older version if its broker needs one.
-	cfg.Version = sarama.V2_8_0_0
+	cfg.Version = saramaVersion
 	cfg.Net.DialTimeout = c.DialTimeout
 	cfg.Net.ReadTimeout = c.DialTimeout
 	cfg.Net.WriteTimeout = c.DialTimeout
-	cfg.Metadata.Full = false
-	cfg.Metadata.AllowAutoTopicCreation = false
-	cfg.Metadata.RefreshFrequency = 0
-	cfg.Metadata.Retry.Max = 1
-	cfg.Metadata.Retry.Backoff = 5 * time.Millisecond // Cluster itself keeps trying
 	cfg.Net.Proxy.Enable = true
 	return cfg
 }

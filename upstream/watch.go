@@ -1,0 +1,110 @@
+package upstream
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	// watchLimit is how many topics a refresh asks for. Usually the producers of a sidecar write
+	// to only a few.
+	watchLimit = 1000
+	// watchRounds is for how many refresh intervals an unused topic is still asked for.
+	watchRounds = 4
+)
+
+// watchlist holds the topics that clients write to.
+type watchlist struct {
+	round atomic.Int64 // refresh intervals since the start, as of the last refresh
+
+	mu     sync.RWMutex
+	topics map[string]*watched
+}
+
+type watched struct {
+	used    atomic.Int64    // the round of the last use
+	leaders map[int32]int32 // by partition; guarded by the list's mu
+}
+
+// Watch makes the next refreshes ask for the topic's id and leaders. That ends after four refresh
+// intervals without a call of Watch, Written or Leader for it.
+func (c *Cluster) Watch(name string) {
+	w := &c.watch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	t := w.topics[name]
+	if t == nil {
+		if len(w.topics) == watchLimit {
+			return
+		}
+		t = new(watched)
+		t.used.Store(w.round.Load())
+		w.topics[name] = t
+	}
+	c.use(t)
+}
+
+// Written is Watch for each request of a producer. It allocates nothing for a known topic.
+func (c *Cluster) Written(name []byte) {
+	w := &c.watch
+	w.mu.RLock()
+	t, full := w.topics[string(name)], len(w.topics) == watchLimit
+	w.mu.RUnlock()
+	switch {
+	case t != nil:
+		c.use(t)
+	case !full && len(name) > 0:
+		c.Watch(string(name))
+	}
+}
+
+// use notes that a topic is needed now. If it was not asked for lately, a refresh follows soon.
+func (c *Cluster) use(t *watched) {
+	now := c.watch.round.Load()
+	if t.used.Load() != now && now-t.used.Swap(now) > watchRounds {
+		c.refreshSoon()
+	}
+}
+
+// Leader returns the id of the broker that leads a partition of a watched topic, as far as the
+// last refresh tells.
+func (c *Cluster) Leader(topic string, index int32) (id int32, ok bool) {
+	c.watch.mu.RLock()
+	defer c.watch.mu.RUnlock()
+	if t := c.watch.topics[topic]; t != nil {
+		c.use(t)
+		id, ok = t.leaders[index]
+	}
+	return id, ok
+}
+
+// setLeaders records the leaders of a topic, if it is on the list.
+func (w *watchlist) setLeaders(name string, leaders map[int32]int32) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if t := w.topics[name]; t != nil {
+		t.leaders = leaders
+	}
+}
+
+// due begins a refresh, and returns the topics that it has to ask for. The others stay on the list
+// with their last leaders, unless new topics may need the room.
+func (w *watchlist) due(round int64) (names []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// A use since the last refresh counts, however long ago that refresh was.
+	oldest := min(w.round.Swap(round), round-watchRounds)
+	unused := func(_ string, t *watched) bool { return t.used.Load() < oldest }
+	if len(w.topics) > watchLimit/2 {
+		maps.DeleteFunc(w.topics, unused)
+	}
+	for name, t := range w.topics {
+		if !unused(name, t) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
