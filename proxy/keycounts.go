@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 	"go.uber.org/zap"
 
@@ -13,25 +15,15 @@ import (
 // countLeftOut counts the records of a batch that are left out.
 func (s *requests) countLeftOut(kb *keyed.Batch, n int) {
 	s.proxy.stats.KeysLeftOut.Add(uint64(n))
+	for _, c := range kb.Counters {
+		if _, written := slices.BinarySearch(kb.Verdict.Write, c.Record); !written {
+			s.noticeCounter(kb.Topic, c.Header)
+		}
+	}
 	changed := kb.Verdict.Changed
 	if s.proxy.stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.proxy.changedLogged.first(int64(xxhash.Sum64String(s.name()))) {
 		s.log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
 	}
-}
-
-// noteKeyless counts the records of a batch that are not stored by their keys. It logs why, once for
-// each topic.
-func (s *requests) noteKeyless(part *wire.ProducePartition, why string) {
-	s.countKeyless(part)
-	topic := s.topics.Name(part.Topic, part.TopicID)
-	if _, logged := s.proxy.keylessLogged.LoadOrStore(topic, true); !logged {
-		s.log().Error("the keys of a topic's records are not used: "+why, zap.String("topic", topic))
-	}
-}
-
-// countKeyless counts the records of a batch that is stored without a look at its keys.
-func (s *session) countKeyless(part *wire.ProducePartition) {
-	s.proxy.stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 }
 
 // countRepeats counts the records that keyed.Rule.Observe is about: those whose keys were stored
@@ -47,25 +39,40 @@ func (s *answers) countRepeats(p *pending, r *wire.ProduceResponse) {
 		if i < 0 || told.ErrorCode != codeNone || told.BaseOffset < 0 {
 			continue
 		}
-		rule := s.keyRule(told.Topic, told.TopicID)
-		if rule == nil || !rule.Observe {
-			continue
+		if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
+			s.seeKeys(&s.asked.Partitions[i], s.asked.Records(p.request[frame.LengthPrefix:], i), rule, told.BaseOffset)
 		}
-		decoded, err := records.Decode(s.asked.Records(p.request[frame.LengthPrefix:], i))
-		if part := &s.asked.Partitions[i]; err != nil || part.Batch.Transactional() { // enforce stores it as usual
-			s.countKeyless(part)
-			continue
+	}
+}
+
+// seeKeys counts the repeats in a batch that is stored at an offset.
+func (s *answers) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
+	if part.Batch.Transactional() { // enforce stores it as usual
+		s.skipKeys(part, keysInTransaction)
+		return
+	}
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		s.skipKeys(part, keysUnreadable)
+		return
+	}
+	identity, topic := rule.Identity(s.topics.ID(part.Topic, part.TopicID)), s.topics.Name(part.Topic, part.TopicID)
+	all, declared := decoded.Keys(&identity)
+	s.countMissing(part, len(all)-declared)
+	again, next := 0, 0
+	see := func(to int) (n int) { // the records from next on
+		n = s.proxy.keys.See(all[next:to], part.Index, offset+int64(next))
+		again, next = again+n, to
+		return n
+	}
+	for _, c := range decoded.Counters(&identity) {
+		if see(c.Record); see(c.Record+1) > 0 {
+			s.noticeCounter(topic, c.Header)
 		}
-		identity := rule.Identity(s.topics.ID(told.Topic, told.TopicID))
-		all, declared := decoded.Keys(&identity)
-		s.proxy.stats.Keyless.Add(uint64(len(all) - declared))
-		if again := k.See(all, told.Index, told.BaseOffset); again > 0 {
-			s.proxy.stats.KeysRepeated.Add(uint64(again))
-			topic := s.topics.Name(told.Topic, told.TopicID)
-			if _, logged := s.proxy.repeatsLogged.LoadOrStore(topic, true); !logged {
-				s.log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
-			}
-		}
+	}
+	see(len(all))
+	if s.proxy.stats.KeysRepeated.Add(uint64(again)); again > 0 && s.proxy.repeatsLogged.first(int64(xxhash.Sum64String(topic))) {
+		s.log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
 	}
 }
 

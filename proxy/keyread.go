@@ -5,13 +5,14 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't
@@ -21,27 +22,21 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: part.Batch.BaseTimestamp, TopicID: s.topics.ID(part.Topic, part.TopicID)}
 	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.newest(kmsg.Metadata)
-		if metadata >= withTopicIDs { // it does not exist, or is so new that the broker does not know it yet
-			return nil, sarama.ErrUnknownTopicOrPartition
+		if _, exists := s.confirmed[s.topics.Known(part.Topic, part.TopicID)]; metadata >= withTopicIDs && !exists {
+			return nil, sarama.ErrUnknownTopicOrPartition // it may be so new that the broker does not know it yet
 		}
 		if err == nil {
-			s.noteKeyless(part, "the brokers give topics no ids, which needs Kafka 2.8")
+			s.skipKeys(part, keysNeedTopicIDs)
 		}
 		return nil, err
 	}
-	if rule.By == records.ByKey {
-		s.flush()
-		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.proxy.cfg.Cluster.Compacts(topic) })
-		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
-			if _, logged := s.proxy.deniedLogged.LoadOrStore(topic, true); !logged {
-				s.log().Error("producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic", zap.String("topic", topic))
-			}
-		}
+	if rule.By != records.ByHeader {
+		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(topic, rule) })
 		if err != nil {
 			return nil, err
 		}
 		if compacted {
-			s.noteKeyless(part, "it is compacted, so an equal record may be meant to replace a newer one")
+			s.skipKeys(part, keysOfCompacted)
 			return nil, nil
 		}
 	}
@@ -55,14 +50,14 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	decoded, err := records.Decode(raw)
 	if err != nil {
 		if part.Batch.ProducerID < 0 {
-			s.countKeyless(part)
+			s.skipKeys(part, keysUnreadable)
 			return nil, nil // it is too large, or the broker will refuse it
 		}
 		if part.Batch.RecordCount > records.MaxRecords {
 			p.batches[i].answerLocally(failure(codeMessageTooLarge)) // some clients then split it
 			return nil, nil
 		}
-		s.countKeyless(part)
+		s.skipKeys(part, keysUnreadable)
 		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
@@ -73,9 +68,39 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	kb.Timestamp = decoded.Oldest()
 	declared := 0
 	kb.Records, declared = decoded.Keys(&kb.Identity)
-	s.proxy.stats.Keyless.Add(uint64(len(kb.Records) - declared))
+	kb.Counters = decoded.Counters(&kb.Identity)
+	s.countMissing(part, len(kb.Records)-declared)
 	if declared == 0 && part.Batch.ProducerID < 0 {
 		return nil, nil // it is stamped like others without a producer id
 	}
 	return kb, nil
+}
+
+// askCompacts asks whether a topic is compacted. If the brokers will never tell, a rule by record
+// key can't be used, and a rule by content takes the user's word that equal records are repeats.
+func (s *requests) askCompacts(topic string, rule *keyed.Rule) (compacted bool, err error) {
+	s.flush()
+	if rule.By == records.ByKey {
+		if compacted, err = s.proxy.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+			s.notice(notices.Notice{
+				What:   "producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
+				Remedy: "give it that right, or use header:NAME in the rule", Topic: topic, Severe: true,
+			})
+		}
+		return compacted, err
+	}
+	version, err := s.newest(kmsg.DescribeConfigs)
+	if err != nil {
+		return false, err
+	}
+	if version >= 1 {
+		if compacted, err = s.proxy.cfg.Cluster.Compacts(topic); err == nil || upstream.IsTemporary(err) {
+			return compacted, err
+		}
+	}
+	s.notice(notices.Notice{
+		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be left out",
+		Remedy: "give Oncegate's user DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule", Topic: topic,
+	})
+	return false, nil
 }

@@ -40,7 +40,7 @@ func (s *requests) ruleAtStart(part *wire.ProducePartition, now *keyed.Rule) *ke
 		if !without {
 			k.BeganWithout(by)
 		}
-		s.countKeyless(part)
+		s.skipKeys(part, keysBeforeTheRule)
 		return nil
 	}
 	return now

@@ -1,7 +1,95 @@
 package proxy
 
-import "github.com/oncegate/oncegate/proxy/internal/notices"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+)
+
+// Notice says that protection is off or weaker than the user has asked for.
+type Notice struct {
+	At           time.Time // when it was first so
+	What, Remedy string
+	// Whom it concerns, and a further name such as a header's. Each may be empty.
+	Topic, ClientID, Detail string
+	More                    bool // it also concerns others, which are not listed
+}
+
+// Notices returns what Oncegate has said since its start, oldest first.
+func (p *Proxy) Notices() []Notice {
+	said := p.notices.All()
+	all := make([]Notice, len(said))
+	for i, n := range said {
+		all[i] = Notice{At: n.At, What: n.What, Remedy: n.Remedy, Topic: n.Topic, ClientID: n.Client, Detail: n.Detail, More: n.More}
+	}
+	return all
+}
 
 // notice says once that protection is off or weaker than the user has asked for: in the log and
 // on the status page. A repeat is cheap.
 func (s *session) notice(n notices.Notice) { s.proxy.notices.Say(s.log(), n) }
+
+// noticePassing says why the session's client is not protected, if that is so.
+func (s *session) noticePassing(how *promised) {
+	var n notices.Notice
+	switch {
+	case how == notAnswered:
+		n = notices.Notice{
+			What:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",
+			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll",
+		}
+	case how == stampIsOff:
+		n = notices.Notice{
+			What:   "a client is not protected: it sends no producer id, and STAMP is off",
+			Remedy: "set STAMP=on, or enable.idempotence=true in the client",
+		}
+	case how == noneIsGiven && s.proxy.unstampedLogged.Load(): // otherwise the broker refuses its batches
+		n = notices.Notice{
+			What:   "a client is not protected: it sends no producer id, and Oncegate can't add one",
+			Remedy: "'oncegate check kafka' says what is missing; if clients log in to Kafka themselves, give Oncegate a login of its own (UPSTREAM_SASL_MECHANISM)",
+		}
+	default:
+		return
+	}
+	n.Client = s.name()
+	s.notice(n)
+}
+
+// noticeKernel says so if stamps are weaker on this system. lack is what peer.Probe has returned.
+func (p *Proxy) noticeKernel(lack error) {
+	if lack != nil && p.cfg.Stamp {
+		p.notices.Say(p.log, notices.Notice{
+			What:   "this system does not tell which answers a client has received; if a client without a producer id gives up just before its answer is written, its retry is stored twice",
+			Remedy: "run Oncegate on Linux 4.18 or newer, outside a sandbox such as gVisor, or set enable.idempotence=true in the clients",
+			Detail: lack.Error(),
+		})
+	}
+}
+
+// noticeLosses says so if Oncegate has lost what it needs to recognise repeats. The packages that
+// lose it only count that.
+func (p *Proxy) noticeLosses() {
+	say := func(lost uint64, n notices.Notice) {
+		if lost > 0 {
+			p.notices.Say(p.log, n)
+		}
+	}
+	keys := p.keys.Stats()
+	_, _, unwritten := p.JournalStats()
+	say(keys.Dropped, notices.Notice{
+		What:   "keys were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again",
+		Remedy: "raise IDEMPOTENCY_BYTES, or use a shared store (IDEMPOTENCY_STORE)",
+	})
+	say(keys.StoreLost, notices.Notice{
+		What:   "the window of keys is shorter than IDEMPOTENCY_WINDOW, since the shared store has lost some",
+		Remedy: "let the store write its data to disk (appendonly yes), and run a replica",
+	})
+	say(p.stats.KeysUnchecked.Load(), notices.Notice{
+		What:   "messages were stored although nobody knew whether their keys were stored before",
+		Remedy: "give Oncegate's user READ on the topics with keys; with IDEMPOTENCY_STORE_DOWN=reject, messages wait while the store is down",
+	})
+	say(unwritten+keys.Errors, notices.Notice{
+		What:   "STATE_DIR lacks some of what Oncegate knows, so a restart can cause duplicates",
+		Remedy: "make sure that STATE_DIR has room and can be written",
+	})
+}

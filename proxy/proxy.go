@@ -114,9 +114,7 @@ type Proxy struct {
 	changedLogged   onceEach // by a hash of the client id
 	valuesLogged    onceEach // the same
 	unstampedLogged atomic.Bool
-	keylessLogged   sync.Map    // by topic
-	deniedLogged    sync.Map    // by topic
-	repeatsLogged   sync.Map    // by topic
+	repeatsLogged   onceEach    // by a hash of the topic
 	needlessLogged  atomic.Bool // see routeSASL
 	producers       lanes.Pool
 	writers         writers.Table
@@ -201,6 +199,7 @@ func Start(cfg Config) (*Proxy, error) {
 		p.keys.ReadBack(ctx, cfg.Cluster, func(topic string) [16]byte { return p.topics.Load().ID([]byte(topic), [16]byte{}) }, p.log)
 	})
 	p.ticking.Go(func() { p.receipts.SendAgain(ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
+	p.noticeKernel(peer.Probe())
 	p.listeners.start()
 	return p, nil
 }
@@ -235,6 +234,7 @@ func (p *Proxy) tick() {
 		p.lookAfterSessions()
 		p.receipts.Sweep(time.Now())
 		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
+		p.noticeLosses()
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
 			p.receipts.Trim()
 		}

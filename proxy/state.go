@@ -58,10 +58,11 @@ func (s *session) unstamped() *promised {
 	return noneIsGiven
 }
 
-// notePassing sets passes.
+// notePassing sets passes, and says so if the client is not protected.
 func (s *session) notePassing(how *promised) {
 	if s.passes.Load() != how {
 		s.passes.Store(how)
+		s.noticePassing(how)
 	}
 }
 

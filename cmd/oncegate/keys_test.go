@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +32,7 @@ func TestWatchKeyRules(t *testing.T) {
 	}
 	write("a key observe")
 	t.Setenv("IDEMPOTENCY_KEYS_FILE", file)
+	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "x-try-* attempt")
 	t.Setenv("UPSTREAM_BROKERS", "a:1")
 	cfg, _, err := config.Load(os.Environ())
 	if err != nil {
@@ -49,13 +52,35 @@ func TestWatchKeyRules(t *testing.T) {
 	if all := logs.All(); len(all) != 1 || all[0].ContextMap()["error"] != faults {
 		t.Fatalf("the log has %v", all)
 	}
-	write("a key enforce")
+	write("a*,!ab key enforce")
 	select {
 	case got := <-used:
-		if want := (keyed.Rule{Topics: "a", By: records.ByKey}); len(got) != 1 || got[0] != want {
+		if want := (keyed.Rule{Topics: "a*,!ab", By: records.ByKey, Deliveries: "attempt,x-try-*"}); len(got) != 1 || got[0] != want {
 			t.Errorf("the rules are %+v", got)
 		}
 	case <-ctx.Done():
 		t.Fatal("the new rules are not used")
+	}
+}
+
+// The rules and the audit take the same headers for marks of a new delivery.
+func TestDeliveryHeaders(t *testing.T) {
+	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
+	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	cfg, _, err := config.Load(append(os.Environ(), "IDEMPOTENCY_KEYS=a header:id enforce"))
+	if err != nil || keyConfig(&cfg, zap.NewNop()).Rules[0].Deliveries != "try" {
+		t.Errorf("%+v, %v", cfg.IdempotencyKeys, err)
+	}
+	for flags, want := range map[string]string{
+		"--by header:id": "try", "--by header:id --delivery-headers b,a": "a,b", "--by content": "",
+		"--delivery-headers a": "error", "--by header:id --delivery-headers a;b": "error",
+	} {
+		got := "error"
+		if f, err := parseAuditFlags(strings.Fields("--topic t "+flags), io.Discard); err == nil {
+			got = string(f.options.Deliveries)
+		}
+		if got != want {
+			t.Errorf("%s: %q, want %q", flags, got, want)
+		}
 	}
 }

@@ -33,6 +33,40 @@ type State struct {
 	Stopped []Stopped `json:"stopped"` // the last duplicates, the newest first
 	Brokers []Broker  `json:"brokers"`
 	Keys    *Keys     `json:"keys"` // null if no topic has keys
+	// Notices say where protection is off or weaker than asked for, the oldest first.
+	Notices []Notice `json:"notices"`
+}
+
+// Notice is something that the log has said once since the start, with all whom it concerns.
+type Notice struct {
+	What   string    `json:"what"`
+	Remedy string    `json:"remedy"`
+	Since  time.Time `json:"since"`
+	For    []Subject `json:"for"`  // empty if it concerns all
+	More   bool      `json:"more"` // it also concerns others
+}
+
+// Subject is whom a notice concerns. Each field may be empty.
+type Subject struct {
+	ClientID string `json:"client_id"`
+	Topic    string `json:"topic"`
+	Detail   string `json:"detail"` // such as the name of a header
+}
+
+// grouped makes one notice of those with equal texts.
+func grouped(all []proxy.Notice) []Notice {
+	list := []Notice{}
+	for _, n := range all {
+		i := slices.IndexFunc(list, func(l Notice) bool { return l.What == n.What && l.Remedy == n.Remedy })
+		if i < 0 {
+			i, list = len(list), append(list, Notice{What: n.What, Remedy: n.Remedy, Since: n.At, For: []Subject{}})
+		}
+		if who := (Subject{n.ClientID, n.Topic, n.Detail}); who != (Subject{}) {
+			list[i].For = append(list[i].For, who)
+		}
+		list[i].More = list[i].More || n.More
+	}
+	return list
 }
 
 // Keys says what Oncegate knows of idempotency keys.

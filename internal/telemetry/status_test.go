@@ -78,6 +78,9 @@ func TestState(t *testing.T) {
 	if !slices.Equal(s.Producers, want) || s.Matching != 3 || s.Known != 3 {
 		t.Errorf("%d of %d producers: %+v", s.Matching, s.Known, s.Producers)
 	}
+	if len(s.Notices) != 1 || !strings.Contains(s.Notices[0].Remedy, "acks=all") || !slices.Equal(s.Notices[0].For, []Subject{{ClientID: "clicks"}}) {
+		t.Errorf("notices: %+v", s.Notices)
+	}
 	if len(s.Stopped) != 1 {
 		t.Fatalf("stopped duplicates: %+v", s.Stopped)
 	}

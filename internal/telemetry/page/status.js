@@ -76,6 +76,19 @@ function fillDuplicate(now) {
   };
 }
 
+const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+
+function fillNotice(now) {
+  return (item, n) => {
+    const [what, whom, remedy] = item.children;
+    const few = n.for.slice(0, 5).map(s => [s.client_id, s.topic, s.detail].filter(Boolean).join(' · ')).join(', ');
+    const others = n.more ? ' and many more' : n.for.length > 5 ? ` and ${n.for.length - 5} more` : '';
+    put(what, sentence(n.what));
+    put(whom, `${few ? `${few}${others}. ` : ''}First seen ${ago(now, n.since)}.`);
+    put(remedy, `What to do: ${n.remedy}.`);
+  };
+}
+
 function fillBroker(row, b) {
   const [name, state] = row.children;
   put(name.children[0], `Broker ${b.id}`);
@@ -124,6 +137,9 @@ function show(state) {
   plot(get('latency-plot'), h.latency, 'Latency added', latency);
   const minutes = Math.round(Math.max(12, h.latency.length) * h.step_seconds / 60);
   put(get('span'), `Plots: the last ${minutes === 1 ? 'minute' : `${minutes} minutes`}`);
+
+  list(get('notices'), 'weakness', state.notices, fillNotice(now));
+  get('weak').hidden = state.notices.length === 0;
 
   list(get('producers'), 'producer', state.producers, fillProducer(now));
   const searched = view.get('q');
