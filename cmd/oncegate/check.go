@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/peer"
 )
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready.
@@ -128,10 +129,27 @@ func checkKafka(ctx context.Context) *check.Report {
 		report.Problem(strings.TrimSpace(line), "")
 	}
 	checkPort(ctx, &cfg, report)
+	checkStamps(bool(cfg.Stamp), peer.Probe(), report)
 	if unusable == nil {
-		report.Kafka(ctx, up, check.Plan{Stamp: bool(cfg.Stamp), Keyed: cfg.IdempotencyKeys.Enforced, Window: cfg.IdempotencyWindow})
+		plan := check.Plan{Stamp: bool(cfg.Stamp), Window: cfg.IdempotencyWindow}
+		for _, r := range cfg.IdempotencyKeys {
+			plan.Rules = append(plan.Rules, check.Rule{Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce})
+		}
+		report.Kafka(ctx, up, plan)
 	}
 	return report
+}
+
+// checkStamps warns if producers without idempotence get less than they could. kernel is what
+// peer.Probe has returned.
+func checkStamps(on bool, kernel error, report *check.Report) {
+	switch {
+	case !on:
+		report.Note("STAMP is off, so producers without idempotence are not protected", "set STAMP=on, or enable.idempotence=true in the clients")
+	case kernel != nil:
+		report.Note(fmt.Sprintf("this system does not tell which answers a client has received (%v), so some retries of producers without idempotence are stored twice", kernel),
+			"run Oncegate on Linux 4.18 or newer, outside a sandbox such as gVisor, or set enable.idempotence=true in the clients")
+	}
 }
 
 func text(err error) string {

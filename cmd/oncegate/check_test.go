@@ -210,6 +210,10 @@ func TestCheckFindsWrongSettings(t *testing.T) {
 		{[]string{"UPSTREAM_BROKERS=", "LOG_LEVEL=loud", "UPSTREAM_BROKER=kafka:9092"}, []string{"LOG_LEVEL=", "UPSTREAM_BROKERS is not set", "did you mean UPSTREAM_BROKERS?"}},
 		{[]string{"LISTEN_SASL_FILE=" + file, "LISTEN_TLS_CERT_FILE=" + file, "LISTEN_TLS_KEY_FILE=" + file, "UPSTREAM_TLS=on", "UPSTREAM_TLS_CA_FILE=" + file},
 			[]string{"UPSTREAM_TLS_CA_FILE", "LISTEN_TLS", "LISTEN_SASL_FILE"}},
+		{[]string{"STAMP=off"}, []string{"STAMP is off"}},
+		{[]string{"IDEMPOTENCY_KEYS=ord*,payments,!orders key enforce; ord*,!orders key observe"}, []string{"rule 2: it is never used"}},
+		{[]string{"IDEMPOTENCY_KEYS=ord*,!orders key enforce"}, []string{"the rule for ord*,!orders applies to none"}},
+		{[]string{"IDEMPOTENCY_KEYS=orders, payments key enforce", "IDEMPOTENCY_DELIVERY_HEADERS=a;b"}, []string{"IDEMPOTENCY_DELIVERY_HEADERS=", "without spaces"}},
 		{[]string{"LISTEN_ADDRESS=" + k.ListenAddrs()[0]}, []string{"address already in use"}},
 	} {
 		t.Run(c.want[0], func(t *testing.T) {
@@ -222,6 +226,13 @@ func TestCheckFindsWrongSettings(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCheckNamesAKernelThatDoesNotTell(t *testing.T) {
+	r := check.New()
+	if checkStamps(true, errors.New("no SIOCOUTQ"), r); !r.Ready || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Do, "gVisor") {
+		t.Errorf("%+v", r)
 	}
 }
 

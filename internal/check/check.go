@@ -22,9 +22,17 @@ import (
 
 // Plan says what Oncegate is to do.
 type Plan struct {
-	Stamp  bool                    // protect producers without idempotence
-	Keyed  func(topic string) bool // whether it remembers the keys of a topic's records
-	Window time.Duration           // for how long
+	Stamp  bool          // protect producers without idempotence
+	Rules  []Rule        // for idempotency keys; the first one that names a topic counts
+	Window time.Duration // how long it remembers keys
+}
+
+// Rule says what makes the records of some topics unique.
+type Rule struct {
+	Topics  string // as the user has written them
+	Has     func(topic string) bool
+	By      string // header, key or content
+	Enforce bool
 }
 
 type checker struct {
@@ -57,13 +65,18 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 	} else {
 		r.Note(fmt.Sprintf("Kafka asks for a login (%s), and UPSTREAM_SASL_MECHANISM is not set: clients log in by themselves, and have to connect again after a connection to Kafka broke", strings.Join(first.mechanisms, ", ")),
 			"if Oncegate should repair such connections, set UPSTREAM_SASL_MECHANISM, and give Oncegate a user of its own")
+		c.noKeys("clients log in to Kafka themselves", "set UPSTREAM_SASL_MECHANISM, and give Oncegate a user of its own")
+		if plan.Stamp && first.hasTopicIDs() {
+			r.Note("the rights of the clients' users were not checked: without READ and DESCRIBE_CONFIGS, Oncegate can't always tell a retry from a new message",
+				"give these rights to users that write without idempotence, above all on compacted topics")
+		}
 		if plan.Stamp && !first.hasTopicIDs() {
 			r.Note("Kafka is older than 2.8: clients that log in by themselves are not protected if they have no idempotence",
 				"set UPSTREAM_SASL_MECHANISM, and give Oncegate a user of its own")
 			plan.Stamp = false
 		}
 	}
-	r.Producers = promises(*r.Cluster, plan.Stamp, c.emulates())
+	r.Producers = promises(*r.Cluster, plan.Stamp, plan.enforces(), c.emulates())
 }
 
 // visitAll visits all addresses at the same time, but for those that were visited before.

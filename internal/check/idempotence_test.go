@@ -80,7 +80,7 @@ func refusing(t *testing.T, code int16, may kmsg.ACLOperation, setting upstream.
 	})
 	r := New()
 	up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: setting, Log: zap.NewNop()}
-	r.Kafka(t.Context(), up, Plan{Stamp: true, Keyed: func(string) bool { return false }})
+	r.Kafka(t.Context(), up, Plan{Stamp: true})
 	return r
 }
 

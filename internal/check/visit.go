@@ -68,10 +68,9 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 // askMetadata asks for the brokers and for topics, nil for all. From Kafka 2.3 on, the answer
 // says what Oncegate may do with each topic (KIP-430).
 func (c *checker) askMetadata(ctx context.Context, conn net.Conn, v *visit, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
-	const withRights = 8
 	req := kmsg.NewPtrMetadataRequest()
 	newest, _ := v.versions.LookupMaxKeyVersion(req.Key())
-	req.Version, req.Topics, req.IncludeTopicAuthorizedOperations = min(newest, withRights), topics, true
+	req.Version, req.Topics, req.IncludeTopicAuthorizedOperations = min(newest, withTopicIDs), topics, true
 	answer, err := c.dialer.Ask(ctx, conn, req)
 	if err != nil {
 		return nil, fmt.Errorf("no answer to a request for metadata: %w", err)
@@ -113,10 +112,12 @@ func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (r
 	}
 }
 
+// withTopicIDs is the first Metadata version with topic ids.
+const withTopicIDs = 10
+
 // hasTopicIDs reports whether topics have ids (KIP-516, Kafka 2.8). Oncegate needs them to add
-// producer ids with a client's own login.
+// producer ids with a client's own login, and for idempotency keys.
 func (v *visit) hasTopicIDs() bool {
-	const withTopicIDs = 10
 	newest, _ := v.versions.LookupMaxKeyVersion(int16(kmsg.Metadata))
 	return newest >= withTopicIDs
 }

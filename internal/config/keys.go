@@ -57,22 +57,6 @@ func parseRule(words []string) KeyRule {
 	return r
 }
 
-// Of returns the rule for a topic, nil if there is none.
-func (all KeyRules) Of(topic string) *KeyRule {
-	for i := range all {
-		if all[i].Topics.Has(topic) {
-			return &all[i]
-		}
-	}
-	return nil
-}
-
-// Enforced reports whether a topic's records are left out if their keys are stored.
-func (all KeyRules) Enforced(topic string) bool {
-	r := all.Of(topic)
-	return r != nil && r.Enforce
-}
-
 // String returns the rules as the setting has them.
 func (all KeyRules) String() string {
 	var texts []string

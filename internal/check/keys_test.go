@@ -1,0 +1,95 @@
+package check
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// orders describes a cluster with the one topic "orders".
+type orders struct {
+	options   []kfake.Opt
+	zeroID    bool
+	compacted bool
+	denied    []kmsg.ACLOperation
+}
+
+func (o orders) check(t *testing.T, rules ...Rule) *Report {
+	t.Helper()
+	k, err := kfake.NewCluster(append(o.options, kfake.NumBrokers(1))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	one := kmsg.MetadataResponseTopic{Topic: kmsg.StringPtr("orders"), AuthorizedOperations: 1<<read | 1<<write | 1<<describeConfigs}
+	if !o.zeroID {
+		one.TopicID[0] = 1
+	}
+	for _, right := range o.denied {
+		one.AuthorizedOperations &^= 1 << right
+	}
+	k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		r := req.ResponseKind().(*kmsg.MetadataResponse)
+		r.Topics = append(r.Topics, one)
+		return r, nil, req.(*kmsg.MetadataRequest).Topics == nil
+	})
+	k.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		r, told := req.ResponseKind().(*kmsg.DescribeConfigsResponse), kmsg.DescribeConfigsResponseResource{ResourceName: "orders"}
+		if one.AuthorizedOperations&(1<<describeConfigs) == 0 {
+			told.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		} else if o.compacted {
+			told.Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: policy, Value: kmsg.StringPtr("compact")}}
+		}
+		r.Resources = append(r.Resources, told)
+		return r, nil, true
+	})
+	r := New()
+	r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: time.Minute, Log: zap.NewNop()}, Plan{Stamp: true, Rules: rules})
+	return r
+}
+
+func TestReportNamesWhatIsNotProtected(t *testing.T) {
+	t.Parallel()
+	rule := func(topics, by string, enforce bool) []Rule {
+		return []Rule{{Topics: topics, Has: func(topic string) bool { return topic == topics }, By: by, Enforce: enforce}}
+	}
+	old, untold := []kfake.Opt{kfake.MaxVersions(kversion.V2_7_0())}, []kmsg.ACLOperation{describeConfigs}
+	for name, c := range map[string]struct {
+		cluster orders
+		rules   []Rule
+		ready   bool
+		says    string // "" for no fault
+	}{
+		"all is well":               {orders{compacted: true}, rule("orders", "header", true), true, ""},
+		"old, without rules":        {orders{options: old}, nil, true, ""},
+		"old":                       {orders{options: old}, rule("later", "header", true), false, "gives topics no ids use Kafka 2.8"},
+		"old, observed":             {orders{options: old}, rule("orders", "header", false), true, "can only observe"},
+		"zero ids":                  {orders{zeroID: true}, rule("orders", "header", true), false, "gives topics no ids"},
+		"own logins":                {orders{options: []kfake.Opt{kfake.EnableSASL()}}, rule("orders", "header", true), false, "can't be enforced: clients log in"},
+		"compacted, key":            {orders{compacted: true}, rule("orders", "key", true), true, "Kafka compacts orders, so"},
+		"compacted, content":        {orders{compacted: true}, rule("orders", "content", false), true, "Kafka compacts orders, so"},
+		"no such topic":             {orders{}, rule("order", "header", true), true, "the rule for order applies to none"},
+		"may not ask":               {orders{denied: untold}, nil, true, "give it DESCRIBE_CONFIGS on"},
+		"may not ask, key":          {orders{denied: untold}, rule("orders", "key", true), false, "gives producers an error"},
+		"may not ask, content":      {orders{denied: untold}, rule("orders", "content", true), true, "the rule with content can leave out"},
+		"may not read":              {orders{denied: []kmsg.ACLOperation{read}}, nil, true, "give it READ on"},
+		"may neither ask, nor read": {orders{denied: []kmsg.ACLOperation{read, describeConfigs}}, nil, true, "give it DESCRIBE_CONFIGS and READ on"},
+	} {
+		r := c.cluster.check(t, c.rules...)
+		faults := append(r.Problems, r.Warnings...)
+		if r.Ready != c.ready || !strings.Contains(fmt.Sprint(faults), c.says) || c.says == "" && len(faults) > 0 {
+			t.Errorf("%s: want %q:\n%s", name, c.says, r)
+		}
+	}
+}

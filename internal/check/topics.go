@@ -1,0 +1,177 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// topic is what Kafka tells about a topic.
+type topic struct {
+	name     string
+	lacksID  bool
+	rights   int32             // a bit for each kmsg.ACLOperation; negative if Kafka doesn't tell
+	refused  bool              // Kafka has refused to tell its settings
+	settings map[string]string // nil if they are not known
+}
+
+const (
+	retention, policy            = "retention.ms", "cleanup.policy"
+	read, write, describeConfigs = kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs
+)
+
+// lacks reports whether Oncegate's user surely lacks a right.
+func (t *topic) lacks(right kmsg.ACLOperation) bool {
+	if right == describeConfigs && (t.refused || t.settings != nil) {
+		return t.refused
+	}
+	return t.rights >= 0 && t.rights&(1<<right) == 0
+}
+
+func (t *topic) compacts() bool { return strings.Contains(t.settings[policy], "compact") }
+
+// judgeTopics finds out what Oncegate may do with the topics that it sees.
+func (c *checker) judgeTopics(ctx context.Context, from *visit) {
+	all, err := c.askTopics(ctx, from)
+	if err != nil {
+		c.Note(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
+	}
+	if from.hasTopicIDs() {
+		c.judgeKeys(all)
+	} else {
+		c.noKeys("Kafka gives topics no ids", needsTopicIDs)
+	}
+	if err == nil {
+		c.judgeRights(all)
+		c.judgeCompaction(all)
+	}
+}
+
+// askTopics returns the topics that are not Kafka's own, sorted by name.
+func (c *checker) askTopics(ctx context.Context, from *visit) (all []topic, err error) {
+	conn, err := c.dialer.Dial(ctx, from.addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	answer, err := c.askMetadata(ctx, conn, from, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range answer.Topics {
+		if !t.IsInternal && t.Topic != nil {
+			all = append(all, topic{name: *t.Topic, lacksID: t.ErrorCode == 0 && t.TopicID == [16]byte{}, rights: t.AuthorizedOperations})
+		}
+	}
+	slices.SortFunc(all, func(a, b topic) int { return strings.Compare(a.name, b.name) })
+	if newest, _ := from.versions.LookupMaxKeyVersion(int16(kmsg.DescribeConfigs)); newest >= 1 {
+		for some := range slices.Chunk(all, 500) {
+			if err := c.askSettings(ctx, conn, some); err != nil {
+				c.Note(fmt.Sprintf("the settings of topics were not checked: %v", err), "run the check again")
+				break
+			}
+		}
+	}
+	return all, nil
+}
+
+// askSettings fills in the settings of some topics.
+func (c *checker) askSettings(ctx context.Context, conn net.Conn, all []topic) error {
+	names := make([]string, len(all))
+	for i := range all {
+		names[i] = all[i].name
+	}
+	answer, err := c.dialer.Ask(ctx, conn, upstream.AboutSettings(names, retention, policy))
+	if err != nil {
+		return err
+	}
+	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+		i, asked := slices.BinarySearch(names, r.ResourceName)
+		if !asked {
+			continue
+		}
+		t := &all[i]
+		if t.refused = r.ErrorCode == kerr.TopicAuthorizationFailed.Code; r.ErrorCode != 0 {
+			continue
+		}
+		t.settings = make(map[string]string)
+		for _, s := range r.Configs {
+			if s.Value != nil {
+				t.settings[s.Name] = *s.Value
+			}
+		}
+	}
+	return nil
+}
+
+// judgeRights counts what Oncegate's user may do, if Kafka tells that.
+func (c *checker) judgeRights(all []topic) {
+	topics := &Topics{Seen: len(all), WriteOnly: []string{}}
+	for _, t := range all {
+		if t.rights < 0 {
+			return
+		}
+		if !t.lacks(read) {
+			topics.MayRead++
+		}
+		if !t.lacks(write) {
+			topics.MayWrite++
+			if t.lacks(read) {
+				topics.WriteOnly = append(topics.WriteOnly, t.name)
+			}
+		}
+	}
+	c.Cluster.Topics = topics
+	switch {
+	case c.Cluster.ProducerIDs == No: // that is a problem already
+	case topics.Seen == 0:
+		c.Note("Oncegate sees no topic: there is none yet, or its user has no rights on any", "")
+	case topics.MayWrite == 0:
+		c.Problem("Oncegate's user may not write to any topic", "give it WRITE and READ on the topics that clients write to")
+	default:
+		about(topics.WriteOnly, c.Note, "Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice",
+			"give it READ on the topics that clients write to")
+	}
+}
+
+// judgeCompaction names the rights that Oncegate lacks to tell a retry from a value that is
+// written again. If only READ is missing, judgeRights has named it.
+func (c *checker) judgeCompaction(all []topic) {
+	var blind, untold []string
+	for _, t := range all {
+		switch {
+		case !c.plan.Stamp || c.Cluster.ProducerIDs == No || t.lacks(write) || !t.lacks(describeConfigs):
+		case t.lacks(read):
+			blind = append(blind, t.name)
+		default:
+			untold = append(untold, t.name)
+		}
+	}
+	about(blind, c.Note, "Oncegate's user may neither ask whether Kafka compacts %s, nor read there: on a compacted topic, a value that is written again after an error may be left out",
+		"give it DESCRIBE_CONFIGS and READ on the topics that clients write to")
+	about(untold, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: a retry is stored twice if another value of its record key was written since",
+		"give it DESCRIBE_CONFIGS on the topics that clients write to")
+}
+
+// about adds a fault if there are topics. Their names take the place of %s in text.
+func about(topics []string, add func(text, do string), text, do string) {
+	if len(topics) > 0 {
+		add(fmt.Sprintf(text, some(topics)), do)
+	}
+}
+
+// some names up to three of the names.
+func some(names []string) string {
+	const most = 3
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
