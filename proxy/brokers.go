@@ -18,10 +18,6 @@ type Broker struct {
 // Brokers returns the brokers by ascending id.
 func (p *Proxy) Brokers() []Broker {
 	failing := p.cfg.Cluster.Failing()
-	named := make(map[int32]bool)
-	for _, b := range p.cfg.Cluster.Brokers() {
-		named[b.ID] = true
-	}
 	p.listeners.mu.Lock()
 	defer p.listeners.mu.Unlock()
 	all := make([]Broker, 0, len(p.listeners.byNode))
@@ -30,14 +26,14 @@ func (p *Proxy) Brokers() []Broker {
 		one := Broker{ID: id, Address: addr, Port: b.port, Connections: int(b.endpoint.open.Load()), Trouble: failing[addr]}
 		switch {
 		case one.Trouble != "":
+		case !b.gone.IsZero():
+			one.Trouble = "Kafka does not name it any more"
 		case b.port == 0:
 			one.Trouble = "no port is left for it: raise BROKER_LISTEN_COUNT"
 		case b.listener == nil:
 			one.Trouble = fmt.Sprintf("Oncegate can't listen on port %d; the log says why", b.port)
 		case b.endpoint.away.Load():
 			one.Trouble = "the last client could not be connected to it"
-		case !named[id]:
-			one.Trouble = "Kafka does not name it any more"
 		}
 		all = append(all, one)
 	}

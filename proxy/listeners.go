@@ -18,30 +18,35 @@ import (
 
 // listeners holds the bootstrap listener and one listener for each broker.
 //
-// A broker's port is BrokerBase + its node id if that lies in the range, else the highest free
-// port. The broker keeps it as long as the proxy runs, even if it restarts or gets another
-// address. If its node id lies in the range, it also has the same port after a restart of
-// Oncegate.
+// A broker's port follows from its id (ports.go). It keeps the port if it restarts or gets another
+// address.
 type listeners struct {
 	proxy      *Proxy
 	host       string // the host to listen on
 	advertised string
 	bootstrap  net.Listener
 	ipv6       net.Listener // see listenOnIPv6; may be nil
+	doubts     doubts
 
-	mu     sync.Mutex
-	byNode map[int32]*brokerListener
-	ports  map[int]int32                // port → node id
-	routes map[netip.AddrPort]*endpoint // see route; nil after a change of the brokers
-	spares map[int]net.Listener         // by port; see spare.go
-	closed bool
+	mu      sync.Mutex
+	byNode  map[int32]*brokerListener
+	doors   map[int]*door                // by port
+	owners  map[int]int32                // by port: the id of the broker that had it last
+	routes  map[netip.AddrPort]*endpoint // see route; nil after a change of the brokers
+	sweeper *time.Timer                  // nil if nothing lingers
+	listed  bool                         // there has been a list of all brokers
+	closed  bool
+	// See RememberPorts.
+	file      string
+	remembers bool // owners has all ports that clients may know from the process before
 }
 
 type brokerListener struct {
 	endpoint *endpoint
-	port     int
+	port     int          // 0 if it has none
 	listener net.Listener // nil while the port can't be bound
-	trouble  sync.Once    // logs a problem with the port only once, though clients ask again and again
+	gone     time.Time    // since when Kafka does not name it; zero while it does
+	logged   bool         // the log has a problem with this port
 }
 
 func newListeners(p *Proxy) (*listeners, error) {
@@ -51,7 +56,7 @@ func newListeners(p *Proxy) (*listeners, error) {
 	}
 	l := &listeners{
 		proxy: p, host: host, advertised: p.cfg.AdvertisedHost,
-		byNode: make(map[int32]*brokerListener), ports: make(map[int]int32),
+		byNode: make(map[int32]*brokerListener), doors: make(map[int]*door), owners: make(map[int]int32),
 	}
 	if l.advertised == "" {
 		l.advertised = host
@@ -70,7 +75,8 @@ func newListeners(p *Proxy) (*listeners, error) {
 
 // start accepts clients at the bootstrap address.
 func (l *listeners) start() {
-	e := newEndpoint(l.proxy, -1, "")
+	bootstrap := newEndpoint(l.proxy, -1, "")
+	e := func() *endpoint { return bootstrap }
 	go l.accept(l.bootstrap, e)
 	if l.ipv6 != nil {
 		go l.accept(l.ipv6, e)
@@ -86,118 +92,114 @@ func (p *Proxy) Bootstrap() string {
 	return net.JoinHostPort(p.listeners.advertised, port)
 }
 
-// Unbound returns an error that names the brokers that clients can't reach because they have
-// no listener. It returns nil if there are none.
-func (p *Proxy) Unbound() error { return p.listeners.unbound() }
+// Unbound returns an error that names the current brokers that clients can't reach because they
+// have no listener. It returns nil if there are none.
+func (p *Proxy) Unbound() error {
+	_, err := p.listeners.unbound()
+	return err
+}
 
-// update makes sure that each of these brokers has a listener. A broker that is gone keeps its
-// own: it may come back. An empty list means that only clients can ask for the brokers.
-func (l *listeners) update(brokers []upstream.Broker) {
-	if len(brokers) == 0 {
-		l.openSpares()
-		return
+// Deaf is like Unbound, but returns nil as long as any broker has a listener. Then Oncegate serves
+// clients as Kafka does while some brokers are down.
+func (p *Proxy) Deaf() error {
+	if all, err := p.listeners.unbound(); all {
+		return err
 	}
-	for _, b := range brokers {
-		l.ensure(b.ID, b.Addr)
-	}
+	return nil
+}
+
+// update takes a list of all brokers. An empty one means that only clients can ask for them.
+func (l *listeners) update(brokers []upstream.Broker) { l.take(brokers) }
+
+// take is update. It reports whether a broker has come or gone.
+func (l *listeners) take(brokers []upstream.Broker) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closeSpares()
+	if len(brokers) == 0 {
+		l.openSpares()
+		return false
+	}
+	named := make(map[int32]bool, len(brokers))
+	for _, b := range brokers {
+		named[b.ID] = true
+		changed = l.meet(b.ID, b.Addr) || changed
+	}
+	for id, b := range l.byNode {
+		if !named[id] && b.gone.IsZero() {
+			b.gone, changed = time.Now(), true
+		}
+	}
+	if !l.listed && !l.closed {
+		l.listed = true
+		l.inherit()
+		defer l.closeSpares()
+	}
+	if changed {
+		l.assign()
+	}
+	return changed
 }
 
 // advertise returns the host and port that clients are told in place of a broker's own.
 func (l *listeners) advertise(node int32, host string, port int32) (string, int32) {
-	b := l.ensure(node, joinHostPort(host, port))
-	return l.advertised, int32(b.port)
+	return l.advertised, int32(l.ensure(node, joinHostPort(host, port)))
 }
 
 func joinHostPort(host string, port int32) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }
 
-// ensure returns the listener of a broker. It creates the listener if there is none, and
-// points it to addr.
-func (l *listeners) ensure(node int32, addr string) *brokerListener {
+// ensure makes sure that a broker that Kafka names has a listener. It returns the port.
+func (l *listeners) ensure(node int32, addr string) (port int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.meet(node, addr) {
+		l.assign()
+	} else {
+		l.bind(l.byNode[node])
+	}
+	return l.byNode[node].port
+}
+
+// meet records a broker's address; mu is held. It reports whether the broker is new, or was gone.
+func (l *listeners) meet(node int32, addr string) bool {
 	b := l.byNode[node]
 	if b == nil {
-		b = &brokerListener{endpoint: newEndpoint(l.proxy, node, addr), port: l.portFor(node)}
-		l.byNode[node] = b
-		l.ports[b.port] = node
+		l.byNode[node] = &brokerListener{endpoint: newEndpoint(l.proxy, node, addr)}
 		l.routes = nil
-	} else if *b.endpoint.addr.Load() != addr {
-		l.proxy.log.Info("a broker has a new address", zap.Int32("broker", node), zap.String("address", addr), zap.String("before", *b.endpoint.addr.Load()))
+		return true
+	}
+	if before := *b.endpoint.addr.Load(); before != addr {
+		l.proxy.log.Info("a broker has a new address", zap.Int32("broker", node), zap.String("address", addr), zap.String("before", before))
 		b.endpoint.addr.Store(&addr)
 		b.endpoint.leadershipDoubtful()
 		l.routes = nil
 	}
-	if b.listener == nil && !l.closed {
-		l.bind(b)
-	}
-	return b
+	back := !b.gone.IsZero()
+	b.gone = time.Time{}
+	return back
 }
 
-// portFor chooses the port of a new broker, or returns 0 if the range is used up; mu is held.
-func (l *listeners) portFor(node int32) int {
-	base, count := l.proxy.cfg.BrokerBase, l.proxy.cfg.BrokerCount
-	if port := base + int(node); node >= 0 && int(node) < count {
-		if _, taken := l.ports[port]; !taken {
-			return port
-		}
-	}
-	for port := base + count - 1; port >= base; port-- {
-		if _, taken := l.ports[port]; !taken {
-			return port
-		}
-	}
-	return 0
-}
-
-// bind listens on the broker's port; mu is held.
-func (l *listeners) bind(b *brokerListener) {
-	node := b.endpoint.node
-	if b.port == 0 {
-		b.trouble.Do(func() {
-			l.proxy.log.Error("no port is left for a broker: raise BROKER_LISTEN_COUNT", zap.Int32("broker", node), zap.Int("BROKER_LISTEN_COUNT", l.proxy.cfg.BrokerCount))
-		})
-		return
-	}
-	if spare := l.spares[b.port]; spare != nil {
-		spare.Close()
-		delete(l.spares, b.port)
-	}
-	addr := net.JoinHostPort(l.host, strconv.Itoa(b.port))
-	listener, err := l.proxy.cfg.Network(addr)
-	if err != nil {
-		b.trouble.Do(func() {
-			l.proxy.log.Error("can't listen on a broker's port, so clients can't reach that broker: free the port, or set BROKER_LISTEN_BASE to a free range", zap.Int32("broker", node), zap.String("address", addr), zap.Error(err))
-		})
-		return
-	}
-	l.proxy.log.Info("listening for a broker", zap.Int32("broker", node), zap.String("address", addr), zap.String("upstream", *b.endpoint.addr.Load()))
-	b.listener = listener
-	go l.accept(listener, b.endpoint)
-}
-
-// unbound returns an error that names the brokers without a listener, nil if all have one.
-func (l *listeners) unbound() error {
+// unbound returns an error that names the current brokers without a listener, and whether these are
+// all. It first tries their ports again: no client comes to an Oncegate that is not ready.
+func (l *listeners) unbound() (all bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var nodes []int32
-	for node, b := range l.byNode {
-		if b.listener == nil {
+	current := l.current()
+	for _, node := range current {
+		b := l.byNode[node]
+		if l.bind(b); b.listener == nil {
 			nodes = append(nodes, node)
 		}
 	}
 	if len(nodes) == 0 {
-		return nil
+		return false, nil
 	}
-	slices.Sort(nodes)
-	return fmt.Errorf("brokers without a listener: %v; the log says why", nodes)
+	return len(nodes) == len(current), fmt.Errorf("brokers without a listener: %v; the log says why", nodes)
 }
 
-func (l *listeners) accept(listener net.Listener, e *endpoint) {
+func (l *listeners) accept(listener net.Listener, leads func() *endpoint) {
 	for {
 		conn, err := listener.Accept()
 		switch {
@@ -205,7 +207,7 @@ func (l *listeners) accept(listener net.Listener, e *endpoint) {
 			// The link is numbered here, so that links are in the order in which clients
 			// connected.
 			l.proxy.writers.Arrives()
-			go l.proxy.welcome(conn, e, dedup.Link(l.proxy.nextLink.Add(1)))
+			go l.proxy.welcome(conn, leads(), dedup.Link(l.proxy.nextLink.Add(1)))
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -227,13 +229,8 @@ func (l *listeners) own(addr net.Addr) bool {
 	if isAt(l.bootstrap, to) || l.ipv6 != nil && isAt(l.ipv6, to) {
 		return true
 	}
-	for _, b := range l.byNode {
-		if b.listener != nil && isAt(b.listener, to) {
-			return true
-		}
-	}
-	spare := l.spares[to.Port]
-	return spare != nil && isAt(spare, to)
+	d := l.doors[to.Port]
+	return d != nil && isAt(d.listener, to)
 }
 
 // isAt reports whether a listener accepts connections to an address of this machine.
@@ -259,14 +256,14 @@ func (l *listeners) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
-	l.closeSpares()
+	if l.sweeper != nil {
+		l.sweeper.Stop()
+	}
 	l.bootstrap.Close()
 	if l.ipv6 != nil {
 		l.ipv6.Close()
 	}
-	for _, b := range l.byNode {
-		if b.listener != nil {
-			b.listener.Close()
-		}
+	for _, d := range l.doors {
+		d.listener.Close()
 	}
 }

@@ -24,11 +24,7 @@ func (s *answers) rewrite(p *pending, answer []byte) ([]byte, error) {
 		if err == nil && s.proxy.cfg.Credentials != nil {
 			body, err = wire.OfferSASL(p.version, body)
 		}
-	case kmsg.Metadata:
-		s.learnTopics(p, body)
-		s.observe(p, body)
-		return s.rewriteAddresses(p, answer)
-	case kmsg.DescribeCluster:
+	case kmsg.Metadata, kmsg.DescribeCluster:
 		s.observe(p, body)
 		return s.rewriteAddresses(p, answer)
 	default:
@@ -70,28 +66,10 @@ func withLength(body, original []byte) []byte {
 	return answer
 }
 
-// learnTopics learns the topic ids from a Metadata answer (v10 and later, KIP-516). It also
-// makes the cluster keep an eye on the leaders of these topics.
-func (s *answers) learnTopics(p *pending, body []byte) {
-	r, err := wire.DecodeResponse(p.key, p.version, body)
-	if err != nil {
-		return // rewriting the addresses will fail, too, and report it
-	}
-	for _, t := range r.(*kmsg.MetadataResponse).Topics {
-		if t.Topic != nil && t.ErrorCode == codeNone {
-			name := strings.Clone(*t.Topic) // the original lies in the frame's memory
-			s.topics.Learn(name, t.TopicID)
-			s.proxy.cfg.Cluster.Watch(name)
-		}
-	}
-}
-
-// observe learns the brokers from an answer to a client, if Oncegate can't ask for them
-// itself.
+// observe learns the brokers from an answer to a client, and the ids of topics (Metadata v10 and
+// later, KIP-516).
 func (s *answers) observe(p *pending, body []byte) {
-	if !s.proxy.cfg.Cluster.Guarded() {
-		return
-	}
+	cluster := s.proxy.cfg.Cluster
 	r, err := wire.DecodeResponse(p.key, p.version, body)
 	if err != nil {
 		return // rewriting the addresses will fail, too, and report it
@@ -105,16 +83,45 @@ func (s *answers) observe(p *pending, body []byte) {
 		for _, b := range r.Brokers {
 			add(b.NodeID, b.Host, b.Port)
 		}
+		for _, t := range r.Topics {
+			if t.Topic != nil && t.ErrorCode == codeNone {
+				s.topics.Learn(strings.Clone(*t.Topic), t.TopicID) // the original lies in the frame's memory
+			}
+		}
 	case *kmsg.DescribeClusterResponse:
 		const endpointBrokers = 1 // the others are controllers
-		if p.version >= 1 && r.EndpointType != endpointBrokers {
+		if !cluster.Guarded() || p.version >= 1 && r.EndpointType != endpointBrokers {
 			return
 		}
 		for _, b := range r.Brokers {
 			add(b.NodeID, b.Host, b.Port)
 		}
 	}
-	s.proxy.cfg.Cluster.Observe(brokers)
-	// Ports are given out by ascending id, so that they are the same in each Oncegate.
-	s.proxy.listeners.update(s.proxy.cfg.Cluster.Brokers())
+	if len(brokers) == 0 {
+		return
+	}
+	cluster.Observe(brokers)
+	// The ports of all brokers are settled before the first address is rewritten.
+	if s.proxy.listeners.take(brokers) && !cluster.Guarded() {
+		cluster.Refresh()
+	}
+	s.proxy.listeners.doubts.told(s.session)
+}
+
+// watchWritten tells the cluster which topics a Produce request writes to, so that it keeps an eye on
+// their leaders and ids. It does not for the topics that clients only ask about: these may be all.
+func (s *requests) watchWritten() {
+	last := -1
+	for i := range s.produce.Partitions {
+		part := &s.produce.Partitions[i]
+		if part.TopicIndex == last {
+			continue
+		}
+		last = part.TopicIndex
+		if len(part.Topic) > 0 {
+			s.proxy.cfg.Cluster.Written(part.Topic)
+		} else if name := s.topics.Name(nil, part.TopicID); name != "" {
+			s.proxy.cfg.Cluster.Watch(name)
+		}
+	}
 }

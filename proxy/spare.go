@@ -2,59 +2,59 @@ package proxy
 
 import (
 	"net"
-	"strconv"
+	"time"
 )
 
 // If clients log in to Kafka themselves, a new Oncegate knows no broker until a client asks for
 // them. But many clients use the bootstrap address only once, and then only the brokers' ports. So
 // until the brokers are known, spare listeners on these ports lead to the bootstrap addresses. A
 // client that reaches the wrong broker is refused by it, and asks for the brokers.
+//
+// A gateway opens the whole range. A sidecar's application may need some of these ports, so a sidecar
+// opens those that STATE_DIR names. If it can't know them, it opens the others for a short time.
 
-// fewSpares is how many of the first ports a sidecar opens, besides the last one. Its application
-// may need the others, and one open port is enough for a client.
-const fewSpares = 4
+const (
+	// fewSpares is how many of the first ports a sidecar always opens, besides the last one.
+	fewSpares = 4
+	// allSparesFor is how long the others are open. A client that has lost its connections tries
+	// again within seconds.
+	allSparesFor = time.Minute
+	// metricsPort lies in the usual range, and many programs serve their metrics there. One open
+	// port is enough for a client.
+	metricsPort = 9100
+)
 
-// openSpares opens the spare listeners, unless a broker is known.
+func (l *listeners) isSidecar() bool {
+	return l.host == "localhost" || net.ParseIP(l.host).IsLoopback()
+}
+
+// openSpares opens the spare listeners, unless a broker is known; mu is held.
 func (l *listeners) openSpares() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed || len(l.byNode) > 0 || len(l.spares) > 0 {
+	if l.closed || len(l.byNode) > 0 || len(l.doors) > 0 {
 		return
 	}
-	cfg := &l.proxy.cfg
-	sidecar := l.host == "localhost" || net.ParseIP(l.host).IsLoopback()
-	l.spares = make(map[int]net.Listener)
+	cfg, sidecar, now := &l.proxy.cfg, l.isSidecar(), time.Now()
 	for i := range cfg.BrokerCount {
-		if sidecar && i >= fewSpares && i < cfg.BrokerCount-1 {
-			continue
-		}
-		// If a broker needs a port that is in use, bind reports it.
 		port := cfg.BrokerBase + i
-		if listener, err := cfg.Network(net.JoinHostPort(l.host, strconv.Itoa(port))); err == nil {
-			l.spares[port] = listener
-			e := newEndpoint(l.proxy, -1, "")
-			e.spare = port
-			go l.accept(listener, e)
+		var until time.Time
+		if _, used := l.owners[port]; sidecar && !used && i >= fewSpares && i < cfg.BrokerCount-1 {
+			if l.remembers || port == metricsPort {
+				continue
+			}
+			until = now.Add(allSparesFor)
 		}
+		e := newEndpoint(l.proxy, -1, "")
+		e.spare = port
+		l.open(port, e, until) // if a broker needs a port that is in use, bind reports it
 	}
+	l.sweep(now)
 }
 
 // closeSpares closes the spare listeners; mu is held.
 func (l *listeners) closeSpares() {
-	for _, listener := range l.spares {
-		listener.Close()
+	for port, d := range l.doors {
+		if d.leads.Load().spare != 0 {
+			l.shut(port)
+		}
 	}
-	l.spares = nil
-}
-
-// isAstray reports whether the session came through a spare listener, and that is closed by now. It
-// has to end, since it may lead to another broker than its client thinks.
-func (s *session) isAstray() bool {
-	if s.endpoint.spare == 0 {
-		return false
-	}
-	l := s.proxy.listeners
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.spares[s.endpoint.spare] == nil
 }

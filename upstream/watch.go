@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unicode/utf8"
 )
 
 const (
@@ -13,6 +14,8 @@ const (
 	watchLimit = 1000
 	// watchRounds is for how many refresh intervals an unused topic is still asked for.
 	watchRounds = 4
+	// longestName is Kafka's limit for the name of a topic.
+	longestName = 249
 )
 
 // watchlist holds the topics that clients write to.
@@ -32,21 +35,28 @@ type watched struct {
 // intervals without a call of Watch, Written or Leader for it.
 func (c *Cluster) Watch(name string) {
 	w := &c.watch
+	w.mu.RLock()
+	t, full := w.topics[name], len(w.topics) == watchLimit
+	w.mu.RUnlock()
+	switch {
+	case t != nil:
+		c.use(t)
+	case !full:
+		w.add(name)
+	}
+}
+
+func (w *watchlist) add(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	t := w.topics[name]
-	if t == nil {
-		if len(w.topics) == watchLimit {
-			return
-		}
-		t = new(watched)
+	if w.topics[name] == nil && len(w.topics) < watchLimit && len(name) <= longestName && utf8.ValidString(name) {
+		t := new(watched)
 		t.used.Store(w.round.Load())
 		w.topics[name] = t
 	}
-	c.use(t)
 }
 
-// Written is Watch for each request of a producer. It allocates nothing for a known topic.
+// Written is Watch for a name that lies in a request. It allocates nothing for a known topic.
 func (c *Cluster) Written(name []byte) {
 	w := &c.watch
 	w.mu.RLock()
@@ -55,8 +65,8 @@ func (c *Cluster) Written(name []byte) {
 	switch {
 	case t != nil:
 		c.use(t)
-	case !full && len(name) > 0:
-		c.Watch(string(name))
+	case !full:
+		w.add(string(name))
 	}
 }
 

@@ -52,6 +52,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
+	state, _ := os.ReadDir(cfg.StateDir) // openJournal reports what is wrong with it
 	noted, err := openJournal(cfg, log)
 	if err != nil {
 		return err
@@ -82,6 +83,9 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	p, err := proxy.Start(settings)
 	if err != nil {
 		return err
+	}
+	if noted != nil {
+		p.RememberPorts(cfg.StateDir, len(state) == 0)
 	}
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
