@@ -54,24 +54,11 @@ func (s *answers) read() {
 		err := s.readFrom(f)
 		s.flushHeld()
 		f.Drop()
-		if errors.Is(err, errDrained) || errors.Is(err, errBrokenOff) {
-			s.hangUp()
-			return
-		}
-		if err == errCopyRefused || !s.resume(up, err) {
-			s.part()
+		if err == errBrokenOff || err == errCopyRefused || !s.resume(up, err) {
+			s.part(err)
 			return
 		}
 	}
-}
-
-// hangUp ends a session that has nothing left to do. The last requests may have no answer
-// (acks=0), and still have to reach the broker.
-func (s *answers) hangUp() {
-	s.cancel()
-	s.clientEnds(anything) // first, since Close may write; see peer.Cut
-	s.client.Close()
-	s.upstream().Close()
 }
 
 // heldAnswer is the size of the largest answer that is read into memory as a whole, in bytes.
@@ -90,6 +77,11 @@ func (s *answers) readFrom(f *frame.Reader) error {
 			return err
 		}
 		switch {
+		case p == nil:
+			if err := f.Stream(io.Discard, size); err != nil {
+				return err
+			}
+			continue
 		case p.reply == replyPass && size > frame.ReadChunk:
 			err = s.streamAnswer(f, size)
 		case size > heldAnswer:
@@ -102,13 +94,14 @@ func (s *answers) readFrom(f *frame.Reader) error {
 		}
 		s.resumed = 0
 		if s.drained() {
-			return errDrained
+			s.finish()
 		}
 	}
 }
 
 // awaiting returns the request that the next answer belongs to. Answers come in the order of
-// the requests, and the correlation id confirms it.
+// the requests, and the correlation id confirms it. It returns nil for an answer to a request that
+// wants none (acks=0): Kafka gives none, but some services do.
 func (s *answers) awaiting(correlationID int32) (*pending, error) {
 	s.mu.Lock()
 	s.heard++
@@ -121,21 +114,27 @@ func (s *answers) awaiting(correlationID int32) (*pending, error) {
 	}
 	defer s.mu.Unlock()
 	if s.pending.size == 0 {
+		if s.unheard {
+			return nil, nil
+		}
 		return nil, &protocolError{fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
 	}
 	p := s.pending.at(0)
 	if p.correlationID != correlationID && p.reply != replyToken {
+		if p.behindUnheard {
+			return nil, nil
+		}
 		return nil, &protocolError{fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, p.correlationID)}
 	}
 	return p, nil
 }
 
-// drained reports whether the client sends no more requests and has all its answers.
+// drained reports whether the session isFinished.
 func (s *answers) drained() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.noteQuiet()
-	return s.inputDone && s.pending.size == 0
+	return s.isFinished()
 }
 
 func (s *answers) bufferedAnswer(f *frame.Reader, p *pending, size int) error {
@@ -179,7 +178,9 @@ func (s *answers) streamAnswer(f *frame.Reader, size int) error {
 		to = io.Discard
 	}
 	s.out.written.Add(int64(frame.LengthPrefix + size))
+	s.out.streaming.Store(true)
 	err := f.Stream(to, size)
+	s.out.streaming.Store(false)
 	s.out.taken.Store(s.out.written.Load())
 	s.out.mu.Unlock()
 	if err != nil {

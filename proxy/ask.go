@@ -28,7 +28,7 @@ import (
 // question sends a request of Oncegate's own over the session's connection, and waits for the
 // answer.
 func (s *requests) question(req kmsg.Request) ([]byte, error) {
-	const correlationID = 1
+	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, s.name(), req)
 	frame.SetLength(request)
 

@@ -56,9 +56,12 @@ func (p *Proxy) joinShare(host string) (*budget.Share, bool) {
 	return of, ok
 }
 
+// handshaker is a connection with TLS.
+type handshaker interface{ HandshakeContext(context.Context) error }
+
 // shakeHands does the TLS handshake if the listener uses TLS. It reports whether conn can be served.
 func (p *Proxy) shakeHands(conn net.Conn, e *endpoint) bool {
-	encrypted, ok := conn.(interface{ HandshakeContext(context.Context) error })
+	encrypted, ok := conn.(handshaker)
 	if !ok {
 		return true
 	}

@@ -11,14 +11,18 @@ import (
 
 // outbox holds the answers to a client, and what is known of their arrival.
 type outbox struct {
-	mu      sync.Mutex // serialises writing to the client
-	parts   [][]byte   // answers that are gathered but not written yet
-	size    int64      // of parts
-	writer  frame.Writer
-	spent   *pending     // answered requests whose memory parts still refers to: the newest of a list
-	written atomic.Int64 // bytes that were given to the kernel, or are about to be
-	taken   atomic.Int64 // those of written that the kernel has taken; their memory is free
-	gone    atomic.Bool  // the client has closed its connection; clientEnds may still have to run
+	mu        sync.Mutex // serialises writing to the client
+	parts     [][]byte   // answers that are gathered but not written yet
+	size      int64      // of parts
+	writer    frame.Writer
+	spent     *pending     // answered requests whose memory parts still refers to: the newest of a list
+	written   atomic.Int64 // bytes that were given to the kernel, or are about to be
+	taken     atomic.Int64 // those of written that the kernel has taken; their memory is free
+	gone      atomic.Bool  // the client has closed its connection; clientEnds may still have to run
+	wroteAt   atomic.Int64 // when answers were written last, on the proxy's clock
+	early     bool         // the first byte of the next answer is written already; see backlog.go
+	produced  atomic.Bool  // a Produce request was answered
+	streaming atomic.Bool  // a large answer is being passed on
 	// ended is set once the client's connection is over and nothing more is written to it. It
 	// is changed under mu and the session's mu.
 	ended atomic.Bool
@@ -62,6 +66,16 @@ func (s *session) emit(answer []byte) {
 func (s *session) gather(p *pending, answer []byte) {
 	if p.silent() {
 		return
+	}
+	if len(p.batches) > 0 && !s.out.produced.Load() {
+		s.out.produced.Store(true)
+	}
+	if s.out.early {
+		if answer[0] != 0 { // it has 16 MiB, so it can't follow the early byte
+			s.proxy.noteEnd(s)
+			peer.Cut(s.client)
+		}
+		s.out.early, answer = false, answer[1:]
 	}
 	if len(answer) > 0 {
 		s.out.parts = frame.Append(s.out.parts, answer)
@@ -120,6 +134,13 @@ func (s *session) gatherReady() {
 func (s *session) flushClient() {
 	s.out.mu.Lock()
 	s.watch.writing(s.proxy)
+	if len(s.out.parts) > 0 && !s.out.gone.Load() {
+		now := s.proxy.now()
+		if s.hadProducer.Load() && s.hasBacklog(now) {
+			s.writeFirstByte(now)
+		}
+		s.out.wroteAt.Store(now)
+	}
 	var err error
 	if len(s.out.parts) > 0 && !s.out.gone.Load() {
 		s.noteTold()

@@ -157,12 +157,14 @@ func (s *requests) findPlaces(p *pending) {
 // partitions. It isn't if the client has closed this connection and has written to one of the
 // partitions over a newer one. The newer connection has brought its retry already.
 func (s *requests) isNewest(p *pending) bool {
+	before := s.writer.Joined()
 	newest, alone := s.begins(p)
 	if !alone {
 		// The client may have closed another connection, and now send again what it sent there.
 		// One look is enough for requests that were read together, unless other connections matter now.
 		if now := (look{s.in.Reads(), s.writer.Joined()}); now != s.looked {
 			s.looked = now
+			s.lookBeside(p, now.joined != before)
 			s.proxy.ends.Look()
 		}
 		s.overtake(p)

@@ -314,7 +314,7 @@ func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 	expect(t, "warnings", r.logs.FilterMessage(text).FilterLevelExact(zap.WarnLevel).Len(), 1)
 }
 
-// If the broker stays silent for too long, an idempotent client only sees its connection end.
+// If Oncegate gives up on a silent broker, an idempotent client only sees its connection end.
 // TestLeaderDiesBeforeItAnswers says why.
 func TestSilentUpstreamIsGivenUp(t *testing.T) {
 	release := make(chan struct{})
@@ -329,6 +329,7 @@ func TestSilentUpstreamIsGivenUp(t *testing.T) {
 	})
 	c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
 	c.sendQuietly(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})) // it waits for the first
+	r.needMemory(t)
 	c.mustBeClosed()
 }
 
@@ -375,7 +376,7 @@ func TestFirstBatchInASlowQueue(t *testing.T) {
 	expect(t, "answers", got[others:], []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
 }
 
-// A batch must not wait for ever behind another request that a silent broker does not answer.
+// A batch must not keep its memory from others behind a request that a silent broker does not answer.
 func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) }) // once the broker is closed
@@ -389,8 +390,10 @@ func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 	})
 	question := kmsg.NewPtrListOffsetsRequest()
 	question.Version = 4
+	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
 	c.send(question)
-	c.send(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
+	c.send(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1}))
+	r.needMemory(t)
 	c.mustBeClosed()
 }
 

@@ -61,7 +61,7 @@ type Config struct {
 	MaxConnections int           // client connections; 0 = no limit
 	FrameTimeout   time.Duration // how long a frame may stay half-sent
 	MaxIdle        time.Duration // how long a client connection may stay idle; 0 = no limit
-	GiveUp         time.Duration // how long Oncegate tries to send an unanswered batch again
+	GiveUp         time.Duration // how long Oncegate tries to repair a connection, or waits for an answer that no client waits for
 
 	// Credentials holds the users that clients may log in as; nil if clients need not log in
 	// to Oncegate.
@@ -91,6 +91,9 @@ type Config struct {
 	// Jitter draws a random time from 0 to below its argument; nil for math/rand. It is set in
 	// simulations.
 	Jitter func(time.Duration) time.Duration
+
+	// neighbour is peer.Neighbour. Tests replace it, as if clients were on another machine.
+	neighbour func(net.Conn) (peer.End, bool)
 }
 
 // Proxy serves clients until it is shut down.
@@ -151,6 +154,9 @@ func Start(cfg Config) (*Proxy, error) {
 	}
 	if cfg.Network == nil {
 		cfg.Network = peer.Listen
+	}
+	if cfg.neighbour == nil {
+		cfg.neighbour = peer.Neighbour
 	}
 	if cfg.Jitter == nil {
 		cfg.Jitter = rand.N[time.Duration]
@@ -254,70 +260,6 @@ func (p *Proxy) sweepWindows(now uint32) {
 	}
 }
 
-// silence is the time since which an upstream connection has sent nothing.
-type silence struct {
-	heard int64 // the session's heard when it was last checked
-	since int64
-}
-
-// lookAfterSessions does what each session needs from time to time.
-//
-// It closes upstream connections that owe an answer and have been silent for longer than
-// GiveUp, since a half-open connection never breaks by itself. It closes client connections
-// that are idle, and those that hold memory that others wait for. And it frees the memory of
-// answered requests.
-func (p *Proxy) lookAfterSessions() {
-	scarce, crowded := p.budget.IsScarce(), p.unread.IsAwaited()
-	p.mu.Lock()
-	all := slices.SortedFunc(maps.Keys(p.sessions), oldestFirst)
-	p.mu.Unlock()
-	now := p.now()
-	limit := now - int64(p.cfg.GiveUp)
-	for _, s := range all {
-		s.mu.Lock()
-		if s.heard != s.silence.heard || s.pending.size == 0 || s.awaitsRoom.Load() {
-			s.silence = silence{s.heard, now}
-		}
-		owes := s.pending.size > 0 && s.pending.at(0).since < limit && (s.inputDone || s.pending.at(0).answeredAtOnce())
-		// A client that reads no answers must not hold memory that others wait for. Closing its
-		// upstream connection doesn't end such a session.
-		stuck := scarce && (!owes || s.gaveUp.Load()) && s.silence.since < limit && s.holdsMemory(limit)
-		silent, up, told := owes && s.silence.since < limit, s.up.conn, s.out.told.size
-		idle := s.isIdle(now)
-		s.mu.Unlock()
-		if silent && up != nil && s.gaveUp.CompareAndSwap(false, true) {
-			up.Close()
-		}
-		if stuck || crowded && s.readsNothing(now) {
-			s.kill()
-		}
-		switch {
-		case idle && s.idledOut: // it was stopped before, but does not read its answers
-			s.kill()
-		case idle:
-			s.log().Debug("closed an idle client connection")
-			s.idledOut = true
-			s.reader.in.Stop() // requests that have arrived are still handled
-		case s.isAstray():
-			s.reader.in.Stop()
-		}
-		if told > 0 {
-			s.forgetArrived()
-		}
-	}
-}
-
-// holdsMemory reports whether a request from before the given time holds memory of the budget;
-// mu is held.
-func (s *session) holdsMemory(before int64) bool {
-	for i := range s.pending.size {
-		if p := s.pending.at(i); p.cost > 0 && p.since < before {
-			return true
-		}
-	}
-	return false
-}
-
 // oldestFirst sorts sessions, so that their order does not depend on a map.
 func oldestFirst(a, b *session) int { return cmp.Compare(a.link, b.link) }
 
@@ -336,6 +278,7 @@ func (p *Proxy) newSession(client net.Conn, host string, of *budget.Share, e *en
 	s.reader.nameClient("")
 	s.reader.login = s.reader.newLogin()
 	s.reader.in = frame.New(client, p.cfg.MaxFrame, p.cfg.FrameTimeout, s.reader.flush)
+	s.reader.in.AfterStop = s.reader.afterStop
 	if !p.admit(s) {
 		cancel()
 		s.reader.login.end()
@@ -391,6 +334,13 @@ func (p *Proxy) admit(s *session) bool {
 	return true
 }
 
+// isDraining reports whether Shutdown was called.
+func (p *Proxy) isDraining() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.draining
+}
+
 // noteRefused counts a refused connection, and logs the first one.
 func (p *Proxy) noteRefused(log *zap.Logger, why string) {
 	if p.stats.ConnectionsRefused.Add(1) == 1 {
@@ -399,8 +349,9 @@ func (p *Proxy) noteRefused(log *zap.Logger, why string) {
 }
 
 // Shutdown accepts no more connections, waits until all requests that have arrived are
-// answered, and stops the proxy. If ctx ends first, it closes the remaining connections. Their
-// clients get no answer, and will send again.
+// answered, and stops the proxy. It does not wait for requests that wait for other clients, such as
+// Fetch. If ctx ends first, it closes the remaining connections. Their clients get no answer, and
+// will send again.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	p.draining = true

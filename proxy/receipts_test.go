@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"net"
 	"strconv"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,16 +21,13 @@ func TestSuccessBesideAnError(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.GiveUp = 500 * time.Millisecond })
 	r.hangUp(t, r.dial(t), plain(0, "a", 7))
 	c := r.dial(t)
-	var slept atomic.Bool
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if !slept.Swap(true) {
-			time.Sleep(2 * time.Second)
-		}
-		return nil, nil, false
-	})
-	got := c.produce(produceRequest(9, 1, plain(0, "a", 7), plain(1, "b", 7)))
-	expect(t, "retry beside another batch", got, []answerOf{{0, 0, 0}, {1, 7, -1}})
-	time.Sleep(2 * time.Second) // until the broker answers again
+	release := make(chan struct{})
+	r.holdProduce(release)
+	req := produceRequest(9, 1, plain(0, "a", 7), plain(1, "b", 7))
+	id := c.send(req)
+	r.needMemory(t)
+	expect(t, "retry beside another batch", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}, {1, 7, -1}})
+	close(release)
 	expect(t, "another equal message", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", 8))), []answerOf{{0, 0, 1}})
 }
 

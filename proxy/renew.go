@@ -1,12 +1,13 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"net"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/peer"
 )
 
 // A broker may limit how long an authentication lasts (KIP-368). It closes a connection at the
@@ -45,6 +46,8 @@ type renewal struct {
 // authentication ends, zero for never; up.mu and mu are held.
 func (s *session) adopt(up net.Conn, ends time.Time) {
 	s.up.conn = up
+	s.up.wasReset.Store(false)
+	peer.LimitUnsent(up) // a backlog waits at the client, as it does without Oncegate
 	s.cancelRenewal()
 	if ends.IsZero() || s.ctx.Err() != nil {
 		return
@@ -142,20 +145,14 @@ func (s *session) awaitQuiet() {
 // later ones could overtake them. A broker closes a connection once it has read it to its end;
 // mu is held, and released meanwhile.
 func (s *session) awaitHandled(old net.Conn) {
-	half, ok := old.(interface{ CloseWrite() error })
-	if !ok {
+	if _, ok := old.(halfCloser); !ok {
 		return
 	}
 	s.mu.Unlock()
 	// A read deadline would not do: frame.Reader clears it between two frames.
 	giveUp := time.AfterFunc(s.proxy.cfg.GiveUp, func() { old.Close() })
 	defer giveUp.Stop()
-	half.CloseWrite()
-	if secured, ok := old.(*tls.Conn); ok { // Kafka can miss the end of TLS, so TCP has to end, too
-		if tcp, ok := secured.NetConn().(*net.TCPConn); ok {
-			tcp.CloseWrite()
-		}
-	}
+	endRequests(old)
 	s.mu.Lock()
 	for s.renewal.broken != old && s.ctx.Err() == nil {
 		s.awaitQuiet()

@@ -40,6 +40,8 @@ type requests struct {
 	loginConfirmed bool                // see confirmLogin
 	sureOf         int                 // the topic of this request that was just confirmed for a retry, by its index; −1 for none
 
+	stop stopping
+
 	taking     bool // the current frame has waited for more memory; see doneTaking
 	localReady bool // one of Oncegate's own answers may be next
 }
@@ -385,7 +387,6 @@ func (s *session) push(p *pending) (missed []unread) {
 }
 
 var (
-	errDrained   = errors.New("all requests are answered")
 	errRefused   = errors.New("the client could not log in")
 	errOvertaken = errors.New("the client has come back on another connection")
 )

@@ -42,8 +42,6 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // it is too large to look into
 	}
-	timer := time.NewTimer(s.proxy.cfg.GiveUp)
-	defer timer.Stop()
 	// If the brokers have no topic ids, a topic that was deleted and created again can't be
 	// recognised by its name. The log tells whether it holds the copies.
 	var found []*stamp.Copy
@@ -59,7 +57,7 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 			return nil, nil
 		case stamp.Wait:
 			sure, s.sureOf = false, -1
-			if err := s.await(changed, timer.C); err != nil {
+			if err := s.await(changed, nil); err != nil {
 				return nil, err
 			}
 		case stamp.Confirm:

@@ -7,12 +7,10 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -67,9 +65,10 @@ type session struct {
 	hadProducer atomic.Bool  // it has had a producer id of Oncegate's own, so its end may open copies
 	unstampable atomic.Bool  // the broker has refused what stamps need; batches pass as they come
 	lanesWanted atomic.Bool  // a batch waits for one of its partition to be answered
-	gaveUp      atomic.Bool  // the upstream has been silent for too long
+	gaveUp      atomic.Bool  // the upstream has been silent for too long; see watchdog.go
 	awaitsRoom  atomic.Bool  // an answer is there, and not read for want of memory
 	heldSince   atomic.Int64 // since when large answers wait to be written, on the proxy's clock; 0 = none do
+	caughtUp    atomic.Int64 // when the kernel last held no unread request, on the proxy's clock
 	parting     atomic.Bool  // the upstream's side has ended the session
 
 	passes atomic.Pointer[promised] // how the last request passed without protection; nil if it did not
@@ -111,8 +110,6 @@ func (s *session) wakeUp() {
 func (s *session) run() {
 	err := s.reader.read()
 	if s.parting.Load() {
-		<-s.up.done
-		s.readOut()
 		err = frame.ErrStopped
 	}
 	s.logEnd(err)
@@ -122,20 +119,20 @@ func (s *session) run() {
 	s.reader.flush()
 	s.mu.Lock()
 	s.inputDone = true
-	// Answers that are still missing are waited for, since they tell what is stored.
-	idle := s.pending.size == 0
+	finished := s.isFinished()
 	s.mu.Unlock()
-	if idle {
-		s.cancel() // before the rest, so that the connection is not renewed any more
+	if finished {
+		s.cancel() // before the lock, which a renewal may hold
 	}
 	s.up.mu.Lock()
 	up := s.up.conn
 	s.up.mu.Unlock()
 	if up != nil {
-		if idle {
-			up.Close()
+		if finished {
+			s.finish()
 		}
 		<-s.up.done
+		s.linger()
 	}
 	s.tearDown()
 }
@@ -250,37 +247,6 @@ func (s *session) letGoAll(list *pending) {
 		list = p.spent
 		s.letGo(p)
 	}
-}
-
-// partingFor is how long a client gets to read its last answers.
-const partingFor = time.Second
-
-// part ends a session whose upstream side has ended. It closes the client's connection in
-// order. Closing it with unread requests would reset it, and the client might never read the
-// answers that are on their way.
-func (s *session) part() {
-	s.parting.Store(true)
-	s.cancel()
-	s.clientEnds(anything)
-	if written := s.out.written.Load(); peer.Received(s.client, written) == written {
-		// The client has all answers. If it reads none (acks=0), its next write must fail, so
-		// that it learns that nobody forwards what it sends.
-		s.client.Close()
-	}
-	closer, ok := s.client.(interface{ CloseWrite() error })
-	if !ok || closer.CloseWrite() != nil {
-		s.client.Close()
-	}
-	if up := s.upstream(); up != nil {
-		up.Close()
-	}
-	s.reader.in.Stop() // the request goroutine does the rest
-}
-
-// readOut reads what the client still sends, until it closes its side.
-func (s *session) readOut() {
-	s.client.SetReadDeadline(time.Now().Add(partingFor))
-	io.Copy(io.Discard, s.client)
 }
 
 // wakeUp wakes the session of a link, unless it has ended.

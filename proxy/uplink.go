@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,11 +19,12 @@ import (
 
 // uplink is a session's connection to its broker.
 type uplink struct {
-	mu      turn     // serialises writing, connecting and sending again
-	conn    net.Conn // nil before the first request; changed under mu and the session's mu
-	done    chan struct{}
-	writing [][]byte // segments that are being written; takes turns with the session's unsent
-	writer  frame.Writer
+	mu       turn     // serialises writing, connecting and sending again
+	conn     net.Conn // nil before the first request; changed under mu and the session's mu
+	done     chan struct{}
+	writing  [][]byte // segments that are being written; takes turns with the session's unsent
+	writer   frame.Writer
+	wasReset atomic.Bool // a write has found conn reset; the kernel tells that only once
 }
 
 // flushUpstream writes the gathered requests. It does not report a failed write. The answer
@@ -47,6 +49,7 @@ func (s *session) flushUpstream() {
 	s.renewal.unwritten = 0
 	s.mu.Unlock()
 	if _, err := s.up.writer.Write(s.up.conn, segments); err != nil {
+		s.up.wasReset.Store(isReset(err))
 		s.up.conn.Close()
 	}
 }
@@ -82,9 +85,7 @@ func (s *session) connectOnce() error {
 	}
 	// The client gets a reset, as from a broker that is down. If its connection ended in order
 	// before the first answer, some clients would report a wrong configuration.
-	if tcp, ok := s.client.(*net.TCPConn); ok {
-		tcp.SetLinger(0)
-	}
+	peer.Reset(s.client)
 	s.kill()
 	return err
 }

@@ -1,10 +1,12 @@
 package upstream
 
 import (
+	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
@@ -182,6 +184,15 @@ func (c *emulated) Close() error {
 
 func (c *emulated) LocalAddr() net.Addr  { return c.standIn.broker.LocalAddr() }
 func (c *emulated) RemoteAddr() net.Addr { return c.standIn.broker.RemoteAddr() }
+
+// Read tells a reset of the broker's connection from its end. A pipe knows only an end.
+func (c *emulated) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err == io.EOF && c.standIn.wasReset.Load() {
+		err = syscall.ECONNRESET
+	}
+	return n, err
+}
 
 // wrap puts a standIn before a broker.
 func (e *emulator) wrap(broker net.Conn) net.Conn {

@@ -4,10 +4,13 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,6 +32,10 @@ type standIn struct {
 	taken   chan struct{} // and was read
 	reading bool          // an answer has arrived, and taken doesn't know yet
 	done    chan struct{} // closed when serve ends
+
+	unheard  atomic.Bool  // a request with acks=0 was sent
+	awaited  atomic.Int64 // from then on: the correlation id that has no answer yet, −1 for none
+	wasReset atomic.Bool
 
 	leave sync.Once
 	left  chan struct{} // closed when the client has closed the connection
@@ -56,7 +63,7 @@ func (s *standIn) listen() {
 	defer s.client.Close()
 	defer close(s.arrived)
 	for {
-		if _, err := s.told.Peek(prefix); err != nil {
+		if err := s.nextAnswer(); err != nil {
 			return
 		}
 		select {
@@ -70,6 +77,32 @@ func (s *standIn) listen() {
 			return
 		}
 	}
+}
+
+// nextAnswer waits until an answer begins to arrive. Some services answer requests with acks=0, too;
+// such answers are skipped.
+func (s *standIn) nextAnswer() error {
+	for {
+		_, err := s.told.Peek(prefix)
+		if err != nil || !s.unheard.Load() {
+			return s.noteEnd(err)
+		}
+		head, err := s.told.Peek(prefix + 4)
+		if err != nil || s.awaited.CompareAndSwap(int64(binary.BigEndian.Uint32(head[prefix:])), -1) {
+			return s.noteEnd(err)
+		}
+		if _, err := s.told.Discard(prefix + int(binary.BigEndian.Uint32(head))); err != nil {
+			return s.noteEnd(err)
+		}
+	}
+}
+
+// noteEnd records whether the broker has reset the connection, and returns err.
+func (s *standIn) noteEnd(err error) error {
+	if errors.Is(err, syscall.ECONNRESET) {
+		s.wasReset.Store(true)
+	}
+	return err
 }
 
 // prefix is the size of a frame's length field.
@@ -148,6 +181,9 @@ func (s *standIn) send(request []byte) error {
 
 // forward sends a request to the broker, and waits until its answer begins to arrive.
 func (s *standIn) forward(request []byte) error {
+	if s.unheard.Load() && len(request) >= prefix+8 {
+		s.awaited.Store(int64(binary.BigEndian.Uint32(request[prefix+4:])))
+	}
 	if err := s.send(request); err != nil {
 		return err
 	}
@@ -173,7 +209,7 @@ func (s *standIn) exchange(request []byte) ([]byte, error) {
 
 // ask sends a request of Oncegate's own.
 func (s *standIn) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	const correlationID = 1
+	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, prefix), correlationID, s.cfg.ClientID, req)
 	binary.BigEndian.PutUint32(request, uint32(len(request)-prefix))
 	answer, err := s.exchange(request)

@@ -48,6 +48,8 @@ func (s *standIn) produce(request []byte) error {
 		for i := range batches {
 			batches[i].mark()
 		}
+		s.awaited.Store(-1)
+		s.unheard.Store(true)
 		return s.send(request)
 	}
 	for {

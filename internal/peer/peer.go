@@ -5,6 +5,7 @@ package peer
 import (
 	"context"
 	"net"
+	"syscall"
 )
 
 // inner returns the connection below TLS.
@@ -19,6 +20,21 @@ func inner(conn net.Conn) net.Conn {
 // Last would take its bytes for those of an answer.
 func Cut(conn net.Conn) { inner(conn).Close() }
 
+// Reset closes a connection so that the other side's next read or write fails. What was written
+// and has not arrived is lost.
+func Reset(conn net.Conn) {
+	if tcp, ok := inner(conn).(*net.TCPConn); ok {
+		tcp.SetLinger(0)
+	}
+	Cut(conn)
+}
+
+// End is the other end of a connection.
+type End struct {
+	Closed bool // its program has closed the connection, or its half of it
+	Unread int  // bytes that have arrived, and that its program has not read; 0 if Closed
+}
+
 // simulated is a connection in a simulated network. It answers these questions itself,
 // instead of the kernel.
 type simulated interface {
@@ -26,10 +42,19 @@ type simulated interface {
 	PeerClosed() bool
 }
 
+// receiveBuffer is the size of a connection's receive buffer in bytes. Brokers use the same
+// (socket.receive.buffer.bytes). The kernel would let it grow to many megabytes, and a client's
+// requests would wait there until they time out.
+const receiveBuffer = 100 << 10
+
 // Listen listens for TCP connections, and accepts no Multipath TCP: of such a connection the
 // kernel tells only what one of its paths has received.
 func Listen(addr string) (net.Listener, error) {
-	var c net.ListenConfig
+	c := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, receiveBuffer)
+		})
+	}}
 	c.SetMultipathTCP(false)
 	return c.Listen(context.Background(), "tcp", addr)
 }

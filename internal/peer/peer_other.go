@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 )
 
 // Destination can't ask the kernel on this system.
@@ -24,6 +25,18 @@ func Sending(net.Conn) bool { return false }
 
 // Last can't ask the kernel on this system either.
 func Last(conn net.Conn, written int64) int64 { return Received(conn, written) }
+
+// Unread can't ask the kernel on this system: nothing counts as waiting.
+func Unread(net.Conn) int { return 0 }
+
+// LimitUnsent does nothing on this system.
+func LimitUnsent(net.Conn) {}
+
+// Refuses can't ask the kernel on this system: only the next write tells.
+func Refuses(net.Conn, time.Duration) bool { return false }
+
+// Neighbour can't ask the kernel on this system.
+func Neighbour(net.Conn) (End, bool) { return End{}, false }
 
 // Watch does nothing on this system: the reader of a connection notices its end.
 type Watch struct{}

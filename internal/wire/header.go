@@ -92,3 +92,7 @@ func known(key, version int16) bool {
 func Flexible(key, version int16) bool {
 	return known(key, version) && apis[key].flexibleFrom >= 0 && version >= apis[key].flexibleFrom
 }
+
+// OwnCorrelationID is the correlation id of the requests that Oncegate puts between a client's. It is
+// far from those that clients begin with, since some services also answer requests with acks=0.
+const OwnCorrelationID = 0x4f4e4345

@@ -1,7 +1,6 @@
 package frame
 
 import (
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -40,6 +39,7 @@ type Reader struct {
 	armed   bool      // a read deadline is set; it may be for an earlier frame
 	since   time.Time // when the half-sent frame began to arrive
 	stopped atomic.Bool
+	late    int // bytes that were read after Stop
 
 	// Short reports whether the next frame may be shorter than a Kafka header. nil means that
 	// it may not.
@@ -47,6 +47,10 @@ type Reader struct {
 	// Memory returns a chunk of at least size bytes with one reference, or nil if it has none.
 	// Then, and if Memory itself is nil, frames are read into the heap.
 	Memory func(size int) *Chunk
+	// AfterStop is asked before each read after Stop, with the number of bytes that were read since,
+	// and whether a frame has begun. It reports whether to read more, and whether to wait a moment
+	// if nothing has arrived. nil means: read until nothing is there.
+	AfterStop func(read int, midFrame bool) (more, wait bool)
 
 	readFD func(fd uintptr) bool
 	n      int
@@ -217,16 +221,6 @@ func (f *Reader) setDeadline(t time.Time) {
 // past is a read deadline that ends every read.
 var past = time.Unix(1, 0)
 
-// Stop ends reading. It may be called from another goroutine. The reader still returns what
-// has arrived, and then ErrStopped.
-func (f *Reader) Stop() {
-	f.stopped.Store(true)
-	f.conn.SetReadDeadline(past)
-}
-
-// ErrStopped is returned after Stop.
-var ErrStopped = errors.New("reading was stopped")
-
 // makeRoom makes sure that the chunk can hold n bytes from r on.
 func (f *Reader) makeRoom(n int) {
 	if f.chunk == nil {
@@ -263,23 +257,22 @@ func (f *Reader) newChunk(size int) *Chunk {
 }
 
 func (f *Reader) read() error {
-	if f.raw == nil {
-		if f.chunk == nil {
-			f.chunk = f.newChunk(max(f.size, f.last))
+	stopped := f.stopped.Load()
+	if !stopped {
+		err := f.receive()
+		if stopped = f.stopped.Load() && errors.Is(err, os.ErrDeadlineExceeded); err != nil && !stopped {
+			return err
 		}
-		f.readConn()
-	} else if err := f.raw.Read(f.readFD); err != nil {
-		if !f.stopped.Load() || !f.readLeft() {
+	}
+	if stopped {
+		if err := f.receiveLate(); err != nil {
 			return err
 		}
 	}
 	n, err := f.n, f.err
 	switch {
 	case err != nil:
-		if f.raw != nil {
-			err = os.NewSyscallError("read", err)
-		}
-		return err
+		return os.NewSyscallError("read", err)
 	case n == 0:
 		return io.EOF
 	}
@@ -293,48 +286,18 @@ func (f *Reader) read() error {
 	return nil
 }
 
-// restWithin is how long a stopped reader waits for the rest of a TLS record.
-const restWithin = time.Second
-
-// readConn reads from a connection that isn't plain TCP.
-func (f *Reader) readConn() {
-	into := f.chunk.buf[f.w:f.limit()]
-	f.n, f.err = f.conn.Read(into)
-	for f.n == 0 && f.stopped.Load() && errors.Is(f.err, os.ErrDeadlineExceeded) && hasEncrypted(f.conn) {
-		f.conn.SetReadDeadline(time.Now().Add(restWithin))
-		f.n, f.err = f.conn.Read(into)
-		f.conn.SetReadDeadline(past)
+// receive waits for bytes. It sets n, and err to the error of the system call.
+func (f *Reader) receive() (err error) {
+	if f.raw != nil {
+		return f.raw.Read(f.readFD)
 	}
-	if f.n > 0 {
-		f.err = nil // TLS can return the last bytes together with the end; the next read repeats it
+	if f.chunk == nil {
+		f.chunk = f.newChunk(max(f.size, f.last))
 	}
-}
-
-// hasEncrypted reports whether bytes have arrived that TLS has not read yet.
-func hasEncrypted(conn net.Conn) bool {
-	encrypted, ok := conn.(*tls.Conn)
-	if !ok {
-		return false
+	if f.n, err = f.conn.Read(f.chunk.buf[f.w:f.limit()]); f.n > 0 {
+		return nil // TLS can return the last bytes together with the end; the next read repeats it
 	}
-	tcp, ok := encrypted.NetConn().(*net.TCPConn)
-	if !ok {
-		return false
-	}
-	n := 0
-	if raw, err := tcp.SyscallConn(); err == nil {
-		raw.Control(func(fd uintptr) { n, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
-	}
-	return n > 0
-}
-
-// readLeft reads what has arrived although reading was stopped. It returns false if nothing
-// has.
-func (f *Reader) readLeft() bool {
-	some := false
-	if err := f.raw.Control(func(fd uintptr) { some = f.readFD(fd) }); err != nil {
-		return false
-	}
-	return some
+	return err
 }
 
 // limit returns the index in the chunk up to which to read. What follows a large frame is not

@@ -33,6 +33,7 @@ type writing struct {
 	newest dedup.Link
 	others []dedup.Link // older ones; some may be closed
 	broker any          // that was written to last; known only while there are others
+	listed int64        // when Beside has last returned the connections
 }
 
 // Table holds the clients that have a connection, and those that may have one. A connection
@@ -152,6 +153,20 @@ func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 		return nil
 	}
 	at.broker = broker
+	w.writes[to] = at
+	return append(slices.Clone(at.others), at.newest)
+}
+
+// Beside returns the connections that write to a partition, if there are several. Unless always is
+// set, it returns them only if pause has passed since the last time.
+func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := w.writes[to]
+	if len(at.others) == 0 || !always && now-at.listed < pause {
+		return nil
+	}
+	at.listed = now
 	w.writes[to] = at
 	return append(slices.Clone(at.others), at.newest)
 }

@@ -1,0 +1,50 @@
+package peer
+
+import (
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Unread returns how many bytes have arrived on a connection and still wait in the kernel. It
+// returns 0 if that is unknown.
+func Unread(conn net.Conn) (n int) {
+	_ = control(inner(conn), func(fd int) (err error) {
+		n, err = unix.IoctlGetInt(fd, unix.SIOCINQ)
+		return err
+	})
+	return n
+}
+
+// mostUnsent is how many bytes may wait in the kernel until the other side has room for them.
+const mostUnsent = 128 << 10
+
+// LimitUnsent makes writes wait as soon as the other side doesn't keep up. Otherwise the kernel
+// takes megabytes. Bytes that are on their way don't count, so distance costs no throughput.
+func LimitUnsent(conn net.Conn) {
+	_ = control(inner(conn), func(fd int) error {
+		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, mostUnsent)
+	})
+}
+
+// Refuses reports whether the other side answers what was just written with a reset. It waits for
+// two round trips, but no longer than patience.
+func Refuses(conn net.Conn, patience time.Duration) (refused bool) {
+	const pause = 100 * time.Microsecond
+	for since := time.Now(); ; time.Sleep(pause) {
+		waits := false
+		_ = control(inner(conn), func(fd int) error {
+			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+			if err == nil {
+				refused = info.State == tcpClose
+				left := min(patience, 2*time.Duration(info.Min_rtt)*time.Microsecond) - time.Since(since)
+				waits = !refused && queued(fd) > 0 && left > pause
+			}
+			return err
+		})
+		if !waits {
+			return refused
+		}
+	}
+}

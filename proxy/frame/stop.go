@@ -1,0 +1,64 @@
+package frame
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"syscall"
+	"time"
+)
+
+// Stop ends reading. It may be called from another goroutine. The reader still returns what
+// has arrived, as far as AfterStop says, and then ErrStopped.
+func (f *Reader) Stop() {
+	f.stopped.Store(true)
+	f.conn.SetReadDeadline(past)
+}
+
+// ErrStopped is returned after Stop.
+var ErrStopped = errors.New("reading was stopped")
+
+// restWithin is how long a stopped reader waits for bytes that are known to come.
+const restWithin = time.Second
+
+// receiveLate is receive after Stop.
+func (f *Reader) receiveLate() error {
+	more, wait := true, false
+	if f.AfterStop != nil {
+		more, wait = f.AfterStop(f.late, f.w > f.r)
+	}
+	if !more {
+		return ErrStopped
+	}
+	err := f.receiveUntil(past) // TLS returns what it holds all the same
+	// A deadline may also be moved by another call of Stop.
+	for until := time.Now().Add(restWithin); errors.Is(err, os.ErrDeadlineExceeded) && (wait || hasArrived(f.conn)) && time.Now().Before(until); {
+		err = f.receiveUntil(until)
+	}
+	if err == nil {
+		f.late += max(f.n, 0)
+	}
+	return err
+}
+
+func (f *Reader) receiveUntil(t time.Time) error {
+	f.conn.SetReadDeadline(t)
+	return f.receive()
+}
+
+// hasArrived reports whether bytes wait in the kernel.
+func hasArrived(conn net.Conn) bool {
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		conn = encrypted.NetConn()
+	}
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	n := 0
+	if raw, err := tcp.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { n, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
+	}
+	return n > 0
+}
