@@ -71,6 +71,9 @@ func (s *requests) storeByKey(p *pending) error {
 	var shorter map[int][]byte
 	for _, kb := range all {
 		rest, err := s.storeBatch(p, kb)
+		if err != nil || p.batches[kb.Index].answer.ErrorCode != codeNone {
+			k.GiveUp(kb)
+		}
 		if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
 			return err
 		}
@@ -118,8 +121,7 @@ func (s *requests) decided(p *pending, i int, rule *keyed.Rule, err error) error
 			return err
 		}
 		s.log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.topics.Name(s.produce.Partitions[i].Topic, s.produce.Partitions[i].TopicID)), zap.Error(err))
-		p.stamps[i].turn.Spoil() // keys may be pending in its slot
-		p.stamps[i] = stamped{}
+		p.stamps[i].leave()
 		code := int16(codeRequestTimedOut)
 		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, errNoTopic) { // then clients ask for the topic again
 			code = dedup.CodeUnknownTopicOrPartition
@@ -237,6 +239,7 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 // them a part of the client's request.
 func (s *requests) sendKeyed(p *pending, kb *keyed.Batch) (rest []byte, err error) {
 	v, st := &kb.Verdict, &p.stamps[kb.Index]
+	st.keyed = kb
 	some := s.produce.Records(p.request[frame.LengthPrefix:], kb.Index)
 	if left := len(kb.Records) - len(v.Write); left > 0 {
 		if some, err = kb.ToWrite(some); err != nil {
@@ -250,7 +253,8 @@ func (s *requests) sendKeyed(p *pending, kb *keyed.Batch) (rest []byte, err erro
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 	st.seal(some, int32(len(v.Write)))
-	st.keyed, p.batches[kb.Index].fate = kb, fateKeyed
+	kb.Uses(slot)
+	p.batches[kb.Index].fate = fateKeyed
 	return rest, nil
 }
 

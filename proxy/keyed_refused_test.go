@@ -13,7 +13,7 @@ import (
 // partition would take it, the client must learn that. Otherwise it would try for ever.
 func TestRefusedKeyInAnotherPartition(t *testing.T) {
 	server := redis.Start(t)
-	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 6: 7, 19: 7} {
+	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 6: 7, 19: 19} {
 		r := newRig(t, sharing(t, server))
 		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()

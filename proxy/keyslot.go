@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -19,35 +19,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
-// reserveSlot finds a new slot for batch i. The slot is used once keys are claimed for it.
-func (s *requests) reserveSlot(i int, st *stamped, topic string) (slot keys.Slot, err error) {
-	part := &s.produce.Partitions[i]
-	for again := true; again; again = s.handlesAt != s.topics.Version() {
-		s.handlesAt = s.topics.Version()
-		*st = stamped{}
-		st.Place = stamp.Place{Topic: s.topics.Handle(part.Topic, part.TopicID), Partition: part.Index}
-	}
-	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
-	from, known := s.proxy.keys.End(at)
-	if !known {
-		s.flush()
-		if from, err = s.proxy.cfg.Cluster.End(topic, part.Index); err != nil {
-			return slot, err
-		}
-		s.proxy.keys.Passed(at, from)
-	}
-	if err = s.haveProducer(); err == nil {
-		err = s.takeLane(st, true)
-	}
-	return keys.Slot{Topic: s.topics.ID(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
-}
-
 // look reserves a new slot for each of some batches, and finds out what is known of their keys.
 func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
 		st := &p.stamps[kb.Index]
 		st.leave()
-		if kb.Mine, err = s.reserveSlot(kb.Index, st, kb.Topic); err != nil {
+		if kb.Mine, err = s.reserveSlot(kb, st); err != nil {
 			return err
 		}
 	}
@@ -56,15 +33,12 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 		k.Look(all)
 		return nil
 	}
-	for _, kb := range all { // from now on its keys may be pending in the slot
-		p.stamps[kb.Index].keyed = kb
-	}
 	s.flush()
 	forwarded, err := k.Claim(s.ctx, all)
 	s.proxy.stats.KeysUnchecked.Add(uint64(forwarded))
 	for _, kb := range all {
-		if err == nil && !kb.Claimed {
-			p.stamps[kb.Index].keyed = nil
+		if kb.Claimed {
+			p.stamps[kb.Index].keyed = kb
 		}
 	}
 	return err
@@ -76,7 +50,7 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (code int16, err error) {
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
-	k, v, cluster := s.proxy.keys, &kb.Verdict, s.proxy.cfg.Cluster
+	k, v := s.proxy.keys, &kb.Verdict
 	slot := v.Claim.Slot
 	// These records take another connection. They must not overtake the client's earlier batches.
 	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
@@ -100,7 +74,14 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 			return codeNone, nil
 		}
 	}
-	code, from, err := cluster.Append(ctx, kb.Topic, slot.Partition, some)
+	switch open, err := k.Join(ctx, kb); {
+	case err != nil:
+		return codeNone, err
+	case !open:
+		return codeNone, s.leaveClosed(ctx, kb)
+	}
+	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
+	code, from := told.Code, told.Offset
 	switch {
 	case err != nil:
 		return codeNone, err
@@ -112,6 +93,9 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 		k.Taken(kb)
 		from = slot.From
 	default:
+		if wire.NeverStored(code) && !told.Resent {
+			k.Refused(kb)
+		}
 		return code, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
@@ -129,6 +113,21 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 	return codeNone, err
 }
 
+// leaveClosed sets the keys of a closed slot free. It looks into the slot first: an Oncegate of an
+// earlier release writes there without being counted.
+func (s *requests) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
+	slot := kb.Verdict.Claim.Slot
+	offset, held, err := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
+	switch {
+	case held != nil:
+		return s.noteHeld(kb, offset, held)
+	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed):
+		s.proxy.keys.Found(kb, nil, unknownOffset)
+		return nil
+	}
+	return err
+}
+
 // isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
 // They remember it for a day, counted from the timestamps of its records. After that they would
 // fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
@@ -141,7 +140,7 @@ func (s *requests) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 // records in the slot don't count.
 func (s *requests) readSlot(ctx context.Context, kb *keyed.Batch, from int64, expired bool) (found bool, err error) {
 	slot := kb.Verdict.Claim.Slot
-	offset, held, err := s.proxy.cfg.Cluster.FindBatch(ctx, kb.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
+	offset, held, err := s.errand(kb.Topic, slot.Partition).FindBatch(ctx, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
 	if err != nil || held == nil {
 		return false, err
 	}
@@ -149,9 +148,16 @@ func (s *requests) readSlot(ctx context.Context, kb *keyed.Batch, from int64, ex
 		s.proxy.keys.Found(kb, nil, unknownOffset)
 		return true, nil
 	}
+	err = s.noteHeld(kb, offset, held)
+	return err == nil, err
+}
+
+// noteHeld records the batch that the log has in the slot of a claim.
+func (s *requests) noteHeld(kb *keyed.Batch, offset int64, held []byte) error {
+	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, held)
 	decoded, whole, err := records.DecodeStored(held)
 	if err != nil {
-		return false, err
+		return err
 	}
 	if !whole {
 		offset = unknownOffset
@@ -162,7 +168,7 @@ func (s *requests) readSlot(ctx context.Context, kb *keyed.Batch, from int64, ex
 		marks[i] = all[i].Mark
 	}
 	s.proxy.keys.Found(kb, marks, offset)
-	return true, nil
+	return nil
 }
 
 // isTaken reports whether a broker's error means that a slot may hold another batch.
@@ -180,6 +186,9 @@ func isRefusedEverywhere(code int16) bool {
 func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponsePartition) {
 	k, b, st := s.proxy.keys, &p.batches[i], &p.stamps[i]
 	kb, code := st.keyed, told.ErrorCode
+	if wire.NeverStored(code) && !p.resent {
+		k.Refused(kb)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.fate = fateSettled
@@ -197,11 +206,11 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	case isTaken(code): // the client's retry finds out what the slot holds
 		k.Taken(kb)
 		b.reword(codeNotEnoughReplicas)
-		st.turn.Spoil()
-	default:
-		if wire.NeverStored(code) && !p.resent {
-			k.Refused(kb)
+		if code != dedup.CodeOutOfOrderSequence { // the error is about the producer
+			st.turn.Spoil()
 		}
+		st.turn.Park(kb.Mine.From)
+	default:
 		st.turn.Spoil()
 	}
 	s.wakeForLane()

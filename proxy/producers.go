@@ -22,9 +22,10 @@ func (st *stamped) seal(b []byte, count int32) {
 // used for other records.
 func (st *stamped) leave() {
 	if st.keyed != nil {
-		st.turn.Spoil()
+		st.turn.Park(st.keyed.Mine.From)
+	} else {
+		st.turn.Free(false)
 	}
-	st.turn.Free(false)
 	*st = stamped{}
 }
 

@@ -13,16 +13,18 @@ import (
 // sharedDialogue plays several Oncegates that share a store. Each batch may come through another
 // one. Each key is one letter.
 type sharedDialogue struct {
-	store sharedStore
-	said  []*sharedBatch
-	slots int64
-	news  []news // that the store has not got yet
+	store   sharedStore
+	writers sharedSlots
+	said    []*sharedBatch
+	slots   int64
+	news    []news // that the store has not got yet
 }
 
 type sharedBatch struct {
-	letters string
-	table   *Table
-	verdict Verdict
+	letters   string
+	partition int32
+	table     *Table
+	verdict   Verdict
 }
 
 func (b *sharedBatch) records() (all []Record) {
@@ -33,16 +35,18 @@ func (b *sharedBatch) records() (all []Record) {
 }
 
 func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
-	letters, offset := "", int64(-1)
+	letters, offset, partition := "", int64(-1), 0
 	for _, a := range td.CmdArgs {
 		if a.Key == "offset" {
 			offset, _ = strconv.ParseInt(a.Vals[0], 10, 64)
+		} else if a.Key == "partition" {
+			partition, _ = strconv.Atoi(a.Vals[0])
 		} else if a.Key[0] != '#' {
 			letters += a.Key
 		}
 	}
 	if td.Cmd == "send" {
-		d.said = append(d.said, &sharedBatch{letters: letters})
+		d.said = append(d.said, &sharedBatch{letters: letters, partition: int32(partition)})
 		return d.submit(len(d.said))
 	}
 	if td.Cmd == "told" { // what was learnt reaches the store
@@ -61,6 +65,9 @@ func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	switch td.Cmd {
 	case "again": // the batch is looked at once more
 		return d.submit(n)
+	case "refused": // a broker has refused the only copy of what was written for the batch
+		d.writers[claim.Slot] = d.writers.of(claim.Slot).Leave()
+		return fmt.Sprintf("writers of slot %d: %d\n", claim.Slot.ProducerID, d.writers[claim.Slot])
 	case "stored": // a broker says that the records are stored that were written for the batch
 		b.table.Acknowledged(&b.verdict, b.records(), offset)
 	case "found": // the log holds these records in the slot that the batch was written to
@@ -77,7 +84,7 @@ func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
 }
 
 func (d *sharedDialogue) submit(n int) string {
-	b, mine := d.said[n-1], Slot{}
+	b, mine := d.said[n-1], Slot{Partition: d.said[n-1].partition}
 	records := b.records()
 	if b.table == nil || !b.table.Continues(records) {
 		d.slots++
@@ -92,6 +99,11 @@ func (d *sharedDialogue) submit(n int) string {
 	v := &b.verdict
 	if v.Claim == nil {
 		return fmt.Sprintf("#%d is stored already, at %d\n", n, v.Offset(0, -1))
+	}
+	if slot := v.Claim.Slot; slot != mine {
+		if d.writers[slot] = d.writers.of(slot).Join(slot.Partition != b.partition); d.writers[slot] == Closed {
+			return fmt.Sprintf("#%d slot %d is closed\n", n, slot.ProducerID)
+		}
 	}
 	what, then := "", ""
 	for _, i := range v.Write {

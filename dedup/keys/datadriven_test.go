@@ -15,7 +15,7 @@ import (
 func TestRules(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		if strings.Contains(path, "shared") {
-			d := &sharedDialogue{store: make(sharedStore)}
+			d := &sharedDialogue{store: make(sharedStore), writers: make(sharedSlots)}
 			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 			return
 		}
@@ -90,6 +90,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		return d.submit(s)
 	case "failed": // an error, or a broken connection; the table need not know
+		return fmt.Sprintf("%d keys are pending\n", d.table.Pending())
+	case "refused": // a broker has refused the only copy of what was written for the batch
+		d.table.Refused(s.verdict.Claim)
 		return fmt.Sprintf("%d keys are pending\n", d.table.Pending())
 	case "taken": // a broker says that the slot is full, or out of order
 		d.table.Taken(s.verdict.Claim)

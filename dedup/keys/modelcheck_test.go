@@ -18,12 +18,18 @@ type small struct {
 	shared                    bool   // each client has an Oncegate of its own, which may stop at any step; they share a store
 	left                      string // with a store: these are pending in a slot that holds only b
 	whole, ordered            bool   // as in world
+	apart                     bool   // each client sends to a partition of its own
 }
 
 func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
 	w.whole, w.ordered = s.whole, s.ordered
+	for i, c := range w.clients {
+		if s.apart {
+			c.partition = int32(i)
+		}
+	}
 	if s.shared {
 		w.store = make(sharedStore)
 	}
@@ -51,6 +57,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "shared: two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1},
 		{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}},
 		{name: "shared: two equal jobs keep the order", clients: []string{"ab", "ab"}, ordered: true},
+		{name: "shared: a refused record comes for another partition", clients: []string{"a", "a"}, apart: true, refusals: 2},
 	}
 	most := 20_000
 	if *full {
@@ -62,6 +69,8 @@ func TestModelCheck(t *testing.T) {
 			{name: "shared: two equal jobs keep the order", clients: []string{"abc", "abc"}, ordered: true},
 			{name: "shared: two records look the same", clients: []string{"abe", "abe"}, ordered: true},
 			{name: "shared: the same, and an Oncegate has died", clients: []string{"abe", "abe"}, whole: true, left: "abe"},
+			{name: "shared: a refused record comes for another partition", clients: []string{"a", "a"}, apart: true, deaths: 1, refusals: 2, leaders: 1},
+			{name: "shared: a part comes for another partition", clients: []string{"ab", "b"}, apart: true, refusals: 2},
 			{name: "shared: records with and without a key", clients: []string{"aX", "a"}, deaths: 1, refusals: 1},
 		}
 		worlds = []small{
@@ -90,22 +99,27 @@ func TestModelCheck(t *testing.T) {
 // The model check finds each planted bug.
 func TestModelCheckFindsPlantedBugs(t *testing.T) {
 	for name, s := range map[string]small{
-		"a success for a part is believed":                     {clients: []string{"ab", "b"}, deaths: 1, bug: notRead},
-		"out of order is taken for stored":                     {clients: []string{"ab", "b"}, deaths: 1, leaders: 1, bug: takenIsStored},
-		"the log is read beyond what all replicas have":        {clients: []string{"ab", "b"}, deaths: 1, leaders: 1, bug: readsAhead},
-		"a refused batch sets its keys free":                   {clients: []string{"a", "a"}, refusals: 1, bug: release},
-		"a batch in an unknown state gets a new slot":          {clients: []string{"a"}, deaths: 1, bug: newSlot},
-		"a slot is used for other records after a refusal":     {clients: []string{"a", "b"}, refusals: 1, bug: slotAgain},
-		"keys count as stored before the broker has said so":   {clients: []string{"a", "a"}, leaders: 1, bug: storedEarly},
-		"two batches of one producer id are in flight at once": {clients: []string{"ab", "c"}, deaths: 1, bug: twoInLane},
-		"a batch is sent without some of the keys it claimed":  {clients: []string{"ab", "b"}, bug: halfSent},
-		"shared: the same, as the store's answer was lost":     {clients: []string{"ab", "b"}, shared: true, bug: halfHeard},
-		"shared: a claim is sent again after a lost answer":    {clients: []string{"ab", "a"}, shared: true, bug: claimedTwice},
-		"shared: a key is claimed for each of its records":     {clients: []string{"aba", "a"}, shared: true, bug: eachRecord},
-		"shared: records that look the same are claimed apart": {clients: []string{"abe", "abe"}, shared: true, whole: true, left: "abe", bug: eachRecord},
-		"shared: late news replaces a newer claim":             {clients: []string{"a", "a"}, shared: true, left: "ab", bug: overwrite},
-		"shared: a slot in which keys are pending is reused":   {clients: []string{"ac", "d"}, deaths: 1, shared: true, left: "ab", bug: slotAgain},
-		"shared: a success for a part is believed":             {clients: []string{"ab", "b"}, shared: true, bug: notRead},
+		"a success for a part is believed":                            {clients: []string{"ab", "b"}, deaths: 1, bug: notRead},
+		"out of order is taken for stored":                            {clients: []string{"ab", "b"}, deaths: 1, leaders: 1, bug: takenIsStored},
+		"the log is read beyond what all replicas have":               {clients: []string{"ab", "b"}, deaths: 1, leaders: 1, bug: readsAhead},
+		"a refused batch sets its keys free":                          {clients: []string{"a", "a"}, refusals: 1, bug: release},
+		"a batch in an unknown state gets a new slot":                 {clients: []string{"a"}, deaths: 1, bug: newSlot},
+		"a slot is used for other records after a refusal":            {clients: []string{"a", "b"}, refusals: 1, bug: slotAgain},
+		"keys count as stored before the broker has said so":          {clients: []string{"a", "a"}, leaders: 1, bug: storedEarly},
+		"two batches of one producer id are in flight at once":        {clients: []string{"ab", "c"}, deaths: 1, bug: twoInLane},
+		"a batch is sent without some of the keys it claimed":         {clients: []string{"ab", "b"}, bug: halfSent},
+		"shared: the same, as the store's answer was lost":            {clients: []string{"ab", "b"}, shared: true, bug: halfHeard},
+		"shared: a claim is sent again after a lost answer":           {clients: []string{"ab", "a"}, shared: true, bug: claimedTwice},
+		"shared: a key is claimed for each of its records":            {clients: []string{"aba", "a"}, shared: true, bug: eachRecord},
+		"shared: records that look the same are claimed apart":        {clients: []string{"abe", "abe"}, shared: true, whole: true, left: "abe", bug: eachRecord},
+		"shared: late news replaces a newer claim":                    {clients: []string{"a", "a"}, shared: true, left: "ab", bug: overwrite},
+		"shared: a slot in which keys are pending is reused":          {clients: []string{"ac", "d"}, deaths: 1, shared: true, left: "ab", bug: slotAgain},
+		"one refusal sets the keys of a slot with two writers free":   {clients: []string{"a", "a"}, refusals: 1, bug: firstRefusal},
+		"shared: a writer is not counted":                             {clients: []string{"a", "a", "a"}, shared: true, apart: true, refusals: 1, bug: notCounted},
+		"shared: a closed slot is written into":                       {clients: []string{"a", "a"}, shared: true, apart: true, refusals: 1, bug: intoClosed},
+		"shared: a refused slot takes a record for another partition": {clients: []string{"a", "a"}, shared: true, apart: true, refusals: 1, bug: neverClosed},
+		"shared: a parked lane goes on at the wrong sequence":         {clients: []string{"bcd", "c"}, shared: true, whole: true, left: "ab", bug: behindOwn},
+		"shared: a success for a part is believed":                    {clients: []string{"ab", "b"}, shared: true, bug: notRead},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := s.check(100_000)

@@ -42,6 +42,48 @@ func (s sharedStore) overwrite(n news) {
 	}
 }
 
+// sharedSlots plays what a shared store holds for slots.
+type sharedSlots map[Slot]Writers
+
+func (s sharedSlots) of(slot Slot) Writers {
+	if w, held := s[slot]; held {
+		return w
+	}
+	return OnlyOwner
+}
+
+func (w *world) count(slot Slot, now Writers) {
+	if w.slots == nil {
+		w.slots = make(sharedSlots)
+	}
+	w.slots[slot] = now
+}
+
+func (w *world) leave(slot Slot) { w.count(slot, w.slots.of(slot).Leave()) }
+
+// join counts a client as a writer of its verdict's slot, and sends its batch there.
+func (w *world) join(c *client) {
+	a := c.attempt()
+	was, elsewhere := w.slots.of(a.slot), a.slot.Partition != c.partition
+	now := was.Join(elsewhere && w.bug != neverClosed)
+	if w.bug != notCounted || now == Closed {
+		w.count(a.slot, min(now, mostWriters))
+	}
+	if c.joins = false; now == Closed && (w.bug != intoClosed || was != Closed) {
+		c.table.Found(c.verdict.Claim, nil, -1)
+		w.learn(c)
+		w.goOn(c)
+		return
+	}
+	if was == 0 && elsewhere {
+		w.misplaced = a.words
+	}
+	w.send(a)
+}
+
+// mostWriters keeps the number of states small. No world has so many refusals.
+const mostWriters = 4
+
 // leaveBehind makes keys pending in the slot of an Oncegate that has died. Somebody has stored
 // some of them there.
 func (w *world) leaveBehind(claimed, stored string) {
@@ -123,6 +165,7 @@ func (w *world) claimed(c *client) {
 	var pending bool
 	c.claims = false
 	c.table, pending = Shared(c.records, c.held, c.mine)
+	c.unused = pending
 	w.decide(c)
 	if c.own || c.mine.ProducerID != w.lane.id {
 		return

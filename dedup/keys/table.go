@@ -32,7 +32,7 @@ type Claim struct {
 	Searches int
 
 	records []Record // never changes
-	shared  bool     // others were told to write into the slot, too
+	writers int      // batches that were told to write into the slot, and are not refused
 	taken   bool     // the slot is full, and nobody knows yet of what
 	mixed   bool     // its records were sent in several orders, so a success does not tell their offsets
 	over    bool     // it is known what the slot holds
@@ -64,7 +64,7 @@ func NewTable(stored *Window) *Table {
 
 // Restore adds a claim of an earlier process. Nobody knows what became of its records.
 func (t *Table) Restore(slot Slot, at int64, records []Record) *Claim {
-	c := &Claim{Slot: slot, At: at, Used: at, records: records}
+	c := &Claim{Slot: slot, At: at, Used: at, records: records, writers: 1}
 	for _, r := range records {
 		t.pending[r.Key] = c
 	}
@@ -142,7 +142,7 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 		}
 	}
 	v := Verdict{places: make([]place, len(batch)), Write: make([]int, 0, len(batch)), Sure: true, Last: true}
-	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch))}
+	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	var sums map[Key]uint16 // made only if a key comes twice
 	for i, r := range batch {
 		if r.Key != (Key{}) {
@@ -191,7 +191,7 @@ const before = -1
 
 // fill makes the caller write the records that are pending in c's slot into that slot again.
 func (t *Table) fill(c *Claim, batch []Record) Verdict {
-	c.shared = true
+	c.writers++
 	v := Verdict{Claim: c, Last: true, places: make([]place, len(batch))}
 	written := make(map[Key]int32, len(c.records))
 	marks := make(map[uint64]bool) // of the written records
@@ -239,11 +239,11 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 // the broker has lost the one before it. From now on only the log tells what the slot holds.
 func (t *Table) Taken(c *Claim) { c.taken = true }
 
-// Refused records that a broker has refused the batch for which the keys of c were claimed, and
-// that no copy of it is under way. The keys are free again, unless others were told to write into
-// the slot, too. The slot must not be used again.
+// Refused records that a broker has refused what was written for a verdict, and that no copy of it
+// is under way. Once that holds for all who were told to write into the slot, its keys are free
+// again. The slot must not be used again. For a shared store, see Writers.
 func (t *Table) Refused(c *Claim) {
-	if !c.shared {
+	if c.writers--; c.writers == 0 {
 		t.Found(c, nil, -1)
 	}
 }

@@ -15,16 +15,19 @@ type world struct {
 	log       []entryOf
 	committed int       // entries of the log that all replicas have
 	sent      []attempt // each may arrive at any time, and again
+	orphans   []attempt // those of sent that a failed request has left behind
 	clients   []*client
 	lane      lane  // the producer id that new batches use
 	ids       int64 // producer ids that were leased
 	bug       bug
-	whole     bool // clients send their batches whole
-	ordered   bool // the same, and the log must keep their order
+	whole     bool   // clients send their batches whole
+	ordered   bool   // the same, and the log must keep their order
+	misplaced string // see join
 
 	// If each client has an Oncegate of its own, these are the store that they share, and what
 	// is on its way there. store is nil if all use the same table.
 	store sharedStore
+	slots sharedSlots
 	news  []news
 
 	// What may still go wrong:
@@ -49,6 +52,8 @@ type lane struct {
 	id   int64
 	next int32
 	busy bool
+
+	partition int32
 }
 
 // client sends its records until it has a success for all of them.
@@ -60,11 +65,15 @@ type client struct {
 	table   *Table
 	verdict Verdict
 	own     bool // the verdict's slot is a new one
+	// partition is where the client sends its records. It only decides whether a slot may be closed.
+	partition int32
 
 	// With a shared store:
 	claims bool // some of the batch's keys are yet to be claimed
 	mine   Slot // for this slot
 	held   []Held
+	unused bool // it counts as the writer of mine, and has written nothing there
+	joins  bool // it is yet to be counted as a writer of its verdict's slot
 }
 
 // bug is a planted fault that the check has to find.
@@ -85,6 +94,11 @@ const (
 	claimedTwice      // a claim is sent to the shared store again, since the answer was lost
 	eachRecord        // a mark that comes twice in a batch is claimed twice
 	overwrite         // what is known of a slot replaces whatever the shared store holds
+	firstRefusal      // the keys of a slot are free after one refusal, though it has other writers
+	notCounted        // a batch is written into the slot of another one without being counted
+	intoClosed        // a batch is written into a slot that is closed
+	neverClosed       // a record for another partition goes into a slot that has no writers
+	behindOwn         // a lane goes on behind what its owner has written, and not behind what the slot holds
 )
 
 func newWorld(clients ...string) *world {
@@ -152,13 +166,17 @@ func (w *world) actions() (all []model.Action) {
 			w.claims(i, c, add)
 			continue
 		}
+		if c.joins {
+			add(true, say("client %d joins %v", i, c.verdict.Claim.Slot), func() { w.join(c) })
+			continue
+		}
 		a := c.attempt()
 		at := w.arriveOnly(a)
 		if at < 0 || at < w.committed {
 			add(true, say("client %d's batch %s is answered", i, a.words), func() { w.answer(c, at) })
 		}
 		if w.deaths > 0 {
-			add(false, say("the session of client %d ends", i), func() { w.deaths--; w.fail(c) })
+			add(false, say("the session of client %d ends", i), func() { w.deaths--; w.abandon(c) })
 		}
 		if w.refusals > 0 {
 			add(false, say("the broker refuses %s of client %d", a.words, i), func() {
@@ -213,11 +231,11 @@ func markOf(r rune) uint64 {
 // submit finds a new slot for a client's batch, and decides on the batch. With a shared store,
 // its keys are claimed first.
 func (w *world) submit(c *client) {
-	if w.lane.busy && w.bug != twoInLane || w.lane.id == 0 {
+	if w.lane.busy && w.bug != twoInLane || w.lane.id == 0 || w.lane.partition != c.partition {
 		w.ids++
-		w.lane = lane{id: w.ids}
+		w.lane = lane{id: w.ids, partition: c.partition}
 	}
-	c.mine, c.own = Slot{ProducerID: w.lane.id, First: w.lane.next}, false
+	c.mine, c.own = Slot{Partition: c.partition, ProducerID: w.lane.id, First: w.lane.next}, false
 	if w.store != nil {
 		w.lane.busy, c.claims, c.held = true, true, nil
 		return
@@ -251,10 +269,34 @@ func (w *world) decide(c *client) {
 	if w.bug == storedEarly && c.verdict.Sure {
 		c.table.Acknowledged(&c.verdict, c.records, -1)
 	}
+	if c.joins = w.store != nil && !(c.unused && a.slot == c.mine); c.joins {
+		if w.refusals > 0 || w.slots != nil { // otherwise no slot is ever closed
+			return
+		}
+		c.joins = false
+	}
+	c.unused = c.unused && a.slot != c.mine
+	w.send(a)
+}
+
+func (w *world) send(a attempt) {
 	if !slices.Contains(w.sent, a) {
 		w.sent = append(w.sent, a)
 	}
 }
+
+// abandon ends a client's request while a copy of its batch may be under way.
+func (w *world) abandon(c *client) {
+	if a := c.attempt(); w.refusals > 0 && !slices.Contains(w.orphans, a) {
+		w.orphans = append(w.orphans, a)
+	}
+	c.verdict.Claim.writers += forEver
+	w.fail(c)
+}
+
+// forEver is added to the writers of a slot that one of them never leaves. That changes no decision,
+// and keeps the number of states small.
+const forEver = 100
 
 // attempt is what is written for the client's batch now.
 func (c *client) attempt() attempt {
@@ -278,7 +320,7 @@ func (w *world) fail(c *client) {
 	if (c.own || c.claims) && c.mine.ProducerID == w.lane.id && w.bug != twoInLane {
 		w.lane = lane{}
 	}
-	c.batch, c.claims, c.own = "", false, false
+	c.batch, c.claims, c.own, c.unused = "", false, false, false
 }
 
 // refused handles an error that the broker gave before it stored anything.
@@ -292,15 +334,28 @@ func (w *world) refused(c *client) {
 		c.batch = ""
 		return
 	}
-	// If the only copy of the batch is refused, nothing is under way.
-	// But with a shared store, others may have found the keys pending, and write into the slot.
-	if a := c.attempt(); w.bug == noBug && w.store == nil && c.own && w.arriveOnly(a) == len(w.log) {
-		if w.table.Refused(c.verdict.Claim); c.verdict.Claim.over {
-			w.sent = slices.DeleteFunc(w.sent, func(other attempt) bool { return other == a })
-		}
+	a := c.attempt()
+	if w.bug == release || w.arriveOnly(a) != len(w.log) { // this copy may be the one in the log
+		w.abandon(c)
+		return
+	}
+	same := func(other *client) bool { return other != c && other.isUnderWay() && other.attempt() == a }
+	if !slices.Contains(w.orphans, a) && !slices.ContainsFunc(w.clients, same) {
+		w.sent = slices.DeleteFunc(w.sent, func(other attempt) bool { return other == a })
+	}
+	if w.bug == firstRefusal {
+		c.verdict.Claim.writers = 1
+	}
+	if w.store == nil {
+		w.table.Refused(c.verdict.Claim)
+	} else if w.leave(a.slot); c.unused {
+		w.leave(c.mine)
 	}
 	w.fail(c)
 }
+
+// isUnderWay reports whether the client waits for the broker's answer.
+func (c *client) isUnderWay() bool { return c.batch != "" && !c.claims && !c.joins }
 
 // answer handles the broker's answer to a client's batch, as the proxy does.
 func (w *world) answer(c *client, at int) {
@@ -322,7 +377,7 @@ func (w *world) answer(c *client, at int) {
 		}
 	case at < 0 && v.Last: // the client has to send it again
 		c.table.Taken(v.Claim)
-		w.fail(c)
+		w.abandon(c)
 		return
 	default:
 		readable := w.log[:w.committed]
@@ -331,25 +386,41 @@ func (w *world) answer(c *client, at int) {
 		}
 		n := slices.IndexFunc(readable, func(e entryOf) bool { return e.slot == a.slot })
 		if n < 0 {
-			w.fail(c)
+			w.abandon(c)
 			return
 		}
 		var marks []uint64
 		for _, r := range readable[n].words {
 			marks = append(marks, markOf(r))
 		}
+		if a.slot == c.mine && !c.own && w.store != nil && w.lane.id == 0 { // the lane was parked, and goes on behind the batch
+			w.lane = lane{id: a.slot.ProducerID, next: readable[n].last() + 1, partition: c.partition}
+			if w.bug == behindOwn {
+				w.lane.next = a.last() + 1
+			}
+		}
 		c.table.Found(v.Claim, marks, int64(n))
 		w.learn(c)
-		if w.store != nil && c.table.Continues(c.records) {
-			w.decide(c)
-			return
-		}
+		w.goOn(c)
+		return
 	}
 	w.submit(c)
 }
 
+// goOn begins the next turn of a batch, once it is known what a slot holds.
+func (w *world) goOn(c *client) {
+	if w.store != nil && c.table.Continues(c.records) {
+		w.decide(c)
+	} else {
+		w.submit(c)
+	}
+}
+
 // fault returns which rule is broken, "" if none is.
 func (w *world) fault() string {
+	if w.misplaced != "" {
+		return w.misplaced + " goes to the partition of a batch that is refused"
+	}
 	copies := make(map[rune]int)
 	for _, e := range w.log[:w.committed] {
 		for _, r := range e.words {

@@ -27,6 +27,7 @@ func (w *world) clone() *world {
 	}
 	n := *w
 	n.log, n.sent, n.news, n.store, n.clients = slices.Clone(w.log), slices.Clone(w.sent), slices.Clone(w.news), maps.Clone(w.store), nil
+	n.orphans, n.slots = slices.Clone(w.orphans), maps.Clone(w.slots)
 	if w.store == nil {
 		n.table = table(w.table)
 	}
@@ -44,14 +45,17 @@ func (w *world) clone() *world {
 // key returns a text that is different for different states. It leaves out what can't matter any
 // more. Otherwise there would be no end of states.
 func (w *world) key() string {
-	d := description{text: make([]byte, 0, 256), ids: make([]int64, 1, 16)}
+	d := description{text: make([]byte, 0, 256), ids: make([]int64, 1, 16), world: w}
 	d.numbers(len(w.log), w.committed, w.deaths, w.refusals, w.leaders)
 	for _, e := range w.log {
 		d.attempt(e)
 	}
 	for _, c := range w.clients {
 		d.words(c.want, c.batch) // what the client was told follows from what it wants
-		d.flags(c.claims)
+		d.flags(c.claims, c.joins, c.unused && w.refusals > 0)
+		if c.unused && w.refusals > 0 {
+			d.slot(c.mine)
+		}
 		if c.claims {
 			d.slot(c.mine)
 			d.numbers(len(c.held))
@@ -73,7 +77,10 @@ func (w *world) key() string {
 		p := w.table.pending[key]
 		if d.flags(stored, p != nil); p != nil {
 			d.slot(p.Slot)
-			d.flags(p.taken, p.shared)
+			d.flags(p.taken)
+			if w.refusals > 0 {
+				d.numbers(min(p.writers, forEver/2))
+			}
 			for _, r := range p.records {
 				d.numbers(int(r.Mark))
 			}
@@ -81,11 +88,14 @@ func (w *world) key() string {
 	}
 	d.slot(Slot{ProducerID: w.lane.id, First: w.lane.next})
 	d.flags(w.lane.busy)
+	d.numbers(int(w.lane.partition))
+	d.words(w.misplaced)
 	fixed := d.take()
 	var underWay []string // in any order
 	for _, a := range w.sent {
 		if !slices.ContainsFunc(w.log[:w.committed], func(e entryOf) bool { return e.slot == a.slot }) {
 			d.attempt(a)
+			d.flags(w.refusals > 0 && slices.Contains(w.orphans, a))
 			underWay = append(underWay, d.take())
 		}
 	}
@@ -105,6 +115,8 @@ func (w *world) key() string {
 type description struct {
 	text []byte
 	ids  []int64 // begins with 0, which is none
+
+	world *world
 }
 
 func (d *description) take() string {
@@ -139,7 +151,10 @@ func (d *description) slot(s Slot) {
 	if !slices.Contains(d.ids, s.ProducerID) {
 		d.ids = append(d.ids, s.ProducerID)
 	}
-	d.numbers(slices.Index(d.ids, s.ProducerID), int(s.First))
+	d.numbers(slices.Index(d.ids, s.ProducerID), int(s.First), int(s.Partition))
+	if w := d.world; w.store != nil { // only a slot that has fewer writers than refusals to come can be closed
+		d.numbers(min(int(w.slots.of(s)), w.refusals+1))
+	}
 }
 
 func (d *description) attempt(a attempt) {

@@ -17,14 +17,15 @@ type Batch struct {
 	Slot    keys.Slot
 	At      int64       // when the keys are claimed, in milliseconds
 	Held    []keys.Held // the answers, one for each record
+	Unsure  bool        // Claim has failed, and keys may be pending in the slot
 }
 
 // pendingFor is how much longer than others a pending key is kept. It must outlive the brokers'
 // memory of the slot's producer, which is a day.
 const pendingFor = 24 * time.Hour
 
-// Claim claims the keys of some batches, in one round trip. If it fails, any of them may be
-// pending in the batch's slot.
+// Claim claims the keys of some batches, in one round trip. If it fails, Batch.Unsure says
+// whether keys may be pending in a batch's slot.
 func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	type question struct {
 		batch  *Batch
@@ -78,6 +79,9 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 			pipe.Process(ctx, q.answer)
 		}
 	})
+	for _, q := range asked {
+		q.batch.Unsure = q.batch.Unsure || err != nil || q.answer.Err() == redis.Nil
+	}
 	if err != nil {
 		return err
 	}
@@ -92,6 +96,9 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 			})
 			return err
 		}
+	}
+	for _, b := range batches {
+		b.Unsure = false
 	}
 	return nil
 }

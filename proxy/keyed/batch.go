@@ -23,6 +23,8 @@ type Batch struct {
 	Table     *keys.Table       // knows what is known of them
 	Verdict   keys.Verdict
 	Blind     bool // one of its slots could not be read
+	// Unused are the slots for which it has claimed keys in the shared store, and written nothing yet.
+	Unused []keys.Slot
 	// The client's own stamp. Producer.ID is −1 if it has none.
 	Producer    keys.Producer
 	Epoch       int16

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // Config says for which topics records are stored once by their key.
@@ -37,6 +38,8 @@ type Config struct {
 // Keys holds the keys that an Oncegate knows. It is safe for concurrent use.
 type Keys struct {
 	Config
+	// Errands has the connections for slots that are written or read beside a client's request.
+	Errands upstream.Errands
 
 	rules      atomic.Pointer[Rules]
 	changed    atomic.Bool // SetRules was called
@@ -110,6 +113,7 @@ func (k *Keys) Close() {
 	if k == nil {
 		return
 	}
+	k.Errands.Close()
 	if k.Store != nil {
 		k.Store.Close()
 	}
@@ -133,7 +137,7 @@ func (k *Keys) Look(all []*Batch) {
 
 // Claim claims the keys of some batches in the shared store. Each batch gets a table that knows
 // the answers. If the store is down, all its records may be stored without asking; Claim returns
-// their number.
+// their number. Batch.Claimed is set after an error, too.
 func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err error) {
 	now := time.Now().UnixMilli()
 	batches := make([]*keystore.Batch, len(all))
@@ -142,6 +146,9 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	}
 	err = k.Store.Claim(ctx, batches)
 	if err != nil && (!k.Forward || ctx.Err() != nil) {
+		for i, kb := range all {
+			kb.Claimed = batches[i].Unsure
+		}
 		return 0, err
 	}
 	for i, kb := range all {
@@ -154,7 +161,9 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 		}
 		kb.Looked, kb.At = true, now
 		kb.Table, kb.Claimed = keys.Shared(kb.Records, held, kb.Mine)
-		kb.Claimed = kb.Claimed || err != nil
+		if kb.Claimed = kb.Claimed || batches[i].Unsure; kb.Claimed {
+			kb.Unused = append(kb.Unused, kb.Mine)
+		}
 	}
 	return forwarded, nil
 }
@@ -234,70 +243,9 @@ func (k *Keys) Taken(kb *Batch) {
 	kb.Table.Taken(kb.Verdict.Claim)
 }
 
-// Refused records that a broker has refused the batch. If others share the store, they may have
-// found its keys pending, and write into the slot. So the keys stay pending.
-func (k *Keys) Refused(kb *Batch) {
-	if k.Store == nil {
-		k.settle(kb, true, func() { kb.Table.Refused(kb.Verdict.Claim) })
-	}
-}
-
 // Found records what the log holds in the slot of the batch's claim.
 func (k *Keys) Found(kb *Batch, marks []uint64, offset int64) {
 	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, marks, offset) })
-}
-
-// Check looks at the sequence of a client with a producer id.
-func (k *Keys) Check(kb *Batch, now uint32) keys.Standing {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.began[kb.Producer] == nil {
-		k.began[kb.Producer] = kb.Rule
-	}
-	return k.order.Check(kb.Producer, kb.Epoch, kb.First, now)
-}
-
-// Resumes is keys.Order.Resumes under the lock.
-func (k *Keys) Resumes(kb *Batch, link uint64) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.order.Resumes(kb.Producer, kb.Epoch, kb.First, link)
-}
-
-// FirstRule returns the rule under which a client with a producer id began to write to a
-// partition, nil if that isn't known. without reports whether it surely began without one.
-func (k *Keys) FirstRule(p keys.Producer) (first *Rule, without bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	_, without = k.without[p]
-	return k.began[p], without
-}
-
-// BeganWithout records that a client with a producer id began to write before there was a rule.
-func (k *Keys) BeganWithout(p keys.Producer) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.without) >= mostNamed {
-		clear(k.without)
-	}
-	k.without[p] = struct{}{}
-}
-
-// Forget ends the check of a client's sequences until its next batch.
-func (k *Keys) Forget(kb *Batch) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.order.Forget(kb.Producer)
-	delete(k.began, kb.Producer)
-}
-
-// Stored records that everything up to the end of a client's batch is stored.
-func (k *Keys) Stored(kb *Batch) {
-	if kb.Producer.ID >= 0 {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.order.Stored(kb.Producer, kb.Epoch, kb.Last)
-	}
 }
 
 // See records that a broker has stored records, whose topic is only observed. It returns how
@@ -401,6 +349,7 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	if k == nil {
 		return
 	}
+	k.Errands.Sweep(at)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.known.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())

@@ -68,12 +68,21 @@ type lane struct {
 	next    int32 // sequence of the next record
 	busy    bool  // a batch is in flight
 	started bool  // a batch was stored
+	parked  bool  // see Turn.Park
+	from    int64 // if it is parked
 
 	// For the status page:
 	by     dedup.Link // the session that has used the lane last
 	stored int        // its batches
 	keyed  bool       // the last one had records with keys
 	used   uint32     // when it used the lane, on the proxy's coarse clock
+}
+
+// moveOn records that a batch of so many records is stored.
+func (l *lane) moveOn(records int32) {
+	l.next = int32((uint32(l.next) + uint32(records)) & (1<<31 - 1))
+	l.started = true
+	l.stored++
 }
 
 // lane returns the lane of a partition, a new one if it has none; mu is held.
@@ -101,7 +110,8 @@ type Turn struct {
 }
 
 // Take gives a batch its slot, unless another one of its partition is in flight, or the producer is
-// spoiled. by, now and keyed are only for Look.
+// spoiled. If the lane is parked, it spoils the producer, so that nobody waits for it. by, now
+// and keyed are only for Look.
 func (p *Producer) Take(at topics.Partition, by dedup.Link, now uint32, keyed bool) (t Turn, slot stamp.Slot, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,7 +119,10 @@ func (p *Producer) Take(at topics.Partition, by dedup.Link, now uint32, keyed bo
 		return t, slot, false
 	}
 	l := p.lane(at)
-	if l.busy {
+	if l.parked {
+		p.spoiled.Store(true)
+	}
+	if l.busy || l.parked {
 		return t, slot, false
 	}
 	if l.by != by {
@@ -129,9 +142,7 @@ func (t *Turn) Free(stored bool) {
 	defer t.producer.mu.Unlock()
 	t.lane.busy = false
 	if stored {
-		t.lane.next = int32((uint32(t.lane.next) + uint32(t.Records)) & (1<<31 - 1))
-		t.lane.started = true
-		t.lane.stored++
+		t.lane.moveOn(t.Records)
 	} else if !t.lane.started { // there may be no such partition
 		t.producer.remove(t.lane)
 	}
@@ -161,7 +172,7 @@ func (p *Producer) Suits(n *Need) bool {
 		if p.topics.InUse(key.Topic) {
 			continue
 		}
-		if l.started || l.busy {
+		if l.started || l.busy || l.parked {
 			p.spoiled.Store(true)
 			return false
 		}

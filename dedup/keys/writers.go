@@ -1,0 +1,36 @@
+package keys
+
+// Writers counts the batches that may still fill a slot, or have filled it. A shared store holds it
+// for the slots in which more than the usual has happened.
+//
+// A key stays pending in its slot after a refusal, since somebody else may have sent its record
+// there, too. But the record may be corrected, and come again for another partition. It must not go
+// into the old one. So everybody is counted before writing into the slot of another batch, and
+// counted out after a refusal. A slot without writers can be closed. Its keys are then free.
+type Writers int32
+
+const (
+	// OnlyOwner is what holds if the store knows nothing of a slot: the batch for which the keys
+	// were claimed may fill it.
+	OnlyOwner Writers = 1
+	// Closed means that the slot is empty, and stays so.
+	Closed Writers = -1
+)
+
+// Join is called before records are written into the slot of another batch. elsewhere says that
+// their client has sent them to another partition. If the result is Closed, nothing may be written.
+func (w Writers) Join(elsewhere bool) Writers {
+	if w == Closed || w == 0 && elsewhere {
+		return Closed
+	}
+	return w + 1
+}
+
+// Leave is called once for a batch that was counted, if it surely never fills the slot: a broker has
+// refused its only copy, or it is not sent.
+func (w Writers) Leave() Writers {
+	if w <= 0 { // the store has lost the count
+		return w
+	}
+	return w - 1
+}

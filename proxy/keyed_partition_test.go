@@ -1,0 +1,191 @@
+package proxy
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// refuseNext makes the broker refuse the next Produce request.
+func (r *rig) refuseNext(code int16) {
+	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, code), nil, true })
+}
+
+// twoGates returns two proxies that know the same keys. Without a store, they are the same.
+func twoGates(t *testing.T, shared bool) (a, b *rig) {
+	if !shared {
+		a = newRig(t, byHeader)
+		return a, a
+	}
+	server := redis.Start(t)
+	a = newRig(t, sharing(t, server))
+	return a, newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
+}
+
+// Kafka refuses a record. The corrected one has the same id, and belongs to another partition. It
+// must lie where its client is told.
+func TestCorrectedRecordGoesToItsPartition(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code    int16
+		refused []string // the ids of each refused batch
+	}{
+		"too large":             {10, []string{"1 2"}},
+		"too few replicas":      {19, []string{"1 2"}},
+		"refused several times": {87, []string{"1 2", "1 2", "2"}},
+		"again, with a new one": {87, []string{"1", "1 2"}},
+	} {
+		for _, shared := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", shared: ", shared), func(t *testing.T) {
+				t.Parallel()
+				a, b := twoGates(t, shared)
+				for _, ids := range c.refused {
+					a.refuseNext(c.code)
+					expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, withIDs(1, ids)))[0].code, c.code)
+				}
+				expect(t, "corrected", b.insist(t, withIDs(2, "1")), answerOf{2, 0, 0})
+				expect(t, "the other one", a.insist(t, withIDs(0, "2")), answerOf{0, 0, 0})
+				expect(t, "both again", b.insist(t, withIDs(1, "1 2")).code, 0)
+				expect(t, "log ends", a.direct(t).ends(3), []int64{1, 0, 1})
+			})
+		}
+	}
+}
+
+// One copy of a record is refused, but nobody knows what became of another one. The slot stays open.
+func TestRefusalOfOneCopyKeepsTheSlot(t *testing.T) {
+	t.Parallel()
+	for _, shared := range []bool{false, true} {
+		a, b := twoGates(t, shared)
+		for _, code := range []int16{7, 19} {
+			a.refuseNext(code)
+			expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, withIDs(1, "1")))[0].code, code)
+		}
+		expect(t, "for another partition", b.insist(t, withIDs(2, "1")), answerOf{2, 0, -1})
+		expect(t, "log ends", a.direct(t).ends(3), []int64{0, 1, 0})
+	}
+}
+
+// An Oncegate of an earlier release has filled the slot of a refused batch, and told nobody.
+func TestSlotFilledByAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	a, b := twoGates(t, true)
+	var slot atomic.Pointer[wire.BatchHeader]
+	a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
+		slot.Store(&h)
+		return refusal(req, 19), nil, true
+	})
+	one := withIDs(1, "1")
+	expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, one))[0].code, 19)
+	one.pid, one.epoch, one.first = slot.Load().ProducerID, slot.Load().ProducerEpoch, slot.Load().BaseSequence
+	expect(t, "the earlier release", a.direct(t).produce(produceRequest(9, -1, one))[0].code, 0)
+	expect(t, "for another partition", b.insist(t, withIDs(2, "1")).code, 0)
+	expect(t, "log ends", a.direct(t).ends(3), []int64{0, 1, 0})
+}
+
+// brokerLoad counts what a broker has been asked for.
+type brokerLoad struct {
+	net.Listener
+	connections, producerIDs atomic.Int32
+}
+
+func (l *brokerLoad) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	l.connections.Add(1)
+	return conn, err
+}
+
+// during returns how many connections and producer ids f costs.
+func (l *brokerLoad) during(f func()) (connections, producerIDs int32) {
+	connections, producerIDs = l.connections.Load(), l.producerIDs.Load()
+	f()
+	return l.connections.Load() - connections, l.producerIDs.Load() - producerIDs
+}
+
+func loadedBroker(t *testing.T) (*kfake.Cluster, *brokerLoad) {
+	t.Helper()
+	load := new(brokerLoad)
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.ListenFn(func(network, addr string) (_ net.Listener, err error) {
+		load.Listener, err = net.Listen(network, addr)
+		return load, err
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		load.producerIDs.Add(1)
+		return nil, nil, false
+	})
+	return broker, load
+}
+
+// While the store is down, a client's retries cost Kafka neither connections nor producer ids.
+func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
+	t.Parallel()
+	broker, load := loadedBroker(t)
+	server := redis.Start(t)
+	r := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server))
+	c := r.dial(t)
+	expect(t, "first", c.produce(produceRequest(9, 1, withIDs(0, "1")))[0].code, 0)
+	server.Kill()
+	connections, ids := load.during(func() {
+		for range 30 {
+			expect(t, "while it is down", c.produce(produceRequest(9, 1, withIDs(0, "2")))[0].code, codeRequestTimedOut)
+		}
+	})
+	if connections > 2 || ids > 1 { // nobody knows whether the first claim has arrived
+		t.Errorf("%d connections and %d producer ids", connections, ids)
+	}
+}
+
+// Two Oncegates get the same ids in other batches, so each one writes into the other's slots. They
+// keep their connections and producer ids.
+func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
+	t.Parallel()
+	broker, load := loadedBroker(t)
+	server := redis.Start(t)
+	a, b := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server)), newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server))
+	slow, fast := a.dial(t), b.dial(t)
+	var hold atomic.Pointer[func()]
+	broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if f := hold.Swap(nil); f != nil {
+			(*f)()
+		}
+		return nil, nil, false
+	})
+	const rounds = 15
+	race := func(round int) {
+		held, release := make(chan struct{}), make(chan struct{})
+		hold.Store(new(func() {
+			close(held)
+			broker.SleepControl(func() { <-release })
+		}))
+		late := produceRequest(9, 1, withIDs(0, fmt.Sprintf("a%d b%[1]d", round)))
+		id := slow.send(late)
+		<-held
+		expect(t, "the fast one", fast.produce(produceRequest(9, 1, withIDs(0, fmt.Sprintf("b%d c%[1]d", round))))[0].code, 0)
+		close(release)
+		expect(t, "the slow one", answersOf(slow.receive(late, id))[0].code, codeNotEnoughReplicas)
+		expect(t, "its retry", slow.produce(late)[0].code, 0)
+	}
+	race(0)
+	connections, ids := load.during(func() {
+		for round := 1; round < rounds; round++ {
+			race(round)
+		}
+	})
+	if connections > 4 || ids > 2 {
+		t.Errorf("%d connections and %d producer ids", connections, ids)
+	}
+	expect(t, "log end", a.direct(t).end(0), 3*rounds)
+}
