@@ -13,7 +13,11 @@ import (
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
 
-func main() { lines.Main("github.com/twmb/franz-go", produce, consume, click) }
+func main() {
+	if !lines.Defaults(defaults, group) {
+		lines.Main("github.com/twmb/franz-go", produce, consume, click)
+	}
+}
 
 var codecs = map[string]kgo.CompressionCodec{
 	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),

@@ -27,6 +27,12 @@ public final class Client {
             case "click":
                 click(args[1], args[2], Integer.parseInt(args[3]));
                 break;
+            case "defaults":
+                defaults(args[1], args[2]);
+                break;
+            case "group":
+                group(args[1], args[2]);
+                break;
             default:
                 String jar = KafkaProducer.class.getProtectionDomain().getCodeSource().getLocation().getPath();
                 System.out.println(jar.replaceFirst(".*/kafka-clients-(.*)\\.jar", "$1"));
@@ -67,6 +73,38 @@ public final class Client {
             }
             producer.flush();
         }
+    }
+
+    private static void defaults(String bootstrap, String topic) throws Exception {
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(connection(bootstrap), new StringSerializer(), new StringSerializer())) {
+            BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+            for (String line; (line = in.readLine()) != null; ) {
+                String[] record = line.split(" ");
+                producer.send(new ProducerRecord<>(topic, record[0], record[1]), (m, e) ->
+                        System.out.println(e == null ? "ack " + record[0] : "error " + record[0] + " " + e));
+            }
+        }
+    }
+
+    private static void group(String bootstrap, String topic) throws Exception {
+        Properties p = connection(bootstrap);
+        p.put("group.id", topic);
+        Thread member = new Thread(() -> {
+            try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(p, new StringDeserializer(), new StringDeserializer())) {
+                consumer.subscribe(List.of(topic));
+                while (true) {
+                    for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofSeconds(1))) {
+                        System.out.println("read " + r.partition() + " " + r.offset() + " " + r.key());
+                    }
+                }
+            } catch (RuntimeException e) {
+                e.printStackTrace();
+                System.exit(1);
+            }
+        });
+        member.setDaemon(true);
+        member.start();
+        while (System.in.read() >= 0) {}
     }
 
     private static void click(String bootstrap, String topic, int workers) throws Exception {

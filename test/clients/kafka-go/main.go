@@ -15,7 +15,11 @@ import (
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
 
-func main() { lines.Main("github.com/segmentio/kafka-go", produce, consume, click) }
+func main() {
+	if !lines.Defaults(defaults, group) {
+		lines.Main("github.com/segmentio/kafka-go", produce, consume, click)
+	}
+}
 
 var codecs = map[string]kafka.Compression{"none": 0, "gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}
 

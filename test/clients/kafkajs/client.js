@@ -70,6 +70,41 @@ async function produce(bootstrap, topic, client, idempotent, codec) {
   await producer.disconnect()
 }
 
+/**
+ * @param {string} bootstrap
+ * @param {string} topic
+ * @returns {Promise<void>}
+ */
+async function defaults(bootstrap, topic) {
+  const producer = new Kafka({ brokers: bootstrap.split(',') }).producer()
+  await producer.connect()
+  const answers = []
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    const [key, value] = line.split(' ')
+    const sent = producer.send({ topic, messages: [{ key, value }] })
+    answers.push(sent.then(() => console.log('ack', key), e => console.log('error', key, e.message)))
+  }
+  await Promise.all(answers)
+  await producer.disconnect()
+}
+
+/**
+ * @param {string} bootstrap
+ * @param {string} topic
+ * @returns {Promise<void>}
+ */
+async function group(bootstrap, topic) {
+  const consumer = new Kafka({ brokers: bootstrap.split(',') }).consumer({ groupId: topic })
+  const ended = new Promise((done, fail) => {
+    process.stdin.on('end', done).resume()
+    consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => restart || fail(error))
+  })
+  await consumer.connect()
+  await consumer.subscribe({ topics: [topic] })
+  await consumer.run({ eachMessage: async ({ partition, message }) => console.log('read', partition, message.offset, String(message.key)) })
+  await ended
+}
+
 async function click(bootstrap, topic, workers) {
   let ended = false
   process.stdin.on('end', () => { ended = true }).resume()
@@ -113,4 +148,4 @@ const version = async () => console.log(require('kafkajs/package.json').version)
 
 const [command, ...args] = process.argv.slice(2)
 // The zstd codec keeps node running, so the program must exit explicitly.
-;({ produce, consume, click, version })[command](...args).then(() => process.exit(0), e => { console.error(e); process.exit(1) })
+;({ produce, consume, click, defaults, group, version })[command](...args).then(() => process.exit(0), e => { console.error(e); process.exit(1) })

@@ -3,8 +3,9 @@
 import os
 import sys
 import threading
+from functools import partial
 
-from confluent_kafka import Consumer, Producer, TopicPartition, libversion, version
+from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition, libversion, version
 
 
 def connection(bootstrap):
@@ -60,6 +61,35 @@ def produce(bootstrap, topic, client, idempotent, codec):
     producer.flush(180)
 
 
+def defaults(bootstrap: str, topic: str) -> None:
+    producer = Producer(connection(bootstrap))
+
+    def answer(key: str, err: KafkaError | None, _: Message) -> None:
+        say(f"ack {key}" if err is None else f"error {key} {err}")
+
+    def serve() -> None:
+        while True:
+            producer.poll(1)
+
+    threading.Thread(target=serve, daemon=True).start()
+    for line in sys.stdin:
+        key, value = line.split()
+        producer.produce(topic, key=key, value=value, on_delivery=partial(answer, key))
+    producer.flush()
+
+
+def group(bootstrap: str, topic: str) -> None:
+    consumer = Consumer({**connection(bootstrap), "group.id": topic})
+    consumer.subscribe([topic])
+    waiting = threading.Thread(target=sys.stdin.read)
+    waiting.start()
+    while waiting.is_alive():
+        msg = consumer.poll(1)
+        if msg is not None and not msg.error():
+            say(f"read {msg.partition()} {msg.offset()} {(msg.key() or b'').decode()}")
+    consumer.close()
+
+
 def click(bootstrap, topic, workers):
     ended = threading.Event()
 
@@ -108,4 +138,5 @@ def tell_version():
     print(f"{version() if isinstance(version(), str) else version()[0]}, librdkafka {libversion()[0]}")
 
 
-{"produce": produce, "consume": consume, "click": click, "version": tell_version}[sys.argv[1]](*sys.argv[2:])
+commands = {"produce": produce, "consume": consume, "click": click, "defaults": defaults, "group": group, "version": tell_version}
+commands[sys.argv[1]](*sys.argv[2:])

@@ -11,7 +11,11 @@ import (
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
 
-func main() { lines.Main("github.com/IBM/sarama", produce, consume, click) }
+func main() {
+	if !lines.Defaults(defaults, group) {
+		lines.Main("github.com/IBM/sarama", produce, consume, click)
+	}
+}
 
 var codecs = map[string]sarama.CompressionCodec{
 	"none": sarama.CompressionNone, "gzip": sarama.CompressionGZIP, "snappy": sarama.CompressionSnappy, "lz4": sarama.CompressionLZ4, "zstd": sarama.CompressionZSTD,

@@ -1,0 +1,75 @@
+package clients
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Java39 is the last version of Apache's client before 4.0. Unlike later ones, it never goes back
+// to its bootstrap server.
+var Java39 = Library{Name: "java-3.9", About: Java.About, folder: Java.folder, tools: Java.tools, install: maven("3.9.1"), run: java, Default: true}
+
+// Untuned is a program that sets nothing but the bootstrap server, and what its library can't work
+// without. The programs of Java, librdkafka, sarama, kafka-go, franz-go and kafkajs have two such
+// commands:
+//
+//	defaults BOOTSTRAP TOPIC
+//	group BOOTSTRAP TOPIC
+//
+// The first reads lines "KEY VALUE", and hands each record to the library at once. It prints the
+// library's answer, "ack KEY" or "error KEY MESSAGE", and never sends a record again by itself.
+// The second is a member of the consumer group TOPIC, and prints "read PARTITION OFFSET KEY".
+// Both end when their input has ended.
+type Untuned struct {
+	program *program
+	input   io.Writer
+}
+
+// ProduceUntuned starts a producer, and calls on for each answer. When ctx ends, the program is killed.
+func (l Library) ProduceUntuned(ctx context.Context, bootstrap []string, topic string, on func(key string, err error)) (*Untuned, error) {
+	return l.untuned(ctx, "defaults", bootstrap, topic, func(line string) {
+		switch words := strings.SplitN(line, " ", 3); {
+		case len(words) == 2 && words[0] == "ack":
+			on(words[1], nil)
+		case len(words) == 3 && words[0] == "error":
+			on(words[1], errors.New(words[2]))
+		}
+	})
+}
+
+// ConsumeUntuned starts a member of a group, and calls on for each record. When ctx ends, the
+// program is killed.
+func (l Library) ConsumeUntuned(ctx context.Context, bootstrap []string, topic string, on func(partition int32, offset int64)) (*Untuned, error) {
+	return l.untuned(ctx, "group", bootstrap, topic, func(line string) {
+		var partition int32
+		var offset int64
+		if _, err := fmt.Sscanf(line, "read %d %d", &partition, &offset); err == nil {
+			on(partition, offset)
+		}
+	})
+}
+
+func (l Library) untuned(ctx context.Context, command string, bootstrap []string, topic string, on func(line string)) (*Untuned, error) {
+	p, err := l.program(ctx, command, strings.Join(bootstrap, ","), topic)
+	if err != nil {
+		return nil, err
+	}
+	input, err := p.cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	return &Untuned{p, input}, p.start(on)
+}
+
+// Send hands a record to a producer. It waits while the program reads no input. Neither key nor
+// value may contain white space.
+func (u *Untuned) Send(key, value string) error {
+	_, err := fmt.Fprintln(u.input, key, value)
+	return err
+}
+
+// Wait returns when the program has ended.
+func (u *Untuned) Wait() error { return u.program.wait() }

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"github.com/segmentio/kafka-go"
+
+	"github.com/oncegate/oncegate/test/clients/lines"
+)
+
+func defaults(j lines.Job) (lines.Send, error) {
+	writer := &kafka.Writer{Addr: kafka.TCP(strings.Split(j.Bootstrap, ",")...), Topic: j.Topic}
+	return func(key, value string, done func(error)) {
+		go func() {
+			done(writer.WriteMessages(context.Background(), kafka.Message{Key: []byte(key), Value: []byte(value)}))
+		}()
+	}, nil
+}
+
+func group(j lines.Job) error {
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: strings.Split(j.Bootstrap, ","), Topic: j.Topic, GroupID: j.Topic})
+	for {
+		m, err := reader.FetchMessage(context.Background())
+		if err != nil {
+			continue // the reader has waited already, and tries again
+		}
+		lines.Read(int32(m.Partition), m.Offset, m.Key)
+		// A commit takes a round trip, so only some records get one. If it fails, the next one makes up for it.
+		if m.Offset%10 == 0 {
+			reader.CommitMessages(context.Background(), m)
+		}
+	}
+}

@@ -1,0 +1,12 @@
+// Package defaults tests that Oncegate is never worse than Kafka alone.
+//
+// Real client libraries run with nothing set but their bootstrap server, on real Kafka with node
+// ids from 1001. Each library has an Oncegate of its own, and a twin that gets the same messages
+// and goes straight to Kafka. Both go through everyday situations, and referee.go compares what
+// they have suffered.
+//
+//	go test ./test/defaults                        # four libraries, each situation once
+//	go test ./test/defaults -full                  # all libraries, each situation more often
+//	go test ./test/defaults -only sarama,kafkajs   # these libraries
+//	go test ./test/defaults -binary PATH           # another build of Oncegate
+package defaults

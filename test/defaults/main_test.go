@@ -1,0 +1,87 @@
+package defaults
+
+import (
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/clients"
+	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kafka"
+)
+
+var (
+	full   = flag.Bool("full", false, "run all libraries, and each situation more often")
+	only   = flag.String("only", "", "run these libraries, separated by commas")
+	binary = flag.String("binary", "", "the absolute path of the Oncegate to test; by default, it is built from this tree")
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *binary != "" {
+		os.Exit(kafka.Main(m))
+	}
+	os.Exit(gate.Main(m, binary))
+}
+
+// library is a client library, and what its defaults mean for the tests.
+type library struct {
+	clients.Library
+	habits
+	short bool // it runs without -full, too
+	// backlog is the number of messages in its backlog. Kafka alone takes them well before the
+	// library's own deadlines.
+	backlog int
+}
+
+var libraries = []library{
+	// Both have the same client id, so they share a quota. A message may wait for 120 s.
+	{Library: clients.Java39, short: true, backlog: 5000},
+	{Library: clients.Java, backlog: 5000},
+	// A request may take 60 s, and the backlog lasts longer. So it is noticed if Oncegate queues too much.
+	{Library: clients.Librdkafka, short: true, backlog: 20000},
+	{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
+	{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
+	{Library: clients.FranzGo, backlog: 8000},
+	// It sends all requests at once, and each may take 30 s.
+	{Library: clients.KafkaJS, backlog: 3500, habits: habits{impatient: true}},
+}
+
+// chosen returns the libraries of this run, installed.
+func chosen(t *testing.T) (some []library) {
+	t.Helper()
+	some = slices.DeleteFunc(slices.Clone(libraries), func(l library) bool { return !l.short && !*full })
+	if *only != "" {
+		some = nil
+		for name := range strings.SplitSeq(*only, ",") {
+			i := slices.IndexFunc(libraries, func(l library) bool { return l.Name == name })
+			if i < 0 {
+				t.Fatalf("-only: there is no library %q", name)
+			}
+			some = append(some, libraries[i])
+		}
+	}
+	for _, l := range some {
+		kafka.RequireTools(t, l.Missing())
+		_, err := l.Installed()
+		must(t, err)
+	}
+	return some
+}
+
+// times returns how often a situation is played at least.
+func times(withFull int) int {
+	if *full {
+		return withFull
+	}
+	return 1
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,143 @@
+package defaults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// drainTimeout is the default of DRAIN_TIMEOUT.
+const drainTimeout = 20 * time.Second
+
+// restartGates restarts every Oncegate with SIGTERM. Each has a busy producer, a consumer of the
+// same library, and a member of another group that waits for a rebalance.
+func (st *stage) restartGates(t *testing.T) {
+	consumers := st.startConsumers(t)
+	groups := 0
+	st.play(t, situation{rounds: times(3), gateDown: true, strike: func(t *testing.T, pairs []*pair) {
+		groups++
+		st.holdRebalance(t, fmt.Sprint("rebalancing-", groups), pairs)
+		var all sync.WaitGroup
+		for _, p := range pairs {
+			all.Go(func() { st.shutDown(t, p) })
+		}
+		all.Wait()
+		for _, p := range pairs {
+			p.gate.Restart(t)
+		}
+	}})
+	ends := make(map[*side]map[int32]int64)
+	for s := range consumers {
+		s.mu.Lock()
+		ends[s] = maps.Clone(s.ends)
+		s.mu.Unlock()
+	}
+	st.awaitSides(t, "its consumer has read every record", func(s *side) bool { return consumers[s].hasRead(ends[s]) })
+}
+
+// shutDown ends a pair's Oncegate in the middle of a burst of messages.
+func (st *stage) shutDown(t *testing.T, p *pair) {
+	const burst = 400
+	st.hand(p, burst, small)
+	for deadline := time.Now().Add(grace); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		if unanswered, _, _ := p.through.state(); unanswered < burst {
+			break
+		}
+	}
+	began := time.Now()
+	if !p.gate.Terminate(longest) {
+		p.gate.Kill()
+	}
+	// Errors are excused while Oncegate is down. So it must not stay down to wait for consumers.
+	if took := time.Since(began); took >= drainTimeout || p.gate.Err() != nil {
+		t.Errorf("%s: Oncegate took %.1f s to shut down, and ended with the error %v", p.Name, took.Seconds(), p.gate.Err())
+	}
+}
+
+// holdRebalance returns when a JoinGroup request waits in each pair's Oncegate. The group waits
+// for a member that is busy, for as long as Java's defaults allow.
+func (st *stage) holdRebalance(t *testing.T, group string, pairs []*pair) {
+	t.Helper()
+	direct := connect(t, st.cluster.Bootstrap())
+	eventually(t, "joining "+group, func(ctx context.Context) error { return join(ctx, direct, group) })
+	for _, p := range pairs {
+		go join(t.Context(), connect(t, p.through.bootstrap, kgo.RequestRetries(0)), group)
+	}
+	eventually(t, "a rebalance of "+group, func(ctx context.Context) error {
+		described, err := st.cluster.Admin().DescribeGroups(ctx, group)
+		if g := described[group]; g.State != "PreparingRebalance" || len(g.Members) <= len(pairs) {
+			return errors.Join(err, fmt.Errorf("it is %s with %d members", g.State, len(g.Members)))
+		}
+		return nil
+	})
+}
+
+func join(ctx context.Context, client *kgo.Client, group string) error {
+	req := kmsg.NewPtrJoinGroupRequest()
+	req.Group, req.ProtocolType, req.Protocols = group, "test", []kmsg.JoinGroupRequestProtocol{{Name: "any"}}
+	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 300_000, 300_000
+	for {
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode != kerr.MemberIDRequired.Code {
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}
+		req.MemberID = resp.MemberID
+	}
+}
+
+// consumer knows how far a group has read without a gap. It may read records again.
+type consumer struct {
+	mu   sync.Mutex
+	next map[int32]int64 // by partition
+}
+
+func (c *consumer) read(partition int32, offset int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if next, begun := c.next[partition]; !begun || offset == next {
+		c.next[partition] = offset + 1
+	}
+}
+
+func (c *consumer) hasRead(ends map[int32]int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for partition, end := range ends {
+		if c.next[partition] < end {
+			return false
+		}
+	}
+	return true
+}
+
+// startConsumers gives each side a consumer group on its topic. It returns when all have committed
+// an offset for each partition. Before that, most libraries would skip to the end after a rebalance.
+func (st *stage) startConsumers(t *testing.T) map[*side]*consumer {
+	t.Helper()
+	consumers := make(map[*side]*consumer)
+	for _, p := range st.playing() {
+		for _, s := range p.sides() {
+			c := &consumer{next: make(map[int32]int64)}
+			program, err := p.ConsumeUntuned(t.Context(), s.bootstrap, s.topic, c.read)
+			must(t, err)
+			s.watch(t, program)
+			consumers[s] = c
+		}
+	}
+	st.awaitSides(t, "its consumer has committed offsets", func(s *side) bool {
+		offsets, err := st.cluster.Admin().FetchOffsets(t.Context(), s.topic)
+		return err == nil && len(offsets[s.topic]) == st.partitions
+	})
+	return consumers
+}

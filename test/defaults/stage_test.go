@@ -1,0 +1,259 @@
+package defaults
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kafka"
+)
+
+// pair is a library behind an Oncegate of its own, and its twin.
+type pair struct {
+	library
+	gate          *gate.Gate
+	through, twin *side
+	stuck         atomic.Bool // it has failed, and takes no further part
+}
+
+func (p *pair) sides() []*side { return []*side{p.through, p.twin} }
+
+// stage is a cluster on which all pairs produce all the time. That time is cut into phases, and
+// each message belongs to the phase in which its producer got it.
+type stage struct {
+	cluster    *kafka.Growing
+	partitions int // of each topic
+	pairs      []*pair
+
+	mu    sync.Mutex // held while messages are handed out, so that twins get the same ones
+	phase int
+}
+
+const (
+	firstBroker = 1001
+	brokerPorts = 49 // as many as kafka.FreePorts gives
+
+	// longest is how long anything may take that doesn't depend on Oncegate.
+	longest = 5 * time.Minute
+	// grace is how much longer than its twin a program behind Oncegate may need. A consumer that
+	// has lost its group may have to wait for a session timeout of 45 s.
+	grace = 90 * time.Second
+)
+
+// startStage returns when all producers work. replicas says where a side's partitions are.
+func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, twin bool) [][]int32) *stage {
+	libraries := chosen(t)
+	st := &stage{cluster: kafka.StartGrowing(t, kafka.Options{Version: kafka.V44, Brokers: brokers, Config: map[string]string{
+		// Kafka's own defaults. With less, a busy machine causes faults that no test has asked for.
+		"broker.session.timeout.ms": "9000",
+		"replica.lag.time.max.ms":   "30000",
+		// Leaders move only when a test says so.
+		"auto.leader.rebalance.enable": "false",
+	}}, firstBroker)}
+	through, twin := replicas(st.cluster.Brokers(), false), replicas(st.cluster.Brokers(), true)
+	st.partitions = len(through)
+	for _, l := range libraries {
+		st.createTopic(t, l.Name+"-through", through)
+		st.createTopic(t, l.Name+"-twin", twin)
+	}
+	for _, l := range libraries {
+		base, err := kafka.FreePorts(brokerPorts)
+		must(t, err)
+		g := gate.Start(t, *binary, st.cluster.Bootstrap(), "127.0.0.1", "LOG_LEVEL=info",
+			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts))
+		st.pairs = append(st.pairs, &pair{library: l, gate: g})
+	}
+	for _, p := range st.pairs {
+		p.through = startSide(t, p.Library, []string{p.gate.Bootstrap()}, p.Name+"-through")
+		p.twin = startSide(t, p.Library, st.cluster.Bootstrap(), p.Name+"-twin")
+	}
+	st.readLogs(t)
+	go st.feed(t)
+	st.settle(t)
+	return st
+}
+
+// playing returns the pairs that are not stuck.
+func (st *stage) playing() []*pair {
+	return slices.DeleteFunc(slices.Clone(st.pairs), func(p *pair) bool { return p.stuck.Load() })
+}
+
+// sides returns all sides by topic.
+func (st *stage) sides() map[string]*side {
+	all := make(map[string]*side)
+	for _, p := range st.pairs {
+		all[p.through.topic], all[p.twin.topic] = p.through, p.twin
+	}
+	return all
+}
+
+// readLogs reads all topics straight from Kafka until the test ends.
+func (st *stage) readLogs(t *testing.T) {
+	reader, err := kgo.NewClient(kgo.SeedBrokers(st.cluster.Bootstrap()...), kgo.MetadataMinAge(200*time.Millisecond), kgo.FetchMaxWait(300*time.Millisecond))
+	must(t, err)
+	t.Cleanup(reader.Close)
+	sides := st.sides()
+	for topic := range sides {
+		reader.AddConsumeTopics(topic)
+	}
+	go func() {
+		for t.Context().Err() == nil {
+			reader.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { sides[r.Topic].stored(r) })
+		}
+	}()
+}
+
+const small = 100 // bytes in an everyday message
+
+// feed gives each pair 20 messages a second until the test ends. It skips pairs that are far behind.
+func (st *stage) feed(t *testing.T) {
+	for tick := time.Tick(200 * time.Millisecond); t.Context().Err() == nil; <-tick {
+		for _, p := range st.playing() {
+			through, _, _ := p.through.state()
+			twin, _, _ := p.twin.state()
+			if max(through, twin) < 500 {
+				st.hand(p, 4, small)
+			}
+		}
+	}
+}
+
+// hand gives both producers of a pair the same messages.
+func (st *stage) hand(p *pair, n, size int) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p.through.hand(st.phase, n, size)
+	p.twin.hand(st.phase, n, size)
+}
+
+func (st *stage) nextPhase() int {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.phase++
+	return st.phase
+}
+
+// settle begins a phase, and returns it when all producers have recovered.
+func (st *stage) settle(t *testing.T) int {
+	t.Helper()
+	phase := st.nextPhase()
+	st.awaitSides(t, "its messages are stored", func(s *side) bool { return s.recovered(phase, st.partitions) })
+	return phase
+}
+
+// awaitSides waits until something is true for all sides. A pair fails if only its twin gets there.
+func (st *stage) awaitSides(t *testing.T, what string, yes func(*side) bool) {
+	t.Helper()
+	reaches := func(s *side, deadline time.Time) error {
+		return until(deadline, func() (bool, error) {
+			_, _, ended := s.state()
+			return ended == nil && yes(s), ended
+		})
+	}
+	deadline := time.Now().Add(longest)
+	for _, p := range st.playing() {
+		if err := reaches(p.twin, deadline); err != nil {
+			t.Fatalf("no verdict: %s with Kafka alone: it is not true that %s: %v", p.Name, what, err)
+		}
+	}
+	deadline = time.Now().Add(grace)
+	for _, p := range st.playing() {
+		if err := reaches(p.through, deadline); err != nil {
+			unanswered, lastError, _ := p.through.state()
+			t.Errorf("%s is stuck behind Oncegate: only for its twin is it true that %s: %v (%d messages without an answer, last error: %v)", p.Name, what, err, unanswered, lastError)
+			p.stuck.Store(true)
+		}
+	}
+}
+
+// until asks again and again until the answer is yes or an error, or the deadline has passed.
+func until(deadline time.Time, ask func() (bool, error)) error {
+	for {
+		if yes, err := ask(); yes || err != nil {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the time is up")
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// situation is a fault that can be repeated.
+type situation struct {
+	rounds       int // at least
+	movesLeaders bool
+	gateDown     bool
+	// strike causes the fault, and returns when it is over. The pairs are those that still need a verdict.
+	strike func(t *testing.T, pairs []*pair)
+}
+
+// play repeats a situation until the referee has a verdict on each pair.
+func (st *stage) play(t *testing.T, s situation) {
+	rounds := make(map[*pair][]round)
+	open := st.playing()
+	for n := 1; len(open) > 0; n++ {
+		before := make(map[*side]int32)
+		for _, side := range st.sides() {
+			before[side] = side.leaderships()
+		}
+		struck := st.nextPhase()
+		s.strike(t, open)
+		recovery := st.settle(t)
+		calm := st.settle(t)
+		st.settle(t) // behind these messages, none of the round is on its way
+
+		open = slices.DeleteFunc(open, func(p *pair) bool {
+			if p.stuck.Load() {
+				return true
+			}
+			if s.movesLeaders && slices.ContainsFunc(p.sides(), func(s *side) bool { return s.leaderships() == before[s] }) {
+				t.Fatalf("no verdict: the fault has missed %s: no new leader has stored its messages", p.Name)
+			}
+			var r round
+			var sent int
+			r.twin, sent = p.twin.count(struck, calm)
+			r.through, _ = p.through.count(struck, calm)
+			if s.gateDown {
+				r.down, _ = p.through.count(struck, recovery)
+				r.through, _ = p.through.count(calm, calm)
+			}
+			p.report(t, n, sent, r)
+			rounds[p] = append(rounds[p], r)
+			v := judge(p.habits, rounds[p])
+			for _, fault := range v.faults {
+				t.Errorf("%s: %s", p.Name, fault)
+			}
+			return len(v.faults) > 0 || n >= s.rounds && !v.again
+		})
+	}
+}
+
+func (p *pair) report(t *testing.T, n, sent int, r round) {
+	t.Helper()
+	all := r.through.plus(r.down)
+	line := fmt.Sprintf("round %d: %-10s %5d messages; Oncegate: %v; Kafka alone: %v", n, p.Name, sent, all, r.twin)
+	if _, lastError, _ := p.through.state(); all.errors > 0 {
+		line += fmt.Sprintf("; last error through Oncegate: %v", lastError)
+	}
+	t.Log(line)
+}
+
+// recount judges the whole run. A copy may have landed after its round was judged, or between rounds.
+func (st *stage) recount(t *testing.T) {
+	last := st.settle(t) - 1
+	for _, p := range st.playing() {
+		var r round
+		r.down, _ = p.through.count(0, last) // the rounds have judged the errors
+		r.twin, _ = p.twin.count(0, last)
+		if len(judge(p.habits, []round{r}).faults) > 0 {
+			t.Errorf("%s, in the whole run: Oncegate: %v; Kafka alone: %v", p.Name, r.down, r.twin)
+		}
+	}
+}
