@@ -36,22 +36,26 @@ type library struct {
 	backlog int
 }
 
-var libraries = []library{
-	// Both have the same client id, so they share a quota. A message may wait for 120 s.
-	{Library: clients.Java39, short: true, backlog: 5000},
-	{Library: clients.Java, backlog: 5000},
-	// A request may take 60 s, and the backlog lasts longer. So it is noticed if Oncegate queues too much.
-	{Library: clients.Librdkafka, short: true, backlog: 20000},
-	{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
-	{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
-	{Library: clients.FranzGo, backlog: 8000},
-	// It sends all requests at once, and each may take 30 s.
-	{Library: clients.KafkaJS, backlog: 3500, habits: habits{impatient: true}},
+func allLibraries() []library {
+	return []library{
+		// Both have the same client id, so they share a quota. A message may wait for 120 s.
+		{Library: clients.Java39, short: true, backlog: 5000},
+		{Library: clients.Java, backlog: 5000},
+		// A request may take 60 s, and the backlog lasts longer. So requests time out if Oncegate queues
+		// too much. With -full, the client then still has megabytes that it has not sent.
+		{Library: clients.Librdkafka, short: true, backlog: 20000 * times(2)},
+		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
+		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
+		{Library: clients.FranzGo, backlog: 8000},
+		// It sends all requests at once, and each may take 30 s.
+		{Library: clients.KafkaJS, backlog: 3500, habits: habits{impatient: true}},
+	}
 }
 
 // chosen returns the libraries of this run, installed.
 func chosen(t *testing.T) (some []library) {
 	t.Helper()
+	libraries := allLibraries()
 	some = slices.DeleteFunc(slices.Clone(libraries), func(l library) bool { return !l.short && !*full })
 	if *only != "" {
 		some = nil
@@ -71,7 +75,7 @@ func chosen(t *testing.T) (some []library) {
 	return some
 }
 
-// times returns how often a situation is played at least.
+// times returns its argument with -full, and else 1.
 func times(withFull int) int {
 	if *full {
 		return withFull

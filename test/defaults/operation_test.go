@@ -12,10 +12,21 @@ import (
 func TestOperation(t *testing.T) {
 	t.Parallel()
 	st := startStage(t, 3, func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all) })
-	t.Run("rolling restart", st.rollingRestart)
-	t.Run("broker added", st.addBroker)
-	t.Run("broker replaced", st.replaceBroker)
-	t.Run("Oncegate restarts", st.restartGates)
+	run := func(name string, play func(*testing.T)) {
+		aborted := false
+		t.Run(name, func(t *testing.T) {
+			aborted = true
+			play(t)
+			aborted = false
+		})
+		if aborted {
+			t.FailNow() // the cluster may be in any state
+		}
+	}
+	run("rolling restart", st.rollingRestart)
+	run("broker added", st.addBroker)
+	run("broker replaced", st.replaceBroker)
+	run("Oncegate restarts", st.restartGates)
 	st.recount(t)
 }
 
