@@ -53,6 +53,10 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "not ready: "+reason, http.StatusServiceUnavailable)
 		return
 	}
+	if err := s.proxy.Unbound(); err != nil {
+		fmt.Fprintf(w, "ready, but there are %v\n", err)
+		return
+	}
 	if s.cluster.Guarded() {
 		fmt.Fprintf(w, "ready: clients log in to Kafka by themselves, since UPSTREAM_SASL_MECHANISM is not set; brokers that Oncegate knows from their requests: %d\n", len(s.cluster.Brokers()))
 		return
@@ -61,7 +65,8 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 }
 
 // notReady returns why Oncegate can't serve clients, or "" if it can. It can if Kafka has named
-// its brokers, each broker has its listener, and no shutdown has begun.
+// its brokers, any of them has a listener, and no shutdown has begun. A broker that lacks a port
+// lacks it in all replicas, and they must not all leave their Service.
 //
 // If only clients can log in to the brokers, Oncegate can't ask for their names. Then it is enough
 // that a broker can be reached, and that clients' connections reach their brokers.
@@ -90,7 +95,7 @@ func (s *Server) notReady() string {
 			return fmt.Sprintf("no client has reached its broker for %v: %v", silent.Round(time.Second), err)
 		}
 	}
-	if err := s.proxy.Unbound(); err != nil {
+	if err := s.proxy.Deaf(); err != nil {
 		return err.Error()
 	}
 	return ""
