@@ -80,6 +80,7 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		err = s.confirmLogin()
 	}
 	if err == nil {
+		s.watchWritten()
 		err = s.confirmTopics(p)
 	}
 	if err == nil {
