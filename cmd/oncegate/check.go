@@ -136,6 +136,7 @@ func checkKafka(ctx context.Context) *check.Report {
 			plan.Rules = append(plan.Rules, check.Rule{Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce})
 		}
 		report.Kafka(ctx, up, plan)
+		report.Ports(cfg.BrokerListenCount)
 	}
 	return report
 }
