@@ -429,9 +429,3 @@ func TestNobodyWaitsForADial(t *testing.T) {
 		t.Errorf("it took %v", took)
 	}
 }
-
-// connected asks a question, whatever comes of it.
-func (c *Cluster) connected() (struct{}, error) {
-	c.LeaseProducerID("")
-	return struct{}{}, nil
-}

@@ -173,9 +173,9 @@ func TestPasswordFileIsRotated(t *testing.T) {
 	if err := cluster.learn(); err == nil {
 		t.Fatal("the old password works for the topology")
 	}
-	// A client that has read the old password must not get in the way.
-	if _, err := cluster.connected(); err != nil {
-		t.Fatal(err)
+	// A question that has read the old password must not get in the way.
+	if _, _, err := cluster.LeaseProducerID(""); err == nil {
+		t.Fatal("the old password works for a producer id")
 	}
 	writeFile(t, file, secret+"\n")
 	conn, err := dial(t, d, addr)
