@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -8,10 +10,37 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
+const configUsage = `oncegate config prints each setting and where its value comes from. Settings are
+environment variables.
+
+Exit code 0: the settings can be used; 2: they can't.
+
+`
+
 // runConfig prints each setting and where its value comes from.
-func runConfig(stdout, stderr io.Writer) int {
+func runConfig(args []string, stdout, stderr io.Writer) int {
+	set := flag.NewFlagSet("oncegate config", flag.ContinueOnError)
+	set.SetOutput(io.Discard) // errors are printed below
+	asEnv := set.Bool("env", false, "print a line NAME=value for each setting; nothing if the settings have errors")
+	switch err := set.Parse(args); {
+	case errors.Is(err, flag.ErrHelp):
+		fmt.Fprint(stdout, configUsage)
+		set.SetOutput(stdout)
+		set.PrintDefaults()
+		return 0
+	case err != nil:
+		fmt.Fprintf(stderr, "oncegate config: %v\n'oncegate config -h' lists the flags\n", err)
+		return 2
+	case set.NArg() > 0:
+		return refuseArgument("config", set.Arg(0), stderr)
+	}
 	cfg, warnings, err := config.Load(os.Environ())
-	fmt.Fprint(stdout, cfg.Values(os.Environ()))
+	switch {
+	case !*asEnv:
+		fmt.Fprint(stdout, cfg.Values(os.Environ()))
+	case err == nil:
+		fmt.Fprint(stdout, cfg.Env(os.Environ()))
+	}
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate:", w)
 	}

@@ -22,8 +22,8 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate protocol   print what Oncegate does with each kind of Kafka request
   oncegate version    print the version and commit
 
-'oncegate demo -h' lists the flags of demo. audit, check, inject and redirect have
-flags too.
+'oncegate demo -h' lists the flags of demo. audit, check, config, inject and redirect
+have flags too.
 `
 
 func main() {
@@ -38,21 +38,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return runServe(ctx, stderr)
 	}
 	switch args[0] {
-	case "serve", "config", "protocol", "version": // these take no arguments
+	case "serve", "protocol", "version": // these take no arguments
 		if len(args) > 1 && (args[1] == "-h" || args[1] == "--help") {
 			fmt.Fprint(stdout, usage)
 			return 0
 		}
 		if len(args) > 1 {
-			fmt.Fprintf(stderr, "oncegate %s takes no arguments, but got %q; settings are environment variables\n", args[0], args[1])
-			return 2
+			return refuseArgument(args[0], args[1], stderr)
 		}
 	}
 	switch args[0] {
 	case "serve":
 		return runServe(ctx, stderr)
 	case "config":
-		return runConfig(stdout, stderr)
+		return runConfig(args[1:], stdout, stderr)
 	case "check":
 		return runCheck(ctx, args[1:], stdout, stderr)
 	case "demo":
@@ -73,5 +72,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	fmt.Fprintf(stderr, "oncegate: unknown command %q\n\n%s", args[0], usage)
+	return 2
+}
+
+// refuseArgument says that a command takes no arguments, and returns the exit code.
+func refuseArgument(command, argument string, stderr io.Writer) int {
+	fmt.Fprintf(stderr, "oncegate %s takes no arguments, but got %q; settings are environment variables\n", command, argument)
 	return 2
 }
