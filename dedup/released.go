@@ -1,0 +1,13 @@
+package dedup
+
+// These names keep programs working that were written for an earlier release.
+
+// CodeInvalidRecord is an error code of the Kafka protocol.
+const CodeInvalidRecord = 87
+
+// Forget drops all that is known of a producer, so that its broker is asked again.
+func (t *Table) Forget(key Key) {
+	w := t.held(key)
+	w.n = 0
+	t.release(key, w)
+}
