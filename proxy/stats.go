@@ -50,20 +50,42 @@ func (p *Proxy) WindowStats() dedup.Stats { return p.windows.Stats() }
 // for them, and may send them again.
 func (p *Proxy) OpenCopies() int { return p.receipts.Open() }
 
+// UnresolvedCopies returns how many of the open copies are not known to be stored.
+func (p *Proxy) UnresolvedCopies() int { return p.receipts.Unresolved() }
+
 // InFlight returns how many Produce requests wait for the broker's answer.
 func (p *Proxy) InFlight() (n int) {
+	p.eachInFlight(func(*pending) { n++ })
+	return n
+}
+
+// BatchesInFlight returns how many batches in these requests have a producer id, their own or a
+// stamped one.
+func (p *Proxy) BatchesInFlight() (n int) {
+	p.eachInFlight(func(request *pending) {
+		for i := range request.batches {
+			// The fate of a tracked batch changes without the session's lock, so it is not read.
+			if b := &request.batches[i]; b.tracked.Link != 0 || b.fate == fateChecked || b.fate == fateStamped || b.fate == fateKeyed {
+				n++
+			}
+		}
+	})
+	return n
+}
+
+// eachInFlight calls f for each unanswered Produce request, while its session's mu is held.
+func (p *Proxy) eachInFlight(f func(*pending)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for s := range p.sessions {
 		s.mu.Lock()
 		for i := range s.pending.size {
-			if s.pending.at(i).reply == replyProduce {
-				n++
+			if request := s.pending.at(i); request.reply == replyProduce {
+				f(request)
 			}
 		}
 		s.mu.Unlock()
 	}
-	return n
 }
 
 // JournalStats returns the journal's size on disk in bytes, the number of batches in it, and

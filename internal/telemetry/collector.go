@@ -33,6 +33,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		idle:       c.proxy.IdleStats(),
 		keys:       c.proxy.KeyStats(),
 	}
+	now.batchesInFlight, now.unresolved = c.proxy.BatchesInFlight(), c.proxy.UnresolvedCopies()
 	now.budgetUsed, now.budget = c.proxy.Budget()
 	now.journalBytes, now.journalPending, now.journalErrors = c.proxy.JournalStats()
 	now.journalErrors += now.keys.Errors

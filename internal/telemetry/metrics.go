@@ -40,7 +40,9 @@ type reading struct {
 	stats              *stats.Counters
 	windows            dedup.Stats
 	openCopies         int
+	unresolved         int
 	inFlight           int
+	batchesInFlight    int
 	idle               cold.Stats
 	keys               keyed.Stats
 	budgetUsed, budget int64
@@ -103,6 +105,29 @@ var metrics = []metric{
 		values: one(func(r *reading) int { return r.inFlight }),
 	},
 	{
+		name: "in_flight_batches", kind: gauge,
+		help:   "Batches with a producer id, their own or Oncegate's, in the requests that Kafka has not answered yet.",
+		values: one(func(r *reading) int { return r.batchesInFlight }),
+	},
+	{
+		name: "window_occupancy", kind: histogram,
+		help: "How many batches an idempotent producer had in flight for a partition when one of them was answered: 1 to 5.",
+		distribution: func(r *reading) (count uint64, sum float64, buckets map[float64]uint64) {
+			buckets = make(map[float64]uint64)
+			for i, n := range r.windows.Occupancy {
+				count += n
+				sum += float64(n) * float64(i+1)
+				buckets[float64(i+1)] = count
+			}
+			return count, sum, buckets
+		},
+	},
+	{
+		name: "windows_verified_total", kind: counter,
+		help:   "Times that a partition's leader confirmed or replaced what Oncegate knew of a producer, after the leader had changed or its connection had broken.",
+		values: one(func(r *reading) uint64 { return r.windows.Verified }),
+	},
+	{
 		name: "added_latency_seconds", kind: histogram,
 		help: "Time that Oncegate added to a Produce request, on its way to the broker and back. One request in four is timed.",
 		distribution: func(r *reading) (uint64, float64, map[float64]uint64) {
@@ -128,6 +153,16 @@ var metrics = []metric{
 		name: "open_batches", kind: gauge,
 		help:   "Batches without a producer id that are remembered in case their client sends them again. Rises with errors and disconnects; harmless.",
 		values: one(func(r *reading) int { return r.openCopies }),
+	},
+	{
+		name: "doubts_total", kind: counter,
+		help:   "Batches without a producer id that were sent to Kafka, and whose client got no success. Each was counted in oncegate_open_batches for a while.",
+		values: one(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
+	},
+	{
+		name: "doubts_unresolved", kind: gauge,
+		help:   "Those of oncegate_open_batches of which Oncegate does not know whether they are stored. Kafka's answer or the client's retry tells.",
+		values: one(func(r *reading) int { return r.unresolved }),
 	},
 	{
 		name: "records_protected_total", kind: counter,

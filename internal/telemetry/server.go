@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/oncegate/oncegate/internal/limit"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -38,8 +39,8 @@ func NewServer(p *proxy.Proxy, cluster *upstream.Cluster, version string) *Serve
 	s := &Server{mux: http.NewServeMux(), proxy: p, cluster: cluster, goneForLong: goneForLong, version: version}
 	s.mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	s.mux.HandleFunc("GET /readyz", s.ready)
-	// Compression would cost a megabyte for each request.
-	s.mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{DisableCompression: true}))
+	// Compression takes a megabyte while it runs.
+	s.mux.Handle("GET /metrics", limit.OneAtATime(promhttp.HandlerFor(registry, promhttp.HandlerOpts{})))
 	return s
 }
 

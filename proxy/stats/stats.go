@@ -25,6 +25,7 @@ type Counters struct {
 	PartlyLeftOut      atomic.Uint64 // batches without a producer id that were forwarded without their stored records
 	Confirmed          atomic.Uint64 // known retries that were forwarded, and got a success
 	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their answer was lost
+	Doubts             atomic.Uint64 // stamped batches that were sent, and whose client has missed the success
 	RecordsLeftOut     atomic.Uint64 // records without a producer id that were left out because they were stored already
 	KeysLeftOut        atomic.Uint64 // records that were left out because their keys were stored already
 	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's

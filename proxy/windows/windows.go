@@ -127,6 +127,10 @@ func (w *Table) Stats() (sum dedup.Stats) {
 		sum.Hits += one.Hits
 		sum.Recalls += one.Recalls
 		sum.Misses += one.Misses
+		sum.Verified += one.Verified
+		for n, count := range one.Occupancy {
+			sum.Occupancy[n] += count
+		}
 	}
 	return sum
 }

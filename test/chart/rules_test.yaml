@@ -253,6 +253,25 @@ tests:
               summary: A client of pay/a sends new content under old keys
               description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
 
+  - name: an outcome stays unknown
+    interval: 1m
+    input_series:
+      - series: oncegate_doubts_unresolved{namespace="pay", pod="a"}
+        values: 3x30
+      - series: oncegate_doubts_unresolved{namespace="pay", pod="b"}
+        values: 0x17 2 2 2 0x10
+    alert_rule_test:
+      - alertname: OncegateOutcomeUnknown
+        eval_time: 4m
+        exp_alerts: []
+      - alertname: OncegateOutcomeUnknown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: a}
+            exp_annotations:
+              summary: pay/a does not know whether 3 batches are stored
+              description: Kafka has not confirmed them, and their clients got no success. A retry within IN_DOUBT_TTL is stored once. Without a retry, these messages may be missing. Check Kafka, and the clients' logs.
+
   - name: a journal can't be written
     interval: 1m
     input_series:

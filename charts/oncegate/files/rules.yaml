@@ -125,6 +125,14 @@ groups:
         annotations:
           summary: A client of {{ $labels.namespace }}/{{ $labels.pod }} sends new content under old keys
           description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
+      - alert: OncegateOutcomeUnknown
+        expr: oncegate_doubts_unresolved > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} does not know whether {{ $value }} batches are stored"
+          description: Kafka has not confirmed them, and their clients got no success. A retry within IN_DOUBT_TTL is stored once. Without a retry, these messages may be missing. Check Kafka, and the clients' logs.
       - alert: OncegateJournalFails
         expr: |
           sum by (namespace, pod) (increase(oncegate_journal_errors_total[15m])) > 0
