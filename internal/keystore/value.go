@@ -14,6 +14,16 @@ import (
 //	S  partition int32, offset int64, digest of the content uint16
 //
 // P is a key that is pending in this slot, and S one that is stored there. The topic is a part of the digest.
+//
+// This is format 1. Oncegates of different releases share a store during a rollout, so it never
+// changes:
+//
+//   - The first byte of a value is also its version. Another layout gets another letter. A value
+//     that can't be read is left as it is, and its record gets a retriable error. So one release
+//     must read a new letter before a later one writes it.
+//   - The prefix is the version of the digests. Other digests get the prefix "oncegate2:". A release
+//     that uses them must also claim the names of format 1, until no older Oncegate writes to the
+//     store and a window has passed.
 const (
 	prefix      = "oncegate:"
 	kindPending = 'P'

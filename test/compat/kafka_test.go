@@ -1,0 +1,157 @@
+package compat
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/raw"
+)
+
+// topics have one partition each.
+var topics = []string{"plain", "unsent", "unanswered", "missed", "by-header", "by-key", "by-content"}
+
+// cluster is an embedded broker. All of them have the same ids for the cluster and its topics, since
+// stored data belongs to these ids.
+type cluster struct {
+	*kfake.Cluster
+	addr string
+}
+
+func newKafka(t *testing.T) *cluster {
+	t.Helper()
+	dir := t.TempDir()
+	options := []kfake.Opt{kfake.NumBrokers(1), kfake.ClusterID("compat"), kfake.DataDir(dir), kfake.BrokerConfigs(map[string]string{"log.retention.ms": "-1"})}
+	// kfake draws the topics' ids at random. They can be changed only in its files.
+	first, err := kfake.NewCluster(append(options, kfake.SeedTopics(1, topics...))...)
+	must(t, err)
+	var drawn [][16]byte
+	for _, name := range topics {
+		drawn = append(drawn, first.TopicInfo(name).TopicID)
+	}
+	first.Close()
+	text, encode := read(t, dir, "topics.json"), base64.StdEncoding.EncodeToString
+	for i, name := range topics {
+		text = bytes.ReplaceAll(text, []byte(encode(drawn[i][:])), []byte(encode(topicID(name))))
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "topics.json"), text, 0o600))
+	c, err := kfake.NewCluster(options...)
+	must(t, err)
+	t.Cleanup(c.Close)
+	if id := c.TopicInfo(topics[0]).TopicID; !bytes.Equal(id[:], topicID(topics[0])) {
+		t.Fatal("kfake keeps the ids of topics elsewhere now")
+	}
+	return &cluster{c, c.ListenAddrs()[0]}
+}
+
+func topicID(name string) []byte { return fmt.Appendf(nil, "%-16s", name) }
+
+func (k *cluster) gate(t *testing.T, of tree, env ...string) *gate.Gate {
+	t.Helper()
+	return gate.Start(t, of.binary, []string{k.addr}, "127.0.0.1", env...)
+}
+
+// end returns how many records a topic has.
+func (k *cluster) end(topic string) int64 { return k.PartitionInfo(topic, 0).HighWatermark }
+
+// message is a batch of one record. Its bytes must never change: fixtures have their digests.
+type message struct {
+	topic, id, key, value string // id is a header
+	producer              int64  // 0 for none
+	sequence              int32
+}
+
+// created is the timestamp of all messages.
+var created = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
+
+func (m message) batch() []byte {
+	r := kmsg.Record{Value: []byte(m.value)}
+	if m.key != "" {
+		r.Key = []byte(m.key)
+	}
+	if m.id != "" {
+		r.Headers = []kmsg.Header{{Key: "id", Value: []byte(m.id)}}
+	}
+	r.Length = int32(len(r.AppendTo(nil)) - 1)
+	batch := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: created, MaxTimestamp: created, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: r.AppendTo(nil)}
+	if m.producer != 0 {
+		batch.ProducerID, batch.ProducerEpoch, batch.FirstSequence = m.producer, 0, m.sequence
+	}
+	return sealed(&batch)
+}
+
+// sealed returns the bytes of a batch, with its length and its checksum.
+func sealed(batch *kmsg.RecordBatch) []byte {
+	b := batch.AppendTo(nil)
+	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
+	wire.SealBatch(b)
+	return b
+}
+
+func produce(topic string, batch []byte) *kmsg.ProduceRequest {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = 9, -1, 10_000
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	return req
+}
+
+// patience limits each wait. Only a test that fails takes so long.
+const patience = time.Minute
+
+// dial returns a connection that stays open until the test ends. So nobody has to wonder whether its
+// answers have arrived.
+func dial(t *testing.T, addr string) *raw.Conn {
+	t.Helper()
+	c, err := raw.Dial(addr, patience)
+	must(t, err)
+	c.ClientID = "compat"
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// try sends a message once.
+func try(t *testing.T, addr string, m message) (code int16, offset int64) {
+	t.Helper()
+	r, err := dial(t, addr).Ask(produce(m.topic, m.batch()))
+	must(t, err)
+	p := r.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+	return p.ErrorCode, p.BaseOffset
+}
+
+// send sends a message until it gets a success, as a client does.
+func send(t *testing.T, addr string, m message) (offset int64) {
+	t.Helper()
+	await(t, fmt.Sprintf("%+v gets a success", m), func() bool {
+		var code int16
+		code, offset = try(t, addr, m)
+		return code == 0
+	})
+	return offset
+}
+
+func await(t *testing.T, what string, is func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !is(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	port, err := kafka.FreePorts(1)
+	must(t, err)
+	return fmt.Sprintf("127.0.0.1:%d", port)
+}

@@ -1,0 +1,176 @@
+package compat
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+// facts are lines such as "flag: audit --json". The words before the colon are the kind.
+type facts map[string]bool
+
+func (f facts) add(format string, args ...any) { f[fmt.Sprintf(format, args...)] = true }
+
+// offer is what users of a tree can rely on.
+type offer struct {
+	facts facts
+	api   *apidiff.Module
+}
+
+var list = flag.Bool("list", false, "with -v: print all facts")
+
+var offers sync.Map // tree → *offer
+
+func offerOf(t *testing.T, of tree) *offer {
+	t.Helper()
+	if o, ok := offers.Load(of); ok {
+		return o.(*offer)
+	}
+	o := &offer{facts: make(facts), api: goNames(t, of)}
+	for _, ask := range []func(*testing.T, tree, facts){commands, settings, jsonTags, alerts, chartValues, running, injector} {
+		ask(t, of, o.facts)
+	}
+	offers.Store(of, o)
+	t.Logf("%s has %d facts", filepath.Base(of.binary), len(o.facts))
+	if *list {
+		t.Log(strings.Join(slices.Sorted(maps.Keys(o.facts)), "\n"))
+	}
+	return o
+}
+
+// lostIn returns what a later offer lacks, or has changed.
+func (o *offer) lostIn(later *offer) []string {
+	lost := make(facts)
+	for fact := range o.facts {
+		if !later.facts[fact] {
+			lost[fact] = true
+		}
+	}
+	for _, c := range apidiff.ModuleChanges(o.api, later.api).Changes {
+		if !c.Compatible {
+			lost.add("Go name: %s", strings.ReplaceAll(strings.TrimPrefix(c.Message, "./"), module+"/", ""))
+		}
+	}
+	return slices.Sorted(maps.Keys(lost))
+}
+
+const module = "github.com/oncegate/oncegate"
+
+// goNames returns the packages that other modules can import, except those for tests.
+func goNames(t *testing.T, of tree) *apidiff.Module {
+	t.Helper()
+	names, err := output(of.dir, nil, "go", "list", "-e", "-find", "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
+	must(t, err)
+	paths := slices.DeleteFunc(strings.Fields(string(names)), func(path string) bool {
+		return strings.Contains(path+"/", "/internal/") || strings.HasPrefix(path+"/", module+"/test/")
+	})
+	loaded, err := packages.Load(&packages.Config{Dir: of.dir, Mode: packages.NeedName | packages.NeedTypes}, paths...)
+	must(t, err)
+	m := &apidiff.Module{Path: module}
+	for _, p := range loaded {
+		if len(p.Errors) > 0 {
+			t.Fatal(p.Errors)
+		}
+		m.Packages = append(m.Packages, p.Types)
+	}
+	return m
+}
+
+func TestOffered(t *testing.T) {
+	for _, revision := range releases {
+		t.Run(revision, func(t *testing.T) {
+			lost := offerOf(t, released(t, revision)).lostIn(offerOf(t, current(t)))
+			gone := exceptions(t, revision)
+			for _, fact := range lost {
+				if !slices.Contains(gone, fact) {
+					t.Errorf("gone or changed: %s", fact)
+				}
+			}
+			for _, fact := range gone {
+				if !slices.Contains(lost, fact) {
+					t.Errorf("gone.txt has a line that it does not need: %s", fact)
+				}
+			}
+		})
+	}
+}
+
+// exceptions returns the facts of a release that are gone on purpose.
+func exceptions(t *testing.T, revision string) (gone []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", revision, "gone.txt"))
+	if !errors.Is(err, fs.ErrNotExist) {
+		must(t, err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			gone = append(gone, line)
+		}
+	}
+	return gone
+}
+
+// planted has a change of each kind, and the beginning of what must be reported for it. The changes
+// are made in a release, whose source stays as it is.
+var planted = []struct{ old, new, report string }{
+	{`"protocol"`, `"requests"`, "command: protocol"},
+	{`"read-committed"`, `"committed"`, "flag: audit --read-committed"},
+	{`"show", 10`, `"show", 20`, "flag: audit --show has the default 10"},
+	{"DRAIN_TIMEOUT", "STOP_TIMEOUT", "setting: DRAIN_TIMEOUT"},
+	{`envDefault:"24h"`, `envDefault:"12h"`, "setting: IDEMPOTENCY_WINDOW has the default 24h"},
+	{`accept:"local,all,off"`, `accept:"local,any,off"`, "setting: STATUS_PAGE=all"},
+	{"auditFound  = 1", "auditFound  = 3", "exit code: 1 for audit"},
+	{`json:"records_protected"`, `json:"protected"`, "JSON field: /api/state .totals.records_protected"},
+	{`"/api/events"`, `"/api/stream"`, "route: GET /api/events"},
+	{"POST /namespaces", "POST /spaces", "route: POST /namespaces of the injector"},
+	{`"bytes_saved_total"`, `"saved_bytes_total"`, "metric: oncegate_bytes_saved_total"},
+	{`[]string{"tier"}`, `[]string{"level"}`, "metric: oncegate_cache_hits_total has the labels [tier]"},
+	{`"sent_again")`, `"resent")`, `metric: oncegate_rescues_total has how="sent_again"`},
+	{"OncegateSlow", "OncegateLate", "alert: OncegateSlow"},
+	{"pullPolicy", "pull", "chart value: image.pullPolicy"},
+	{`"cpu-limit"`, `"cpu-max"`, "annotation: oncegate.io/cpu-limit"},
+	{"OpenCopies", "OpenBatches", "Go name: proxy.(*Proxy).OpenCopies: removed"},
+}
+
+func TestPlantedChanges(t *testing.T) {
+	const revision = "fbfb38f"
+	var pairs [][2]string
+	for _, p := range planted {
+		pairs = append(pairs, [2]string{p.old, p.new})
+	}
+	lost := offerOf(t, released(t, revision)).lostIn(offerOf(t, edited(t, revision, pairs)))
+	for _, p := range planted {
+		if !slices.ContainsFunc(lost, func(fact string) bool { return strings.HasPrefix(fact, p.report) }) {
+			t.Errorf("%s became %s, but there is no report %q", p.old, p.new, p.report)
+		}
+	}
+	t.Logf("reported:\n%s", strings.Join(lost, "\n"))
+}
+
+func replaceAll(dir string, pairs [][2]string) error {
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		for _, p := range pairs {
+			text = bytes.ReplaceAll(text, []byte(p[0]), []byte(p[1]))
+		}
+		return os.WriteFile(path, text, 0o644)
+	})
+}

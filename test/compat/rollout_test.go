@@ -1,0 +1,59 @@
+package compat
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// During a rollout, the newest release and this tree share a store.
+func TestRollout(t *testing.T) {
+	t.Parallel()
+	was, is := released(t, releases[len(releases)-1]), current(t)
+	for name, pair := range map[string][2]tree{"forward": {was, is}, "back": {is, was}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, env := (&story{env: rules, redis: true}).prepare(t)
+			env = append(env, "STATE_DIR=")
+			writer := s.kafka.gate(t, pair[0], env...)
+			s.Gate = s.kafka.gate(t, pair[1], env...)
+			for _, r := range withKeys {
+				if send(t, writer.Bootstrap(), r.message); !s.recognises(t, r) {
+					t.Errorf("not recognised: %+v", r)
+				}
+			}
+			checkKeys(t, s)
+		})
+	}
+}
+
+// A value of a later format is not misread, and stays as it is. Its record has to wait.
+func TestLaterValue(t *testing.T) {
+	t.Parallel()
+	for name, of := range map[string]tree{"release": released(t, releases[len(releases)-1]), "current": current(t)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, env := (&story{env: rules, redis: true}).prepare(t)
+			m := withKeys[0].message
+			s.Gate = s.kafka.gate(t, of, env...)
+			send(t, s.Bootstrap(), m)
+			s.stop(t)
+			names := s.store.Keys(t.Context(), "oncegate:????????????????").Val()
+			if len(names) != 1 {
+				t.Fatalf("the store has the keys %q", names)
+			}
+			later := "T" + s.store.Get(t.Context(), names[0]).Val()[1:]
+			must(t, s.store.Set(t.Context(), names[0], later, 0).Err())
+
+			s.Gate = s.kafka.gate(t, of, env...)
+			send(t, s.Bootstrap(), withKeys[1].message) // other keys work
+			code, _ := try(t, s.Bootstrap(), m)
+			if !kerr.IsRetriable(kerr.ErrorForCode(code)) || s.kafka.end(m.topic) != 2 {
+				t.Errorf("error %d, and %d records", code, s.kafka.end(m.topic))
+			}
+			if s.stop(t); s.store.Get(t.Context(), names[0]).Val() != later {
+				t.Error("the value has changed")
+			}
+		})
+	}
+}

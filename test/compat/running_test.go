@@ -1,0 +1,135 @@
+package compat
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// This file has the facts that the binary tells in front of a Kafka.
+
+func running(t *testing.T, of tree, f facts) {
+	k, quit := newKafka(t), freeAddress(t)
+	g := k.gate(t, of, "QUIT_ADDRESS="+quit, "LOG_FORMAT=json", "STATE_DIR="+t.TempDir())
+	// Some metrics and fields show only after a retry or an error.
+	once, twice := message{topic: "plain", producer: 7, value: "once"}, message{topic: "by-content", value: "twice"}
+	for _, m := range []message{once, once, twice, twice} {
+		send(t, g.Bootstrap(), m)
+	}
+	if code, _ := try(t, g.Bootstrap(), message{topic: "plain", producer: 7, sequence: 9, value: "behind a gap"}); code == 0 {
+		t.Fatal("a batch behind a gap was stored")
+	}
+
+	admin := "http://" + g.Admin
+	for _, path := range []string{"/livez", "/readyz", "/metrics", "/", "/status.css", "/status.js", "/api/state", "/api/events"} {
+		route(t, http.DefaultClient, "GET", admin, path, "", f)
+	}
+	route(t, http.DefaultClient, "GET", "http://"+quit, "/quitquitquit", " on QUIT_ADDRESS", f)
+	metrics(g.Page(t, "/metrics"), f)
+	jsonFields("/api/state", g.Page(t, "/api/state"), f)
+	for line := range strings.Lines(g.Log(t)) {
+		if strings.Contains(line, `"listening"`) {
+			jsonFields("the log's first line", line, f)
+		}
+	}
+
+	env := []string{"UPSTREAM_BROKERS=" + k.addr, "ADMIN_ADDRESS=" + g.Admin, "LISTEN_ADDRESS=" + g.Bootstrap(), "BROKER_LISTEN_COUNT=1"}
+	for _, line := range []string{
+		"", // its ports are taken
+		"config", "check", "check kafka", "check kafka --json", "check kafka --unknown",
+		"audit --topic plain", "audit --topic missing", "audit --topic by-content", "audit --topic by-content --by content --json",
+		"audit --topic by-content --by sequence", "audit --topic by-content --by content --fail-on gap,order", "audit --topic by-content --by content --fail-on none",
+		"audit --topic plain --by key --key-header id", "audit --topic plain --by header:id",
+	} {
+		r := of.run(t, env, strings.Fields(line)...)
+		if r.code == 2 && !strings.HasSuffix(line, "unknown") && !strings.HasSuffix(line, "missing") {
+			if of != released(t, releases[0]) { // that one lacks some of these
+				t.Errorf("oncegate %s can't run: %s", line, r.stderr)
+			}
+			continue
+		}
+		f.add("exit code: %d for %s", r.code, cmp.Or(line, "serve")+" beside an Oncegate")
+		if strings.HasSuffix(line, "--json") {
+			jsonFields(line, r.stdout, f)
+		}
+	}
+	// The first release has this route on the admin address.
+	route(t, http.DefaultClient, "POST", "http://"+quit, "/quitquitquit", " on QUIT_ADDRESS", f)
+	if !f["route: POST /quitquitquit on QUIT_ADDRESS"] {
+		route(t, http.DefaultClient, "POST", admin, "/quitquitquit", " on ADMIN_ADDRESS", f)
+	}
+	await(t, "Oncegate ends", func() bool { return !g.Running() })
+	f.add("exit code: after /quitquitquit, error %v", g.Err())
+	g.Process = nil
+}
+
+// route notes a route if it exists, and how it answers.
+func route(t *testing.T, client *http.Client, method, server, path, where string, f facts) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, server+path, nil)
+	must(t, err)
+	r, err := client.Do(req)
+	if err != nil {
+		return
+	}
+	r.Body.Close()
+	if r.StatusCode == http.StatusNotFound || r.StatusCode == http.StatusMethodNotAllowed {
+		return
+	}
+	kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
+	f.add("route: %s %s%s", method, path, where)
+	f.add("route: %s %s%s answers %d, %s", method, path, where, r.StatusCode, kind)
+	if r.Uncompressed {
+		f.add("route: %s %s%s has gzip", method, path, where)
+	}
+}
+
+var (
+	typeLine   = regexp.MustCompile(`(?m)^# TYPE (oncegate_\w+) (\w+)$`)
+	sampleLine = regexp.MustCompile(`(?m)^(oncegate_\w+)(\{.*\})? \S+$`)
+	label      = regexp.MustCompile(`(\w+)="[^"]*"`)
+)
+
+func metrics(page string, f facts) {
+	for _, m := range typeLine.FindAllStringSubmatch(page, -1) {
+		f.add("metric: %s is a %s", m[1], m[2])
+	}
+	for _, m := range sampleLine.FindAllStringSubmatch(page, -1) {
+		var names []string
+		for _, l := range label.FindAllStringSubmatch(m[2], -1) {
+			if names = append(names, l[1]); l[1] != "version" {
+				f.add("metric: %s has %s", m[1], l[0])
+			}
+		}
+		slices.Sort(names)
+		f.add("metric: %s has the labels %v", m[1], names)
+	}
+}
+
+// jsonFields notes the path and the type of each field, if text is JSON.
+func jsonFields(of, text string, f facts) {
+	var v any
+	if json.Unmarshal([]byte(text), &v) != nil {
+		return
+	}
+	leaves("", v, func(path string, v any) {
+		if v != nil && !strings.HasPrefix(path, ".history") { // that fills as time passes; jsonTags has its fields
+			f.add("JSON field: %s %s is a %s", of, path, strings.Replace(fmt.Sprintf("%T", v), "float64", "number", 1))
+		}
+	})
+}
+
+func body(t *testing.T, r *http.Response, err error) string {
+	t.Helper()
+	must(t, err)
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	must(t, err)
+	return string(text)
+}

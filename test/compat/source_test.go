@@ -1,0 +1,125 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// This file has the facts that are read from a tree's files.
+
+// tagsIn returns the tags of all struct fields in a folder, except those in tests.
+func tagsIn(t *testing.T, of tree, folder string) (tags []reflect.StructTag) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(of.dir, folder, "*.go"))
+	must(t, err)
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		must(t, err)
+		for n := range ast.Preorder(file) {
+			if f, ok := n.(*ast.Field); ok && f.Tag != nil {
+				tag, _ := strconv.Unquote(f.Tag.Value)
+				tags = append(tags, reflect.StructTag(tag))
+			}
+		}
+	}
+	return tags
+}
+
+// jsonTags finds the fields of JSON output, also those that show only in rare cases.
+func jsonTags(t *testing.T, of tree, f facts) {
+	for _, name := range []string{"audit", "check", "demo", "telemetry"} {
+		seen := make(map[string]int)
+		for _, tag := range tagsIn(t, of, "internal/"+name) {
+			if field, _, _ := strings.Cut(tag.Get("json"), ","); field != "" && field != "-" {
+				seen[field]++
+				f.add("JSON field: %s, use %d in internal/%s", field, seen[field], name)
+			}
+		}
+	}
+}
+
+func alerts(t *testing.T, of tree, f facts) {
+	var file struct {
+		Groups []struct {
+			Rules []struct {
+				Alert  string
+				Labels map[string]string
+			}
+		}
+	}
+	must(t, yaml.Unmarshal(read(t, of.dir, "charts/oncegate/files/rules.yaml"), &file))
+	for _, g := range file.Groups {
+		for _, r := range g.Rules {
+			f.add("alert: %s", r.Alert)
+			for name, value := range r.Labels {
+				f.add("alert: %s has %s=%s", r.Alert, name, value)
+			}
+		}
+	}
+}
+
+func chartValues(t *testing.T, of tree, f facts) {
+	var values map[string]any
+	must(t, yaml.Unmarshal(read(t, of.dir, "charts/oncegate/values.yaml"), &values))
+	leaves("", values, func(path string, v any) { f.add("chart value: %s has the default %v", path[1:], v) })
+	var s schema
+	must(t, json.Unmarshal(read(t, of.dir, "charts/oncegate/values.schema.json"), &s))
+	s.tell("", f)
+}
+
+// schema is the part of a JSON schema that says which values are accepted.
+type schema struct {
+	Type       any // a name, or a list of names
+	Enum       []any
+	Properties map[string]*schema
+	Items      *schema
+}
+
+func (s *schema) tell(path string, f facts) {
+	if path != "" {
+		f.add("chart value: %s", path[1:])
+		leaves("", s.Type, func(_ string, name any) {
+			if name != nil {
+				f.add("chart value: %s may be of type %v", path[1:], name)
+			}
+		})
+		for _, v := range s.Enum {
+			f.add("chart value: %s may be %v", path[1:], v)
+		}
+	}
+	for name, p := range s.Properties {
+		p.tell(path+"."+name, f)
+	}
+	if s.Items != nil {
+		s.Items.tell(path+"[]", f)
+	}
+}
+
+// leaves calls each for all plain values in decoded JSON or YAML, with paths such as .a[].b.
+func leaves(path string, v any, each func(path string, v any)) {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, inner := range v {
+			leaves(fmt.Sprintf("%s.%s", path, name), inner, each)
+		}
+	case []any:
+		for _, inner := range v {
+			leaves(path+"[]", inner, each)
+		}
+	default:
+		each(path, v)
+	}
+}

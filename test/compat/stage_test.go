@@ -1,0 +1,106 @@
+package compat
+
+import (
+	"bytes"
+	"encoding/json"
+	"io/fs"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/oncegate/oncegate/internal/faults"
+)
+
+// This file has the steps of the stories.
+
+// trap stops the next Produce request between Oncegate and Kafka.
+type trap struct {
+	at            faults.Moment
+	sprung, freed chan struct{}
+}
+
+func (s *stage) watch(p faults.Passage) {
+	if trap := s.trap.Load(); trap != nil && trap.at == p.Moment && s.trap.CompareAndSwap(trap, nil) {
+		close(trap.sprung)
+		<-trap.freed
+	}
+}
+
+// hold sends a message, and stops it at a moment of its way until free is called, or the test ends.
+func (s *stage) hold(t *testing.T, m message, at faults.Moment) (leave func() error, free func()) {
+	trap := &trap{at, make(chan struct{}), make(chan struct{})}
+	free = sync.OnceFunc(func() { close(trap.freed) })
+	t.Cleanup(free)
+	s.trap.Store(trap)
+	c := dial(t, s.Bootstrap())
+	_, err := c.Send(produce(m.topic, m.batch()))
+	must(t, err)
+	<-trap.sprung
+	return c.Close, free
+}
+
+// miss stores a message whose client leaves before the answer. A metric shows when Oncegate has
+// noticed that.
+func (s *stage) miss(t *testing.T, m message, metric string) {
+	leave, free := s.hold(t, m, faults.Answered)
+	must(t, leave())
+	await(t, "the client is missed", func() bool { return s.Metric(t, metric) == 1 })
+	open := s.Metric(t, "oncegate_connections")
+	free()
+	await(t, "its session has ended", func() bool { return s.Metric(t, "oncegate_connections") < max(1, open) })
+}
+
+// stop shuts Oncegate down.
+func (s *stage) stop(t *testing.T) {
+	if !s.Terminate(patience) || s.Err() != nil {
+		t.Fatalf("Oncegate does not end in order: %v", s.Err())
+	}
+	s.Process = nil
+}
+
+// recognises reports whether a retry gets its offset, and is not stored again.
+func (s *stage) recognises(t *testing.T, r retry) bool {
+	t.Helper()
+	end := s.kafka.end(r.topic)
+	return send(t, s.Bootstrap(), r.message) == r.offset && s.kafka.end(r.topic) == end
+}
+
+// storesAgain checks that each message gets a copy of its own.
+func (s *stage) storesAgain(t *testing.T, all ...message) {
+	t.Helper()
+	for _, m := range all {
+		end := s.kafka.end(m.topic)
+		if offset := send(t, s.Bootstrap(), m); offset != end || s.kafka.end(m.topic) != end+1 {
+			t.Errorf("%+v got offset %d; the log ended at %d, and now at %d", m, offset, end, s.kafka.end(m.topic))
+		}
+	}
+}
+
+// saysOnce checks that one line of the log has these words, and a field with this value.
+func (s *stage) saysOnce(t *testing.T, words, field string, value int) {
+	t.Helper()
+	var lines []map[string]any
+	for line := range strings.Lines(s.Log(t)) {
+		if strings.Contains(line, words) {
+			lines = append(lines, nil)
+			must(t, json.Unmarshal([]byte(line), &lines[len(lines)-1]))
+		}
+	}
+	if len(lines) != 1 || lines[0][field] != float64(value) || lines[0]["error"] != nil {
+		t.Errorf("want one line with %q and %s=%d, got %v", words, field, value, lines)
+	}
+}
+
+// hasChangedNothing checks that the fixture's files are in STATE_DIR as they were.
+func (s *stage) hasChangedNothing(t *testing.T) {
+	t.Helper()
+	names, err := fs.Glob(s.files, "state/*")
+	must(t, err)
+	for _, name := range names {
+		was, err := fs.ReadFile(s.files, name)
+		must(t, err)
+		if !bytes.Equal(was, read(t, s.dir, strings.TrimPrefix(name, "state/"))) {
+			t.Errorf("%s has changed", name)
+		}
+	}
+}
