@@ -31,6 +31,7 @@ func (s *session) missOne(p *pending, i int) []unread {
 	if !opened {
 		return nil
 	}
+	s.proxy.stats.Doubts.Add(1)
 	if len(p.records) == 0 {
 		var asked wire.Produce
 		if asked.Peek(p.request[frame.LengthPrefix:]) != nil {
