@@ -138,7 +138,7 @@ func (i *injector) handler() http.Handler {
 		}
 		return namespace(&o.Metadata)
 	}, i.record))
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{DisableCompression: true}))
+	mux.Handle("GET /metrics", limit.OneAtATime(promhttp.HandlerFor(registry, promhttp.HandlerOpts{})))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", i.ready)
 	return mux
