@@ -81,3 +81,11 @@ func (t *Table) Settled(c *Claim, f func(key Key, at Place, stored bool)) {
 		f(r.Key, at, stored)
 	}
 }
+
+// Place returns where a key is stored. stored is false if the table does not know that.
+func (t *Table) Place(key Key) (at Place, stored bool) {
+	if key == (Key{}) {
+		return Place{}, false
+	}
+	return t.stored.Find(key)
+}

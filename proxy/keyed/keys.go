@@ -142,7 +142,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	now := time.Now().UnixMilli()
 	batches := make([]*keystore.Batch, len(all))
 	for i, kb := range all {
-		batches[i] = &keystore.Batch{Records: kb.Records, Slot: kb.Mine, At: now}
+		batches[i] = &keystore.Batch{Records: k.toClaim(kb), Slot: kb.Mine, At: now}
 	}
 	err = k.Store.Claim(ctx, batches)
 	if err != nil && (!k.Forward || ctx.Err() != nil) {
@@ -153,6 +153,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	}
 	for i, kb := range all {
 		held := batches[i].Held
+		k.recall(kb, held)
 		for n := range kb.Records {
 			if err != nil && !held[n].Stored && kb.Records[n].Key != (keys.Key{}) {
 				kb.Records[n].Key = keys.Key{} // all of them are written: any may be pending in the slot
