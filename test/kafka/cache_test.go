@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -63,5 +65,30 @@ func TestFreePorts(t *testing.T) {
 				t.Errorf("port %d is in use", p)
 			}
 		}
+	}
+}
+
+// Tests give their ports back, so any number of them can run. No two have the same port at the same
+// time, and none gets a port that somebody still listens on.
+func TestPorts(t *testing.T) {
+	var taken net.Listener
+	t.Run("leaves a listener behind", func(t *testing.T) {
+		var err error
+		if taken, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", Ports(t, 3)+1)); err != nil {
+			t.Fatal(err)
+		}
+	})
+	defer taken.Close()
+	kept, rows := Ports(t, 3), make(map[int]bool)
+	for range 4 * resting {
+		t.Run("", func(t *testing.T) {
+			first := Ports(t, 3)
+			if rows[first] = true; first == kept || first+1 == taken.Addr().(*net.TCPAddr).Port {
+				t.Errorf("port %d is in use", first)
+			}
+		})
+	}
+	if len(rows) > 2*resting {
+		t.Errorf("%d tests, one after the other, have used %d rows of ports", 4*resting, len(rows))
 	}
 }

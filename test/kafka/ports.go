@@ -1,10 +1,14 @@
 package kafka
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
+	"syscall"
+	"testing"
 )
 
 // The ports are below the range that kernels use for outgoing connections, so that no
@@ -21,6 +25,47 @@ var ports struct {
 	sync.Mutex
 	next, end int
 	owned     []net.Listener // held until the process ends
+	returned  map[int][]int  // by the length of a row: its first port; the oldest comes first
+}
+
+// Ports returns the first of n consecutive free ports, like FreePorts. They belong to the test
+// until it has ended. After that, other tests of this process may get them.
+func Ports(tb testing.TB, n int) int {
+	tb.Helper()
+	first, ok := reusePorts(n)
+	if !ok {
+		var err error
+		if first, err = FreePorts(n); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	tb.Cleanup(func() {
+		ports.Lock()
+		defer ports.Unlock()
+		if ports.returned == nil {
+			ports.returned = make(map[int][]int)
+		}
+		ports.returned[n] = append(ports.returned[n], first)
+	})
+	return first
+}
+
+// resting is how many returned rows of one length stay unused. So a late connection of a test
+// that has just ended reaches no other test.
+const resting = 32
+
+// reusePorts takes the oldest returned row of n ports that is free.
+func reusePorts(n int) (first int, ok bool) {
+	ports.Lock()
+	defer ports.Unlock()
+	for len(ports.returned[n]) > resting {
+		first = ports.returned[n][0]
+		ports.returned[n] = slices.Delete(ports.returned[n], 0, 1)
+		if areFree(first, n) {
+			return first, true
+		}
+	}
+	return 0, false
 }
 
 // FreePorts finds n consecutive TCP ports, at most 49, that are free on 127.0.0.1 and on
@@ -36,7 +81,7 @@ func FreePorts(n int) (first int, err error) {
 				return 0, err
 			}
 		}
-		if isFree("127.0.0.1", ports.next) && isFree(FaultyHost, ports.next) {
+		if areFree(ports.next, 1) {
 			free++
 		} else {
 			free = 0
@@ -62,10 +107,19 @@ func ownBlock() error {
 	return fmt.Errorf("no free block of TCP ports from %d to %d", lowestPort, lowestPort+blocks*blockSize-1)
 }
 
+func areFree(first, n int) bool {
+	for port := first; port < first+n; port++ {
+		if !isFree("127.0.0.1", port) || !isFree(FaultyHost, port) {
+			return false
+		}
+	}
+	return true
+}
+
 func isFree(host string, port int) bool {
 	l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", host, port))
 	if err != nil {
-		return false
+		return errors.Is(err, syscall.EADDRNOTAVAIL) // macOS has no FaultyHost by default
 	}
 	l.Close()
 	return true

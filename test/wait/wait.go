@@ -1,0 +1,51 @@
+// Package wait lets tests wait for an event instead of for a time.
+package wait
+
+import (
+	"testing"
+	"time"
+)
+
+// Limit is how long a test waits for something that must happen. It only ends a test that
+// would hang, so it is long enough for a machine that is very busy.
+const Limit = 40 * time.Second
+
+// Until returns as soon as holds reports true. If that takes longer than Limit, it ends the test.
+func Until(tb testing.TB, what string, holds func() bool) {
+	tb.Helper()
+	if !For(Limit, holds) {
+		tb.Fatalf("timed out waiting until %s", what)
+	}
+}
+
+// For calls holds until it reports true, or until limit has passed. It returns the last result.
+// The pauses between calls grow from 1 to 50 ms.
+func For(limit time.Duration, holds func() bool) bool {
+	end := time.Now().Add(limit)
+	for pause := time.Millisecond; ; pause = min(pause*3/2, 50*time.Millisecond) {
+		last := !time.Now().Before(end) // a process that was suspended gets one more look
+		if holds() {
+			return true
+		}
+		if last {
+			return false
+		}
+		time.Sleep(pause)
+	}
+}
+
+// Quick fails unless something takes at most limit. A busy machine can delay one attempt, but a
+// delay in the code shows in all of them. So attempt is called up to five times. It returns how
+// long it took.
+func Quick(tb testing.TB, what string, limit time.Duration, attempt func() time.Duration) {
+	tb.Helper()
+	var all []time.Duration
+	for range 5 {
+		took := attempt()
+		if took <= limit {
+			return
+		}
+		all = append(all, took)
+	}
+	tb.Errorf("%s took %v, want at most %v", what, all, limit)
+}
