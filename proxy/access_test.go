@@ -49,6 +49,7 @@ func (c *testClient) offers(key kmsg.Key) bool {
 
 // Clients can't use all of Oncegate's rights: they may produce, consume and ask for metadata.
 func TestClientsDoNotAdminister(t *testing.T) {
+	t.Parallel()
 	r := ownRig(t)
 	c := r.dial(t)
 	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), false)
@@ -73,6 +74,7 @@ func TestClientsDoNotAdminister(t *testing.T) {
 
 // LISTEN_ADMIN_REQUESTS allows the requests that it names, and no others.
 func TestNamedRequestsAreAllowed(t *testing.T) {
+	t.Parallel()
 	c := ownRig(t, func(c *Config) { c.AdminRequests = []int16{int16(kmsg.CreateTopics)} }).dial(t)
 	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), true)
 	expect(t, "DeleteTopics is offered", c.offers(kmsg.DeleteTopics), false)
@@ -81,6 +83,7 @@ func TestNamedRequestsAreAllowed(t *testing.T) {
 
 // If Oncegate has no credentials, it has no rights that clients could misuse.
 func TestClientsAdministerWithoutCredentials(t *testing.T) {
+	t.Parallel()
 	c := newRig(t).dial(t)
 	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), true)
 	expect(t, "creating a topic", c.ask(createTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
@@ -88,6 +91,7 @@ func TestClientsAdministerWithoutCredentials(t *testing.T) {
 
 // The ACLs that docs/security.md names are sufficient.
 func TestSmallestACLs(t *testing.T) {
+	t.Parallel()
 	may := func(do kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: testTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: do, Allow: true}
 	}

@@ -1,7 +1,7 @@
 //go:build !race
 
 // With the race detector, sync.Pool drops memory at random, and this test would count that.
-// `make suites` runs this file without it.
+// `make test` runs this file without it.
 
 package proxy
 

@@ -12,6 +12,7 @@ import (
 // Kafka starts again with an empty log, or with one that lacks the last records. A connection
 // has not noticed it. What the new log lacks must be stored, as by Kafka itself.
 func TestAnotherLogBehindAConnectionThatHangs(t *testing.T) {
+	t.Parallel()
 	for _, hangs := range []string{"nobody", "a consumer that reads nothing", "a connection without an end"} {
 		t.Run(hangs, func(t *testing.T) {
 			port := freePort(t)

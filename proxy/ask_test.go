@@ -23,6 +23,7 @@ func (r *rig) byID(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
 // come again, behind the first one, whatever version the client speaks, and even if the broker
 // can't tell at the moment.
 func TestSecondBatchComesFirst(t *testing.T) {
+	t.Parallel()
 	const notLeader = 6
 	for name, c := range map[string]struct{ version, answer int16 }{
 		"topic by name":         {9, 0},
@@ -53,6 +54,7 @@ func TestSecondBatchComesFirst(t *testing.T) {
 // One partition of a request has moved away, so the broker can't tell anything about it. The
 // batches of the other partition are stored all the same, in their order.
 func TestOnePartitionCannotBeVerified(t *testing.T) {
+	t.Parallel()
 	for name, before := range map[string]func(*rig, *testing.T) *testClient{"unknown producer": (*rig).direct, "known producer": (*rig).dial} {
 		t.Run(name, func(t *testing.T) {
 			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(2, testTopic))
@@ -100,6 +102,7 @@ func TestOnePartitionCannotBeVerified(t *testing.T) {
 // Oncegate was restarted while a producer writes to many partitions. It asks about all of them
 // together.
 func TestManyProducersAreOneQuestion(t *testing.T) {
+	t.Parallel()
 	const partitions = 200
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, testTopic))
 	if err != nil {
@@ -124,6 +127,7 @@ func TestManyProducersAreOneQuestion(t *testing.T) {
 // A client sends a message, hangs up, and sends it again. It names the topic by its id, which
 // Oncegate has never seen: the client asked for it before Oncegate was started.
 func TestRetryByTopicID(t *testing.T) {
+	t.Parallel()
 	for _, version := range []int16{9, 13} {
 		t.Run(fmt.Sprint("v", version), func(t *testing.T) {
 			r := newRig(t)
@@ -145,6 +149,7 @@ func TestRetryByTopicID(t *testing.T) {
 // A client uses the sequence of an old batch for another message. Kafka refuses that if the old
 // batch is not one of the producer's last five. A success would mean that the message is lost.
 func TestOldSequenceWithOtherContent(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for partition, c := range []*testClient{r.direct(t), r.dial(t)} {
 		b := testBatch{partition: int32(partition), pid: c.producerID(), values: "a"}
@@ -161,6 +166,7 @@ func TestOldSequenceWithOtherContent(t *testing.T) {
 // An idempotent client writes to a topic with keys and to another one over one connection. The
 // race detector watches.
 func TestTopicsWithAndWithoutKeys(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Topics = testTopic })
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "other", NumPartitions: 1, ReplicationFactor: 1}}

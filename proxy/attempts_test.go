@@ -37,6 +37,7 @@ func (r *rig) inTurn() (turns chan<- turnOf) {
 // has both, and fails. That failure says nothing about the first one, and the second record
 // still has to be stored.
 func TestAttemptsAtOneSlot(t *testing.T) {
+	t.Parallel()
 	failed := []answerOf{{0, codeRequestTimedOut, -1}}
 	for name, attempt := range map[string]func(*testing.T, *rig, chan<- turnOf) (end func()){
 		"with a new record": func(t *testing.T, r *rig, turns chan<- turnOf) func() {

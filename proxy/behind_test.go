@@ -16,6 +16,7 @@ import (
 // A value is stored, but gets an error. The client writes it again while a newer value still waits
 // for its answer. The log must end with the value that was written and acknowledged last.
 func TestOldValueBehindOneInFlight(t *testing.T) {
+	t.Parallel()
 	for name, metadata := range map[string]int16{"topic ids": withTopicIDs, "no topic ids": withTopicIDs - 1} {
 		t.Run(name, func(t *testing.T) {
 			versions := kversion.V4_0_0()

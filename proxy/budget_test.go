@@ -18,8 +18,9 @@ import (
 // Many large frames arrive in pieces at the same time. Together they are far larger than the
 // memory, and each holds a part of it. All of them must arrive.
 func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
+	t.Parallel()
 	const clients, size = 12, 900 << 10
-	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 1<<20, 1<<20, 5*time.Second })
+	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 1<<20, 1<<20, time.Minute })
 	var sending sync.WaitGroup
 	for range clients {
 		c := r.dial(t)
@@ -49,6 +50,7 @@ func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 // A frame with acks=0 has taken more memory than there is, and its broker stops reading. That write
 // has no time limit. Frames for other brokers must not wait for it.
 func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
+	t.Parallel()
 	const size = 16 << 20 // more than the sockets hold
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic))
 	if err != nil {

@@ -22,6 +22,7 @@ func fill(t *testing.T, r *rig) int64 {
 
 // A part of a retry is stored once, and the client doesn't have to try several times.
 func TestPartOfARetryInABusyLog(t *testing.T) {
+	t.Parallel()
 	r := errorRig(t, 7, true)
 	end := fill(t, r)
 	c, now := r.dial(t), time.Now().UnixMilli()
@@ -37,6 +38,7 @@ func TestPartOfARetryInABusyLog(t *testing.T) {
 // The same with brokers that have no topic ids. Here Oncegate reads the log before it answers
 // a retry. It must find the original's offset.
 func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.MaxVersions(kversion.V2_6_0()))
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +56,7 @@ func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
 	close(release)
 	direct := r.direct(t)
 	eventually(t, "it is stored", func() bool { return direct.end(0) == end+2 })
-	time.Sleep(50 * time.Millisecond) // and Oncegate has been told
+	r.awaitSessions(t, 0) // and Oncegate has been told
 	c = r.dial(t)
 	expect(t, "retry", c.produce(produceRequest(8, 1, plain(0, "ab", now))), []answerOf{{0, 0, end}})
 	expect(t, "log end", c.end(0), end+2)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -29,7 +30,7 @@ func changingRig(t *testing.T, change ...func(*Config)) *rig {
 	}
 	t.Cleanup(broker.Close)
 	r := newRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *Config) {
-		c.BrokerBase, c.BrokerCount = freeRange(t, 10), 10
+		c.BrokerBase, c.BrokerCount = kafka.Ports(t, 10), 10
 		// kfake leaves the connections of a removed broker open and silent. A client that
 		// knows only this address would stay on them.
 		c.GiveUp = 500 * time.Millisecond
@@ -50,25 +51,6 @@ func (r *rig) breakUpstreams(node int32) {
 	}
 }
 
-// freeRange returns the first of count ports that are free.
-func freeRange(t *testing.T, count int) int {
-	t.Helper()
-next:
-	for range 100 {
-		first := freePort(t)
-		for i := range count {
-			l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(first+i)))
-			if err != nil {
-				continue next
-			}
-			l.Close()
-		}
-		return first
-	}
-	t.Fatal("no free ports")
-	return 0
-}
-
 // oldVersions returns the versions of a client that asks for metadata without topic ids.
 func oldVersions() *kversion.Versions {
 	v := kversion.V2_6_0()
@@ -80,6 +62,7 @@ func oldVersions() *kversion.Versions {
 // It does so with its own producer id and without, and on a topic with keys. Every record is stored once and in order,
 // and each broker with a partition is reached at its own port.
 func TestBrokersChangeUnderAClient(t *testing.T) {
+	t.Parallel()
 	for name, opts := range map[string][]kgo.Opt{
 		"tracked":                    nil,
 		"tracked, without topic ids": {kgo.MaxVersions(oldVersions())},
@@ -88,6 +71,7 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 		"stamped, with keys":         {kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1)},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := changingRig(t, func(c *Config) {
 				if strings.HasSuffix(name, "with keys") {
 					byContent(c)
@@ -239,6 +223,7 @@ func clusterAt(t *testing.T, port int, id string) *kfake.Cluster {
 // The cluster is replaced by an empty one while no producer is connected, and it gives out the
 // same producer ids again. The first request after that is Produce: its batch is stored.
 func TestClusterIsReplaced(t *testing.T) {
+	t.Parallel()
 	for _, id := range []string{"same", "other"} {
 		for _, consumer := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s id, slow consumer=%v", id, consumer), func(t *testing.T) {
@@ -271,6 +256,7 @@ func TestClusterIsReplaced(t *testing.T) {
 
 // Every bootstrap address is tried, whichever of them works.
 func TestAllBootstrapAddressesAreTried(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -292,6 +278,7 @@ func TestAllBootstrapAddressesAreTried(t *testing.T) {
 // The first bootstrap address accepts connections but never answers. Clients can start all the
 // same, as they could without Oncegate.
 func TestBootstrapThatHangs(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -316,6 +303,7 @@ func TestBootstrapThatHangs(t *testing.T) {
 // UPSTREAM_BROKERS names Oncegate itself. Oncegate must log that instead of connecting to
 // itself for ever.
 func TestUpstreamIsOncegateItself(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -339,6 +327,7 @@ func TestUpstreamIsOncegateItself(t *testing.T) {
 
 // The brokers' listeners use the host of the bootstrap listener, which is loopback by default.
 func TestListenersStayOnTheirHost(t *testing.T) {
+	t.Parallel()
 	r := changingRig(t)
 	r.listeners.mu.Lock()
 	defer r.listeners.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 
 // Long client ids are told apart, and take little memory.
 func TestLongClientIDs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const clients = 20
 	for i := range clients {

@@ -9,6 +9,7 @@ import (
 // A program sends messages and closes its connection without waiting for the answers. Oncegate
 // decides on some of them while it records the end of that connection. All must be stored.
 func TestMessagesBeforeAnEndAreStored(t *testing.T) {
+	t.Parallel()
 	const letters = "abcdefghijklmnopqrstuvwxyz"
 	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	c := r.dial(t)

@@ -69,13 +69,14 @@ func newMortalRig(t *testing.T) (*rig, *mortal) {
 	}
 	t.Cleanup(broker.Close)
 	expect(t, "move", broker.MoveTopicPartition(testTopic, 0, 0), nil)
-	return newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, 25*time.Second }), leader
+	return newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, time.Minute }), leader
 }
 
 // A leader stores a batch and dies before it answers. The client must get no answer. After an
 // error, franz-go gives the batch up if its deadline has passed. Version 1.19 then uses the
 // sequence for the next message, which is acknowledged and not stored.
 func TestLeaderDiesBeforeItAnswers(t *testing.T) {
+	t.Parallel()
 	for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
 		t.Run(way, func(t *testing.T) {
 			r, leader := newMortalRig(t)
@@ -96,6 +97,7 @@ func TestLeaderDiesBeforeItAnswers(t *testing.T) {
 // A leader dies, and Oncegate can't tell which partitions its client waits for. The client must
 // not wait until Oncegate gives up: another broker leads by now.
 func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
+	t.Parallel()
 	for name, version := range map[string]int16{"Oncegate is asking about the topic": 9, "it knows only the topic's id": 13} {
 		for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
 			t.Run(name+", "+way, func(t *testing.T) {
@@ -119,6 +121,7 @@ func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
 // client knows of only one attempt, so it would take the batch for not stored. Directly with
 // Kafka, it sees its connection break.
 func TestSecondCopyIsRefused(t *testing.T) {
+	t.Parallel()
 	r, leader := newMortalRig(t)
 	c := r.dial(t)
 	expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, codeNone)
@@ -140,6 +143,7 @@ func TestSecondCopyIsRefused(t *testing.T) {
 // next connection, each one once. New messages are all in flight at once, whether the retries have
 // come or not.
 func TestClientGoesOnAfterGiveUp(t *testing.T) {
+	t.Parallel()
 	for name, retries := range map[string]string{"with retries": "abcde", "without": ""} {
 		t.Run(name, func(t *testing.T) {
 			r, leader := newMortalRig(t)

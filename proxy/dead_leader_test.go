@@ -12,9 +12,10 @@ import (
 )
 
 // A leader dies while it has a client's batch, or the question that Oncegate asks before it.
-// The client has never asked for metadata, or only in a version without topic ids. It waits for ten
-// seconds (see dial), and Oncegate would give up after a minute.
+// The client has never asked for metadata, or only in a version without topic ids. It waits for
+// wait.Limit, and Oncegate would give up after a minute.
 func TestLeaderDies(t *testing.T) {
+	t.Parallel()
 	const old = "old metadata"
 	for name, at := range map[string]kmsg.Key{"batch": kmsg.Produce, "question": kmsg.Metadata, old: kmsg.Produce} {
 		t.Run(name, func(t *testing.T) {

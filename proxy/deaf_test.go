@@ -12,6 +12,7 @@ import (
 // A producer keeps sending, and reads no answers. Its requests hold all the memory, so it has to be
 // disconnected.
 func TestProducerThatReadsNothingIsDisconnected(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
 	req := produceRequest(9, -1, plain(0, "a", time.Now().UnixMilli()))
 	for i := range int32(500) { // for large answers

@@ -12,6 +12,7 @@ import (
 // Oncegate has restarted, and a leader has moved. A retry is still on its way to the former leader
 // when the next batch arrives. The brokers can't list their producers, as with many services.
 func TestNoBatchOvertakesARetryAfterARestart(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ emulate, stored bool }{
 		"control, stored":  {false, true},
 		"control, missing": {false, false},

@@ -11,6 +11,7 @@ import (
 // A producer has two batches in flight, and Oncegate knows no stored one. The broker refuses the first.
 // If the second were stored, the first would never be.
 func TestNoBatchOvertakesARefusedOne(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		emulate, restart bool
 		refused          kmsg.Key
@@ -63,6 +64,7 @@ func TestNoBatchOvertakesARefusedOne(t *testing.T) {
 // Clients begin a new epoch after a batch has timed out. The broker refuses the first batch of that
 // epoch. If the second were stored, the first would never be.
 func TestNoBatchOvertakesTheFirstOfAnEpoch(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		emulate, deleted bool
 		code             int16

@@ -9,6 +9,7 @@ import (
 // A client closes its connection while a batch is in flight and the next one waits for a new
 // producer id. A retry must wait until it is known what that connection leaves open.
 func TestEndBetweenTwoProducers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	release := make(chan struct{})

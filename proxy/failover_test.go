@@ -1,14 +1,14 @@
 package proxy
 
 import (
-	"io"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // newMovingRig has a bootstrap address that leads to one cluster, and to another one after
@@ -18,17 +18,7 @@ func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
 	ours, other := clusterAt(t, freePort(t), "ours"), clusterAt(t, freePort(t), "other")
 	target := new(atomic.Pointer[kfake.Cluster])
 	target.Store(ours)
-	addr := listenBefore(t, ours.ListenAddrs()[0], func(client, server net.Conn) {
-		if to := target.Load(); to != ours {
-			var err error
-			if server, err = net.Dial("tcp", to.ListenAddrs()[0]); err != nil {
-				return
-			}
-			defer server.Close()
-		}
-		go func() { io.Copy(server, client); server.Close() }()
-		io.Copy(client, server)
-	})
+	addr := relay.Listen(t, "127.0.0.1:0", func() string { return target.Load().ListenAddrs()[0] }, relay.Join)
 	// The second cluster gives out only a producer id that another producer has in the first
 	// one.
 	other.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -47,6 +37,7 @@ func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
 // session must stay in its old cluster, which its producer ids come from. In the other cluster
 // the same ids belong to other producers, and its batches would be taken for theirs.
 func TestRenewalStaysInItsCluster(t *testing.T) {
+	t.Parallel()
 	r, move, there := newMovingRig(t)
 	c := r.dial(t)
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{0, 0, 0}})
@@ -55,13 +46,8 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.reader.producers[0].ID(), first: first, count: 1}))[0].code, 0)
 	}
 	move()
-	old := s.endsIn(20 * time.Millisecond)
-	for range 50 {
-		if s.upstream() != old {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	s.endsIn(time.Millisecond)
+	s.renewal.running.Wait()
 	expect(t, "after", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 1}})
 	expect(t, "log ends", []int64{r.direct(t).end(0), there.end(0)}, []int64{2, 2})
 }
@@ -69,6 +55,7 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 // A session that is still connected to the previous cluster must not use producer ids of the
 // next one.
 func TestProducerIDsAreOfTheSessionsCluster(t *testing.T) {
+	t.Parallel()
 	r, move, there := newMovingRig(t)
 	direct := r.direct(t)
 	expect(t, "another producer", direct.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1})), []answerOf{{0, 0, 0}})

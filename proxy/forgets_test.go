@@ -13,6 +13,7 @@ import (
 // retry of an older one out of order. But the log has the batch. The client must get a
 // success, and must not store its records a second time.
 func TestRetryThatTheBrokerForgot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -39,6 +40,7 @@ func TestRetryThatTheBrokerForgot(t *testing.T) {
 // Much has been written to the partition within a minute. Oncegate knows where the batch is,
 // so it must not read the rest while the client waits.
 func TestForgottenBatchIsFoundAtOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, now := r.dial(t), time.Now().UnixMilli()
 	const pid = 7
@@ -69,6 +71,7 @@ func TestForgottenBatchIsFoundAtOnce(t *testing.T) {
 // If the log can't be read, the broker's refusal stands. The client may then store the batch twice,
 // so the log says it, once for each producer.
 func TestForgottenBatchThatCantBeRead(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, now := r.dial(t), time.Now().UnixMilli()
 	send := func(first int32) []answerOf {
@@ -108,6 +111,7 @@ func (r *rig) forgottenBatch(t *testing.T) *kmsg.ProduceRequest {
 // All brokers have restarted. The leader is back, but a follower isn't, so the batch that the leader
 // has forgotten can't be read yet. After the broker's error, the client would store it again.
 func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	retry := r.forgottenBatch(t)
 	var lags atomic.Bool
@@ -122,6 +126,7 @@ func TestForgottenBatchWhileAFollowerLags(t *testing.T) {
 
 // The connection to the leader breaks while Oncegate looks for a forgotten batch.
 func TestForgottenBatchWhenTheSearchBreaksOff(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	retry := r.forgottenBatch(t)
 	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
@@ -131,6 +136,7 @@ func TestForgottenBatchWhenTheSearchBreaksOff(t *testing.T) {
 // A follower hangs, so a new producer's first batch times out. Oncegate needs to know nothing about
 // its retry, and must not delay it with questions that would hang, too.
 func TestRetryOfAFirstBatchAsksNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	first := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})

@@ -40,6 +40,7 @@ func forBoth(t *testing.T, run func(t *testing.T, idempotent bool)) {
 // A topic is deleted, and a retry comes before the topic is created again. The client must not
 // get a success, since the new topic would lack the record.
 func TestRetryBetweenTwoTopics(t *testing.T) {
+	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
 		r := newRig(t)
 		req := r.leftBehind(t, 9, idempotent)
@@ -61,6 +62,7 @@ func TestRetryBetweenTwoTopics(t *testing.T) {
 // A retry names a topic by the id that it had before it was deleted and created again. The
 // broker answers that there is no such topic, and the client asks for the new id.
 func TestRetryByAFormerID(t *testing.T) {
+	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
 		for _, version := range []int16{0, 12} { // version 12 returns topic ids
 			r := newRig(t)
@@ -79,6 +81,7 @@ func TestRetryByAFormerID(t *testing.T) {
 // Clients have asked for more topics than Oncegate watches. One of the others is deleted and
 // created again. The new topic must get all records, whatever the old one held.
 func TestTopicIsRecreatedAmongMany(t *testing.T) {
+	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
 		r := newRig(t)
 		for i := range 1000 {

@@ -42,52 +42,60 @@ func (r *rig) listProducers(newest int32) {
 // of order. The client must learn that at once, so that it can start again. Answers for other
 // partitions must not wait.
 func TestGapIsAnsweredAtOnce(t *testing.T) {
-	r := newRig(t)
-	c, now := r.dial(t), time.Now().UnixMilli()
-	const pid = 7
-	for i := range int32(3) {
-		c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1, timestamp: now}))
-	}
-	r.refusePartition0(0)
-	begun := time.Now()
-	var ids []int32
-	for i := range int32(5) {
-		ids = append(ids, c.send(produceRequest(9, -1, testBatch{pid: pid, first: 3 + i, count: 1, timestamp: now})))
-	}
-	other := c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1, timestamp: now}))
-	for _, id := range ids {
-		expect(t, "answer", answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{0, 45, -1}})
-	}
-	expect(t, "another partition", answersOf(c.receive(produceRequest(9, -1), other)), []answerOf{{1, 0, 0}})
-	if took := time.Since(begun); took > time.Second {
-		t.Errorf("the answers took %v", took)
-	}
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig()
+		c, now := r.dial(t), time.Now().UnixMilli()
+		const pid = 7
+		for i := range int32(3) {
+			c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1, timestamp: now}))
+		}
+		r.refusePartition0(0)
+		begun := time.Now()
+		var ids []int32
+		for i := range int32(5) {
+			ids = append(ids, c.send(produceRequest(9, -1, testBatch{pid: pid, first: 3 + i, count: 1, timestamp: now})))
+		}
+		other := c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1, timestamp: now}))
+		for _, id := range ids {
+			expect(t, "answer", answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{0, 45, -1}})
+		}
+		expect(t, "another partition", answersOf(c.receive(produceRequest(9, -1), other)), []answerOf{{1, 0, 0}})
+		if took := time.Since(begun); took > time.Second {
+			t.Errorf("the answers took %v", took)
+		}
+	})
 }
 
 // Reading the log takes longer than a client waits for an answer. The client must get the
 // broker's answer in time.
 func TestBatchIsNotSearchedForEver(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.GiveUp = 500 * time.Millisecond })
-	c, now := r.dial(t), time.Now().UnixMilli()
-	const pid = 7
-	c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1, timestamp: now}))
-	r.refusePartition0(9)
-	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		r.broker.SleepControl(func() { time.Sleep(time.Second) })
-		return nil, nil, false
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 500 * time.Millisecond })
+		c, now := r.dial(t), time.Now().UnixMilli()
+		const pid = 7
+		c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1, timestamp: now}))
+		r.refusePartition0(9)
+		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			r.broker.SleepControl(func() { time.Sleep(time.Second) })
+			return nil, nil, false
+		})
+		begun := time.Now()
+		expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1, timestamp: now})), []answerOf{{0, 45, -1}})
+		if took := time.Since(begun); took > 3*time.Second {
+			t.Errorf("the answers took %v", took)
+		}
+		time.Sleep(time.Second) // the broker's last sleep has to end within the bubble
 	})
-	begun := time.Now()
-	expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1, timestamp: now})), []answerOf{{0, 45, -1}})
-	if took := time.Since(begun); took > 3*time.Second {
-		t.Errorf("the answers took %v", took)
-	}
 }
 
 // A client uses the sequence of a stored message for another message. A broker that has
 // restarted calls that out of order. The second message is not stored, so its client must get
 // no success.
 func TestOtherMessageWithASequenceThatTheBrokerForgot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, now := r.dial(t), time.Now().UnixMilli()
 	const pid = 7
@@ -106,6 +114,7 @@ func TestOtherMessageWithASequenceThatTheBrokerForgot(t *testing.T) {
 // One question after the other could take longer than a client waits, if the brokers are far
 // away.
 func TestManyTopicsAreOneQuestion(t *testing.T) {
+	t.Parallel()
 	var names []string
 	for i := range 50 {
 		names = append(names, fmt.Sprint("topic-", i))

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -11,34 +10,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A client that closes its half of the connection and reads no answers must not block others.
 func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	other := r.dial(t)
 	expect(t, "before", other.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
 	c, req := r.dial(t), r.answerFetches(1<<20)
 	c.conn.(*net.TCPConn).SetReadBuffer(4096)
+	s := r.sessionOf(t, c)
+	s.client.(*net.TCPConn).SetWriteBuffer(128 << 10)
 	for range 20 {
 		c.send(req)
 	}
-	time.Sleep(300 * time.Millisecond) // until the answers have filled all buffers
+	eventually(t, "a write waits for the client", func() bool {
+		return s.out.written.Load() > max(128<<10, s.out.taken.Load()) && peer.Sending(s.client)
+	})
 	if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(100 * time.Millisecond)
-	begun := time.Now()
+	eventually(t, "the end is noticed", s.out.gone.Load)
 	expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
-	if took := time.Since(begun); took > time.Second {
-		t.Errorf("that took %v", took)
-	}
+	mustStillEnd(t, s)
 	c.conn.Close()
 }
 
 // A client that reads no answers must not keep memory that others wait for.
 func TestClientThatDoesNotReadGivesMemoryBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) {
 		c.MaxFrame, c.MemoryBudget, c.GiveUp, c.FrameTimeout = 300<<10, 300<<10, 300*time.Millisecond, time.Minute
 	})
@@ -73,17 +78,20 @@ func (r *rig) answerFetches(size int) *kmsg.FetchRequest {
 // A client closes its half of the connection, and reads its answers after that. It has its
 // success, so the next equal message must be stored.
 func TestHalfClosedClientHasItsSuccess(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, fetch, req := r.dial(t), r.answerFetches(400<<10), produceRequest(9, 1, plain(0, "a", 7))
 	ids := []int32{c.send(fetch), c.send(req)}
-	eventually(t, "both are answered", func() bool {
-		return r.sum(func(s *session) int { return s.out.told.size }) == 1
+	s := r.theSession(t)
+	eventually(t, "the success is written, behind data that the client has no room for", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.out.told.size == 1 && s.out.told.at(0).upTo <= s.out.taken.Load()
 	})
-	time.Sleep(20 * time.Millisecond) // until the success is written, behind data that the client has no room for
 	if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(50 * time.Millisecond) // until the end is noticed
+	eventually(t, "the end is noticed", s.out.gone.Load)
 	c.receive(fetch, ids[0])
 	expect(t, "the success", answersOf(c.receive(req, ids[1])), []answerOf{{0, 0, 0}})
 	expect(t, "the next equal message", r.dial(t).produce(req), []answerOf{{0, 0, 1}})
@@ -92,34 +100,23 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 // The broker can't be reached for a while. Meanwhile a client gives up on an old value,
 // connects again, and writes a newer one. The old value must not be stored behind it.
 func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer broker.Close()
 	var down, seen atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
+	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if down.Load() {
+			if x.Key == kmsg.Produce {
+				seen.Store(true)
 			}
-			if down.Load() {
-				if binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) {
-					seen.Store(true)
-				}
-				return
-			}
-			if !writeFrame(server, request) {
-				return
-			}
-			answer, err := readFrame(server)
-			if err != nil || !writeFrame(client, answer) {
-				return
-			}
+			x.Cut()
 		}
-	})
-	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = 5 * time.Second })
+		x.Pass()
+	}))
+	r := newRigBefore(t, broker, []string{addr})
 	newer := r.dial(t) // to the broker's own address, which still works
 	r.addr = r.Addr().String()
 	c := r.dial(t)
@@ -127,12 +124,12 @@ func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	down.Store(true)
 	c.send(produceRequest(9, 1, plain(0, "a", 2)))
 	eventually(t, "the old value is on its way", seen.Load)
-	time.Sleep(50 * time.Millisecond)
+	r.logged(t, "the upstream connection broke")
 	c.conn.Close()
 	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
 	expect(t, "newer value", newer.produce(produceRequest(9, 1, plain(0, "b", 3))), []answerOf{{0, 0, 1}})
 	down.Store(false)
-	time.Sleep(1500 * time.Millisecond)
+	r.awaitSessions(t, 1)
 	expect(t, "log end", newer.end(0), 2)
 }
 
@@ -160,6 +157,7 @@ func (c gatedConn) Write(b []byte) (int, error) {
 
 // An answer that is being written to a slow client keeps its memory.
 func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -167,26 +165,17 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	defer broker.Close()
 	var hold atomic.Bool
 	release := make(chan struct{})
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil || !writeFrame(server, request) {
-				return
-			}
-			answer, err := readFrame(server)
-			if hold.Load() && binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) {
-				<-release
-			}
-			if err != nil || !writeFrame(client, answer) {
-				return
-			}
+	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		answer := x.Forward()
+		if hold.Load() && x.Key == kmsg.Produce {
+			<-release
 		}
-	})
+		x.Answer(answer)
+	}))
 	answer := sync.OnceFunc(func() { close(release) })
 	defer answer()
 	var gate sync.RWMutex
 	r := newRigBefore(t, broker, []string{addr}, func(c *Config) {
-		c.GiveUp = 10 * time.Second
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
 			return gated{l, &gate}, err
@@ -198,17 +187,21 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 		return produceRequest(9, 1, testBatch{partition: 1, pid: pid, first: first, count: 1})
 	}
 	expect(t, "the first one", c.produce(batch(0))[0].code, 0)
-	time.Sleep(1200 * time.Millisecond) // until what was answered so far is forgotten
+	s := r.theSession(t)
+	r.lookAfterSessions() // what was answered so far is forgotten
 	hold.Store(true)
 	ids := []int32{c.send(batch(1)), c.send(batch(0))}
 	eventually(t, "the retry has its answer", func() bool { return r.Stats().Duplicates.Load() == 1 })
-	time.Sleep(50 * time.Millisecond)
+	eventually(t, "both are in the queue", func() bool { return r.sum(func(s *session) int { return s.pending.size }) == 2 })
 	gate.Lock()
+	open := sync.OnceFunc(gate.Unlock)
+	defer open()
 	answer()
-	time.Sleep(1500 * time.Millisecond) // both answers are being written; meanwhile the proxy runs lookAfterSessions
+	eventually(t, "both answers are being written", func() bool { return s.out.written.Load() > s.out.taken.Load() })
+	r.lookAfterSessions()
 	ids = append(ids, c.send(produceRequest(9, 1, plain(0, "c", 7))), c.send(produceRequest(9, 1, plain(0, "d", 7))))
-	time.Sleep(500 * time.Millisecond)
-	gate.Unlock()
+	eventually(t, "the next requests are read", func() bool { return r.Stats().Stamped.Load() > 0 })
+	open()
 	for _, id := range ids {
 		expect(t, "answer", answersOf(c.receive(produceRequest(9, 1), id))[0].code, 0)
 	}
@@ -216,6 +209,7 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 
 // Producer ids that can't be used any more are not kept.
 func TestUselessProducerIDsAreForgotten(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*testing.T, *rig){
 		"another cluster": func(_ *testing.T, r *rig) { r.topics.Store(topics.New()) },
 		"topic made anew": func(t *testing.T, r *rig) {
@@ -255,11 +249,8 @@ func (l deafListener) Accept() (net.Conn, error) {
 // A success was written, and the client closed its connection before it arrived. After a
 // restart, the journal must still know that the batch is open.
 func TestUnreadSuccessOutlivesARestart(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	r := newJournaled(t, broker, t.TempDir(), func(c *Config) {
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
@@ -270,28 +261,30 @@ func TestUnreadSuccessOutlivesARestart(t *testing.T) {
 	expect(t, "answer", c.produce(produceRequest(9, 1, plain(1, "w", 7)))[0].code, 0)
 	c.conn.Close()
 	eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
-	time.Sleep(50 * time.Millisecond)
+	r.awaitSessions(t, 0)
 	expect(t, "open after a restart", r.kill(t).OpenCopies(), 1)
 }
 
 // The broker closes a connection. Its client has not read its answers, sends nothing more, and
 // does not close its side. The session must end all the same.
 func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
-	c := r.dial(t)
-	c.conn.(*net.TCPConn).SetReadBuffer(4096)
-	c.send(r.answerFetches(1 << 20))
-	eventually(t, "it is answered", func() bool { return r.sum(func(s *session) int { return int(s.out.taken.Load()) }) > 1<<20-1 })
-	r.breakUpstreams(0)
-	begun := time.Now()
-	eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
-	if took := time.Since(begun); took > 2*partingFor {
-		t.Errorf("that took %v", took)
-	}
+	wait.Quick(t, "the end of its session", 2*partingFor, func() time.Duration {
+		c := r.dial(t)
+		c.conn.(*net.TCPConn).SetReadBuffer(4096)
+		c.send(r.answerFetches(1 << 20))
+		eventually(t, "it is answered", func() bool { return r.sum(func(s *session) int { return int(s.out.taken.Load()) }) > 1<<20-1 })
+		r.breakUpstreams(0)
+		begun := time.Now()
+		eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+		return time.Since(begun)
+	})
 }
 
 // The memory for a request with very many partitions is not kept for the next one.
 func TestIdleConnectionHoldsLittle(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid, batches := c.producerID(), []testBatch(nil)
@@ -312,6 +305,7 @@ func TestIdleConnectionHoldsLittle(t *testing.T) {
 
 // A session that is killed while its broker is away does not count as given up.
 func TestCutOffIsNotGivingUp(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	req := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})

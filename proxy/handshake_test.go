@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // writePair creates a self-signed certificate that can also sign others.
@@ -87,13 +88,14 @@ func (r *rig) dialTLS(t *testing.T, cfg *tls.Config) (*testClient, error) {
 		return nil, err
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	conn.SetDeadline(time.Now().Add(wait.Limit))
 	return &testClient{t: t, conn: conn, name: "test"}, nil
 }
 
 // TLS changes nothing else: retries are answered, with and without producer ids, also after a
 // connection was lost.
 func TestClientsWithTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	_, _, pair := writePair(t, dir, "gate")
 	r := encrypted(t, dir, "")
@@ -114,6 +116,7 @@ func TestClientsWithTLS(t *testing.T) {
 
 // New connections get a renewed certificate. Existing ones continue.
 func TestRenewedCertificate(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	_, _, old := writePair(t, dir, "gate")
 	r := encrypted(t, dir, "")
@@ -137,6 +140,7 @@ func TestRenewedCertificate(t *testing.T) {
 // If LISTEN_TLS_CLIENT_CA_FILE is set, clients without a certificate of that authority are
 // refused. So are clients that don't use TLS. The log says why.
 func TestClientCertificates(t *testing.T) {
+	t.Parallel()
 	dir, clients := t.TempDir(), t.TempDir()
 	_, _, pair := writePair(t, dir, "gate")
 	clientCA, _, client := writePair(t, clients, "app")
@@ -171,30 +175,52 @@ func TestClientCertificates(t *testing.T) {
 // Connections that don't continue their handshake are limited in number, like others, and in
 // time. After that there is room again.
 func TestHandshakesThatDoNotGoOn(t *testing.T) {
-	dir := t.TempDir()
-	_, _, pair := writePair(t, dir, "gate")
-	const most = 3
-	r := encrypted(t, dir, "", func(c *Config) { c.MaxConnections = most })
-	var silent []*testClient
-	for range most {
-		silent = append(silent, r.dial(t))
-	}
-	eventually(t, "all handshakes have begun", func() bool { return r.handshakes.Load() == most })
-	r.dial(t).mustBeClosed()
-	r.logged(t, "MAX_CONNECTIONS=3 are open")
-	for _, c := range silent {
-		c.mustBeClosed()
-	}
-	c, err := r.dialTLS(t, trusting(pair))
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(t, "produce", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 0)
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		_, _, pair := writePair(t, t.TempDir(), "gate")
+		const most = 3
+		r := b.newRig(func(c *Config) {
+			c.MaxConnections = most
+			c.Network = func(addr string) (net.Listener, error) {
+				l, err := b.listen(addr)
+				return bubbleTLSListener{l, &tls.Config{Certificates: []tls.Certificate{pair}}}, err
+			}
+		})
+		var silent []*testClient
+		for range most {
+			silent = append(silent, r.dial(t))
+		}
+		eventually(t, "all handshakes have begun", func() bool { return r.handshakes.Load() == most })
+		r.dial(t).mustBeClosed()
+		r.logged(t, "MAX_CONNECTIONS=3 are open")
+		for _, c := range silent {
+			c.mustBeClosed()
+		}
+		c := r.dial(t)
+		c.conn = tls.Client(c.conn, trusting(pair))
+		expect(t, "produce", c.produce(produceRequest(9, 1, plain(0, "a", 7)))[0].code, 0)
+	})
+}
+
+type bubbleTLSListener struct {
+	net.Listener
+	config *tls.Config
+}
+
+type bubbleTLSConn struct{ *tls.Conn }
+
+func (bubbleTLSConn) Unacknowledged() int { return 0 }
+func (bubbleTLSConn) PeerClosed() bool    { return false }
+
+func (l bubbleTLSListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return bubbleTLSConn{tls.Server(c, l.config)}, err
 }
 
 // A client with TLS wants no answers (acks=0), and closes at once. Everything must be stored, as
 // without TLS. With TLS 1.2, one read returns the last bytes together with the connection's end.
 func TestNothingIsLostWithTLSAndWithoutAcks(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	_, _, pair := writePair(t, dir, "gate")
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
@@ -232,6 +258,7 @@ func TestNothingIsLostWithTLSAndWithoutAcks(t *testing.T) {
 // Oncegate counts the bytes that a client has not received, to learn which successes it has missed.
 // So nothing may follow the answers if Oncegate ends the connection while the client may be closing it.
 func TestKillWritesNothingWithTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	_, _, pair := writePair(t, dir, "gate")
 	r := encrypted(t, dir, "")

@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"encoding/binary"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of
@@ -28,34 +27,24 @@ func slowBroker(t *testing.T, luck *dice, partitions, refused int, lies bool) (b
 			time.Sleep(time.Duration(luck.roll(80)) * time.Millisecond)
 		}
 	}
-	addr = listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
-			}
-			produce := binary.BigEndian.Uint16(request) == uint16(kmsg.Produce)
-			if produce {
-				late()
-			}
-			if !writeFrame(server, request) || produce && luck.roll(30) == 0 {
-				return
-			}
-			answer, err := readFrame(server)
-			if err != nil {
-				return
-			}
-			if produce {
-				late()
-				if lies && luck.roll(12) == 0 {
-					answer = errorInstead(append(make([]byte, 4), answer...), luck.one(6, 7, 20))[4:]
-				}
-			}
-			if !writeFrame(client, answer) {
-				return
-			}
+	addr = listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if x.Key != kmsg.Produce {
+			x.Pass()
+			return
 		}
-	})
+		late()
+		if luck.roll(30) == 0 {
+			x.Send()
+			x.Cut()
+			return
+		}
+		answer := x.Forward()
+		late()
+		if answer != nil && lies && luck.roll(12) == 0 {
+			answer = errorInstead(relay.Prefixed(answer), luck.one(6, 7, 20))[4:]
+		}
+		x.Answer(answer)
+	}))
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
 		return refusal(req, luck.one(3, 6, 19, 19, 19)), nil, luck.roll(100) < refused
@@ -72,6 +61,7 @@ const (
 // flight at the same time. They are refused, stored, or answered with an error. There must
 // never be more successes than copies in the log.
 func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
+	t.Parallel()
 	broker, addr := slowBroker(t, newDice(1), 1, 20, true)
 	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = impatience })
 	r.addr = r.Addr().String()
@@ -86,12 +76,13 @@ func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	time.Sleep(impatience)
+	r.awaitSessions(t, 0)
 	told.mustBeStored(t, r)
 }
 
 // The same while Oncegate is killed again and again.
 func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
+	t.Parallel()
 	luck := newDice(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)
 	start := func(dir string) *journaled {
@@ -154,7 +145,7 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 	clients.Wait()
 	close(stop)
 	killer.Wait()
-	time.Sleep(impatience)
+	r.awaitSessions(t, 0)
 	told.mustBeStored(t, r.rig)
 }
 

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"io"
 	"net"
 	"strconv"
@@ -16,10 +15,13 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // If a client speaks another protocol, the log names it, and the connection is closed.
 func TestForeignProtocols(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for name, c := range map[string]struct{ sent, logged string }{
 		"TLS":       {"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "TLS ClientHello"},
@@ -44,18 +46,22 @@ func TestForeignProtocols(t *testing.T) {
 // A frame may stay half-sent only for FRAME_TIMEOUT. A connection that is quiet between frames
 // stays open.
 func TestHalfSentFrame(t *testing.T) {
-	r := newRig(t)
-	quiet := r.dial(t)
-	client := r.dial(t)
-	io.WriteString(client.conn, "\x00\x00\x01\x00\x00\x03")
-	client.mustBeClosed()
-	r.logged(t, "half-sent")
-	quiet.ask(kmsg.NewPtrMetadataRequest())
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig()
+		quiet := r.dial(t)
+		client := r.dial(t)
+		io.WriteString(client.conn, "\x00\x00\x01\x00\x00\x03")
+		client.mustBeClosed()
+		r.logged(t, "half-sent")
+		quiet.ask(kmsg.NewPtrMetadataRequest())
+	})
 }
 
 // Brokers advertise Produce 0–2 but don't serve them. Oncegate answers them with
 // UNSUPPORTED_VERSION.
 func TestOldProduceIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for version := range int16(3) {
 		c := r.dial(t)
@@ -67,6 +73,7 @@ func TestOldProduceIsRefused(t *testing.T) {
 
 // A request with an unknown api key is forwarded unchanged, and so is its answer.
 func TestUnknownKeyPasses(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -90,6 +97,7 @@ func TestUnknownKeyPasses(t *testing.T) {
 
 // The client gets no address of a broker, only those of Oncegate's listeners.
 func TestMetadataNamesOnlyListeners(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	m := r.dial(t).ask(kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse)
 	for _, b := range m.Brokers {
@@ -104,6 +112,7 @@ func TestMetadataNamesOnlyListeners(t *testing.T) {
 
 // Frames that are larger than the free memory wait for it. None is lost.
 func TestMemoryBudgetIsBackpressure(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget = 300<<10, 300<<10 })
 	var clients sync.WaitGroup
 	for range 4 {
@@ -124,28 +133,12 @@ func TestMemoryBudgetIsBackpressure(t *testing.T) {
 
 // bigBatch returns a batch with one record of about size bytes.
 func bigBatch(pid int64, size int) []byte {
-	r := kmsg.Record{Value: make([]byte, size)}
-	n := len(r.AppendTo(nil)) - 1
-	for {
-		r.Length = int32(n)
-		if grown := len(r.AppendTo(nil)) - varintLen(n); grown == n {
-			break
-		} else {
-			n = grown
-		}
-	}
-	batch := kmsg.RecordBatch{Magic: 2, ProducerID: pid, NumRecords: 1, FirstTimestamp: 1, MaxTimestamp: 1, Records: r.AppendTo(nil)}
-	batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-	out := batch.AppendTo(nil)
-	wire.StampBatch(out, pid, 0, 0)
-	wire.SealBatch(out)
-	return out
+	return batches.Of(kmsg.RecordBatch{ProducerID: pid, FirstTimestamp: 1, MaxTimestamp: 1}, kmsg.Record{Value: make([]byte, size)})
 }
-
-func varintLen(n int) int { return len(binary.AppendVarint(nil, int64(n))) }
 
 // A client that disconnects while it waits for an answer leaves nothing behind.
 func TestConnectionsLeaveNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for range 50 {
 		c := r.dial(t)
@@ -172,78 +165,29 @@ type cutter struct {
 
 func newCutter(t *testing.T, target string) *cutter {
 	c := &cutter{}
-	c.addr = listenBefore(t, target, c.serve)
+	c.addr = listenBefore(t, target, relay.EachRequest(c.serve))
 	return c
-}
-
-// listenBefore calls serve for each connection until the test ends. server is a connection to
-// target.
-func listenBefore(t *testing.T, target string, serve func(client, server net.Conn)) (addr string) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var work sync.WaitGroup
-	work.Go(func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			work.Go(func() {
-				defer client.Close()
-				server, err := net.Dial("tcp", target)
-				if err != nil {
-					return
-				}
-				defer server.Close()
-				serve(client, server)
-			})
-		}
-	})
-	t.Cleanup(func() { l.Close(); work.Wait() })
-	return l.Addr().String()
 }
 
 func (c *cutter) nextAnswers(n int32) { c.todo.Store(n) }
 func (c *cutter) count() int32        { return c.done.Load() }
 
-// serve handles one request at a time, which is enough for the test.
-func (c *cutter) serve(client, server net.Conn) {
-	for {
-		request, err := readFrame(client)
-		if err != nil {
-			return
-		}
-		if binary.BigEndian.Uint16(request) == unknownKey {
-			writeFrame(client, request[4:])
-			continue
-		}
-		if !writeFrame(server, request) {
-			return
-		}
-		answer, err := readFrame(server)
-		if err != nil {
-			return
-		}
-		if binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) && c.todo.Add(-1) >= 0 {
-			c.done.Add(1)
-			return
-		}
-		if !writeFrame(client, answer) {
-			return
-		}
+func (c *cutter) serve(x *relay.Exchange) {
+	if x.Key == unknownKey {
+		x.Answer(x.Request[4:])
+		return
 	}
-}
-
-func writeFrame(w io.Writer, frame []byte) bool {
-	_, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...))
-	return err == nil
+	answer := x.Forward()
+	if answer != nil && x.Key == kmsg.Produce && c.todo.Add(-1) >= 0 {
+		c.done.Add(1)
+		x.Cut()
+	}
+	x.Answer(answer)
 }
 
 // A shutdown waits until all requests that have arrived are answered.
 func TestShutdownDrains(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -257,7 +201,11 @@ func TestShutdownDrains(t *testing.T) {
 	eventually(t, "the batch is forwarded", func() bool { return r.Stats().Forwarded.Load() == 1 })
 	ended := make(chan error)
 	go func() { ended <- r.Shutdown(t.Context()) }()
-	time.Sleep(50 * time.Millisecond)
+	eventually(t, "Oncegate drains", func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.draining
+	})
 	close(release)
 	expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
 	c.mustBeClosed()
@@ -269,41 +217,45 @@ func TestShutdownDrains(t *testing.T) {
 // FRAME_TIMEOUT applies to each frame. A client may send every frame in two parts, as often as
 // it likes.
 func TestSlowFramesAreTaken(t *testing.T) {
-	r := newRig(t)
-	client := r.dial(t)
-	req := kmsg.NewPtrMetadataRequest()
-	half := func(part []byte) {
-		t.Helper()
-		if _, err := client.conn.Write(part); err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.FrameTimeout = 200 * time.Millisecond })
+		client := r.dial(t)
+		req := kmsg.NewPtrMetadataRequest()
+		half := func(part []byte) {
+			t.Helper()
+			if _, err := client.conn.Write(part); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	whole := func(correlationID int32) []byte {
-		request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, "test", req)
-		frame.SetLength(request)
-		return request
-	}
-	pause := r.cfg.FrameTimeout * 6 / 10
-	for range 4 {
-		client.next++
-		request := whole(client.next)
-		half(request[:7])
-		time.Sleep(pause)
-		half(request[7:])
-		client.receive(req, client.next)
-		time.Sleep(pause)
-	}
-	half(whole(0)[:7])
-	started := time.Now()
-	client.mustBeClosed()
-	if took := time.Since(started); took < r.cfg.FrameTimeout*9/10 {
-		t.Errorf("the half-sent frame was given up after only %v", took)
-	}
-	r.logged(t, "half-sent")
+		whole := func(correlationID int32) []byte {
+			request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, "test", req)
+			frame.SetLength(request)
+			return request
+		}
+		pause := r.cfg.FrameTimeout * 6 / 10
+		for range 4 {
+			client.next++
+			request := whole(client.next)
+			half(request[:7])
+			time.Sleep(pause)
+			half(request[7:])
+			client.receive(req, client.next)
+			time.Sleep(pause)
+		}
+		half(whole(0)[:7])
+		started := time.Now()
+		client.mustBeClosed()
+		if took := time.Since(started); took < r.cfg.FrameTimeout*9/10 {
+			t.Errorf("the half-sent frame was given up after only %v", took)
+		}
+		r.logged(t, "half-sent")
+	})
 }
 
 // A consumer disconnects in the middle of a large answer. That must not be logged as an error.
 func TestConsumerHangsUp(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	consumer := r.dial(t)
 	consumer.send(r.answerFetches(20 << 20)) // more than the kernel holds

@@ -58,11 +58,13 @@ func newLag(broker *kfake.Cluster) *lag {
 // A batch is stored, and its answer is lost. Its retry comes while the broker doesn't know the topic.
 // The client gets the broker's error, and its records are stored once.
 func TestRetryWhileTopicIsUnknown(t *testing.T) {
+	t.Parallel()
 	for _, unknownTo := range []string{"Produce", "both", "Metadata"} {
 		for _, by := range []string{"name", "id", "new id"} { // Oncegate has never seen the name of a new id
 			for _, login := range []bool{false, true} {
 				for _, idempotent := range []bool{false, true} {
 					t.Run(fmt.Sprintf("to %s, by %s, login=%v, idempotent=%v", unknownTo, by, login, idempotent), func(t *testing.T) {
+						t.Parallel()
 						retryWhileTopicIsUnknown(t, unknownTo, by, login, idempotent)
 					})
 				}

@@ -1,7 +1,7 @@
 //go:build !race
 
 // With the race detector, decompressing 32 MiB takes longer than clients wait.
-// `make suites` runs this file without it.
+// `make test` runs this file without it.
 
 package proxy
 
@@ -13,6 +13,7 @@ import (
 
 // A batch is too large to look into. Its retry is stored, whatever became of the original.
 func TestRetryOfAVeryLargeBatch(t *testing.T) {
+	t.Parallel()
 	small, large := produceValue(1, "1", -1, 1), produceValue(1, "1", -1, 33<<20)
 	for name, c := range map[string]struct {
 		req    *kmsg.ProduceRequest

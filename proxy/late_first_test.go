@@ -22,6 +22,7 @@ func (c *testClient) pipeline(first int32) (codes []int16) {
 // A producer's first batch is answered later than UPSTREAM_GIVE_UP, but before Oncegate has closed
 // the connection. An error for the second batch would make the others a gap.
 func TestFirstBatchIsAnsweredLate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = 50 * time.Millisecond })
 	release := make(chan struct{})
 	held := r.holdProduce(release)
@@ -36,6 +37,7 @@ func TestFirstBatchIsAnsweredLate(t *testing.T) {
 // Oncegate does not know a producer, as after a restart, and the producer writes to a former leader.
 // The batches are held back with the error that makes the client look for the new leader.
 func TestUnknownProducerAtAFormerLeader(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
 	if err != nil {
 		t.Fatal(err)

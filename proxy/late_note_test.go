@@ -3,8 +3,8 @@ package proxy
 import (
 	"net"
 	"testing"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
@@ -16,11 +16,8 @@ import (
 // must not be written to the journal again. Otherwise, after a restart, the next equal message
 // would not be stored.
 func TestSpentBatchIsNotNotedAgain(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	cut, mended := make(chan struct{}), make(chan struct{})
 	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 		for {
@@ -50,7 +47,7 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { j.Close() })
-	r := &journaled{newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Journal = j }), dir}
+	r := &journaled{newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Journal, c.GiveUp = j, 2*time.Second }), dir}
 	retry := r.dial(t) // over the broker's own address
 	r.addr = r.Addr().String()
 	gone := r.dial(t)

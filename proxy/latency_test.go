@@ -12,6 +12,7 @@ import (
 // The time that Oncegate adds is counted, for one request in timedEach. The broker's time is
 // not.
 func TestAddedLatency(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const slow = 40 * time.Millisecond
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -21,47 +22,56 @@ func TestAddedLatency(t *testing.T) {
 	})
 	c := r.dial(t)
 	pid := c.producerID()
+	var before time.Duration
 	for i := range int32(2 * timedEach) {
+		begun := time.Now()
 		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: i, count: 1}))
+		took := time.Since(begun)
+		_, sum, _ := r.Stats().Added.Read()
+		if added := sum - before; added > took-slow || (added > 0) != (i%timedEach == 0) {
+			t.Errorf("%v were added to request %d, which took %v, and the broker %v of that", added, i, took, slow)
+		}
+		before = sum
 	}
-	count, sum, upTo := r.Stats().Added.Read()
+	count, _, upTo := r.Stats().Added.Read()
 	expect(t, "requests timed", count, 2)
-	if sum <= 0 || sum >= slow {
-		t.Errorf("%v were added to two requests that took the broker %v each", sum, slow)
-	}
 	expect(t, "within the longest bound", upTo[len(upTo)-1], 2)
 }
 
 // The time that a request waits for another one of its producer counts as added by Oncegate.
 func TestWaitingIsAddedLatency(t *testing.T) {
-	r := newRig(t)
-	const slow = 40 * time.Millisecond
-	c := r.dial(t)
-	known := c.producerID()
-	for i := range int32(timedEach - 1) { // so that the waiting request is timed
-		c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: known, first: i, count: 1}))
-	}
-	pid := c.producerID()
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.SleepControl(func() { time.Sleep(slow) })
-		return nil, nil, false
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig()
+		const slow = 40 * time.Millisecond
+		c := r.dial(t)
+		known := c.producerID()
+		for i := range int32(timedEach - 1) { // so that the waiting request is timed
+			c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: known, first: i, count: 1}))
+		}
+		pid := c.producerID()
+		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.SleepControl(func() { time.Sleep(slow) })
+			return nil, nil, false
+		})
+		first := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 0, count: 1})
+		id := c.send(first)
+		eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == timedEach })
+		// The second batch of a new producer waits until the first is answered.
+		second := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1})
+		last := c.send(second)
+		c.receive(first, id)
+		expect(t, "second", answersOf(c.receive(second, last)), []answerOf{{0, 0, 1}})
+		expect(t, "batches that waited", r.Stats().Waited.Load(), 1)
+		if count, sum, _ := r.Stats().Added.Read(); count != 2 || sum < slow/2 {
+			t.Errorf("%v were added to %d requests, of which one waited for %v", sum, count, slow)
+		}
 	})
-	first := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 0, count: 1})
-	id := c.send(first)
-	eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == timedEach })
-	// The second batch of a new producer waits until the first is answered.
-	second := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1})
-	last := c.send(second)
-	c.receive(first, id)
-	expect(t, "second", answersOf(c.receive(second, last)), []answerOf{{0, 0, 1}})
-	expect(t, "batches that waited", r.Stats().Waited.Load(), 1)
-	if count, sum, _ := r.Stats().Added.Read(); count != 2 || sum < slow/2 {
-		t.Errorf("%v were added to %d requests, of which one waited for %v", sum, count, slow)
-	}
 }
 
 // InFlight and Budget report the batches in flight and their memory.
 func TestInFlightIsReported(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -95,6 +105,7 @@ func TestInFlightIsReported(t *testing.T) {
 
 // Retries and errors are counted by client id, up to a limit of ids.
 func TestRetriesAndErrorsByClient(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.ClientIDs = 2 })
 	refuse := func(code int16) {
 		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -132,6 +143,7 @@ func TestRetriesAndErrorsByClient(t *testing.T) {
 
 // A retry that only the broker recognises is counted as one. A stamped batch is not.
 func TestBrokersDuplicateIsARetry(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.ClientIDs = 2 })
 	c := r.dial(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -156,6 +168,7 @@ func TestBrokersDuplicateIsARetry(t *testing.T) {
 // A client's only connection breaks. Its retry goes to the broker, which may have restarted
 // meanwhile. It counts all the same.
 func TestForwardedRetryIsCounted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	for retries := range uint64(2) {
 		c := r.dial(t)

@@ -18,6 +18,7 @@ import (
 // must not get producer ids of the next one. In their cluster these ids belong to other
 // producers, and their batches would be taken for those of the others.
 func TestProducerIDsOfTheNextCluster(t *testing.T) {
+	t.Parallel()
 	ours, other := clusterAt(t, freePort(t), "ours"), clusterAt(t, freePort(t), "other")
 	var mu sync.Mutex
 	target, own := ours, []net.Conn(nil)

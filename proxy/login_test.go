@@ -51,6 +51,7 @@ func (c *testClient) as(user, password string) *testClient {
 // Clients can log in with every version of the requests. After that the connection works like
 // any other.
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	r := loginRig(t)
 	for version := range int16(3) {
 		c := r.dial(t)
@@ -76,6 +77,7 @@ func TestLogin(t *testing.T) {
 
 // A frame that is larger than a login needs is refused before it has arrived.
 func TestLargeFramesBeforeLogin(t *testing.T) {
+	t.Parallel()
 	r := loginRig(t)
 	c := r.dial(t)
 	if _, err := c.conn.Write([]byte{0, 0, 0x20, 0, 0, 36, 0, 2}); err != nil {
@@ -87,6 +89,7 @@ func TestLargeFramesBeforeLogin(t *testing.T) {
 
 // After SaslHandshake v0, tokens come without a Kafka header.
 func TestLoginByRawTokens(t *testing.T) {
+	t.Parallel()
 	r := loginRig(t)
 	c := r.dial(t)
 	expect(t, "handshake", c.ask(handshake(0, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, 0)
@@ -105,6 +108,7 @@ func TestLoginByRawTokens(t *testing.T) {
 // Before the login, only a question for api versions is answered. The client is told that
 // Oncegate refuses it, not the broker.
 func TestRefusedLogins(t *testing.T) {
+	t.Parallel()
 	r := loginRig(t)
 	for _, c := range []struct {
 		name   string
@@ -164,6 +168,7 @@ func TestRefusedLogins(t *testing.T) {
 // Two users may have the same client id and address. The records of one are not a retry of the
 // other's.
 func TestUsersAreToldApart(t *testing.T) {
+	t.Parallel()
 	r := loginRig(t)
 	req := produceRequest(9, 1, plain(0, "ab", 7))
 	c := r.dial(t).as("alice", "apple")
@@ -187,6 +192,7 @@ func guarded(t *testing.T, who ...kfake.Opt) *kfake.Cluster {
 // Clients log in to Kafka themselves, and Oncegate can't. If an answer from the broker is
 // lost, the retry is still recognised, also after the broker has closed another connection.
 func TestRetryByClientsOfGuardedBrokers(t *testing.T) {
+	t.Parallel()
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
 	cut := newCutter(t, broker.ListenAddrs()[0])
 	r := newRigBefore(t, broker, []string{cut.addr})
@@ -212,8 +218,9 @@ func TestRetryByClientsOfGuardedBrokers(t *testing.T) {
 // A client that has not logged in to the broker learns nothing about other clients' batches,
 // and can't block them. The broker closes its connection.
 func TestStrangersLearnNothing(t *testing.T) {
+	t.Parallel()
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
-	r := newRigBefore(t, broker, broker.ListenAddrs())
+	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.GiveUp = 2 * time.Second })
 	r.addr = r.Addr().String()
 	c := r.dial(t).as("alice", "apple")
 	b := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})
@@ -235,6 +242,7 @@ func TestStrangersLearnNothing(t *testing.T) {
 // A client that has logged in, but may not write to a topic, learns nothing about it either.
 // The broker refuses the batch that it copied from another producer.
 func TestClientsWithoutWriteAccessLearnNothing(t *testing.T) {
+	t.Parallel()
 	write := kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: testTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationWrite, Allow: true}
 	broker := guarded(t, kfake.EnableACLs(), kfake.User("PLAIN", "alice", "apple", write), kfake.User("PLAIN", "bob", "banana"))
 	r := newRigBefore(t, broker, broker.ListenAddrs())

@@ -5,6 +5,7 @@ import "testing"
 // A batch with two values of a key gets an error. The broker acknowledges its retry, but the client
 // closes the connection before that success is written. The next retry must not be stored.
 func TestSuccessForARetryIsMissed(t *testing.T) {
+	t.Parallel()
 	for name, values := range map[string]string{"two values": "12", "control: one value": "1"} {
 		t.Run(name, func(t *testing.T) {
 			r, req := errorRig(t, 7, true), produceValues(values)

@@ -10,6 +10,7 @@ import (
 // batches behind it must not be stored before it. Otherwise the first one could never be
 // stored.
 func TestFirstBatchForANewTopic(t *testing.T) {
+	t.Parallel()
 	forOldAndNewBrokers(t, func(t *testing.T, r *rig) {
 		c := r.dial(t)
 		pid := c.producerID()

@@ -23,6 +23,7 @@ const slippedThrough = 10
 // Brokers are slow, and clients have short timeouts. Every message is different. Each one is
 // stored once, unless its success reached the client's machine after the client had given up.
 func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
+	t.Parallel()
 	broker, addr := slowBroker(t, newDice(3), impatientClients, 15, false)
 	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
 	r.addr = r.Addr().String()
@@ -119,7 +120,7 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 	}
 	clients.Wait()
 	reading.Wait()
-	time.Sleep(200 * time.Millisecond)
+	r.awaitSessions(t, 0)
 	copies := make(map[spot]int)
 	count := 0
 	direct := r.direct(t)

@@ -1,10 +1,7 @@
 package proxy
 
 import (
-	"encoding/binary"
 	"net"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,49 +10,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // The upstream connection of a session dies at its first request about data (a firewall has forgotten
 // it, or the broker restarts). The client's first message must be stored, and the client notices nothing.
 func TestFirstMessageOverADeadConnection(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer broker.Close()
 	var killed atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
-			}
-			key := kmsg.Key(binary.BigEndian.Uint16(request))
-			if strings.Contains(string(request[:min(len(request), 20)]), "\x00\x04test") && (key == kmsg.Metadata || key == kmsg.Produce) && !killed.Swap(true) {
-				return
-			}
-			if !writeFrame(server, request) {
-				return
-			}
-			answer, err := readFrame(server)
-			if err != nil || !writeFrame(client, answer) {
-				return
-			}
+	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if isFromTest(x.Request) && (x.Key == kmsg.Metadata || x.Key == kmsg.Produce) && !killed.Swap(true) {
+			x.Cut()
 		}
-	})
+		x.Pass()
+	}))
 	r := newRigBefore(t, broker, []string{addr})
 	r.addr = r.Addr().String()
 	c := r.dial(t)
 	c.ask(func() kmsg.Request { q := kmsg.NewPtrApiVersionsRequest(); return q }())
-	time.Sleep(50 * time.Millisecond)
+	r.theSession(t)
 	expect(t, "first message", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
 }
 
 // Other clients with the same client id close their half of the connection, and have not read their last
 // answer. An idempotent client must not wait for that.
 func TestIdempotentClientWaitsForNoOthers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -63,36 +50,40 @@ func TestIdempotentClientWaitsForNoOthers(t *testing.T) {
 		return produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: first, count: 1})
 	}
 	expect(t, "before", c.produce(batch(0)), []answerOf{{0, 0, 0}})
-	fetch := r.answerFetches(100 << 10)
-	var others []*net.TCPConn
-	for range 3 {
-		other := r.dial(t)
-		others = append(others, other.conn.(*net.TCPConn))
-		others[len(others)-1].SetReadBuffer(4096)
-		other.send(fetch)
-	}
-	time.Sleep(300 * time.Millisecond)
-	others[0].CloseWrite()
-	time.Sleep(100 * time.Millisecond)
-	var closing sync.WaitGroup
-	defer closing.Wait()
-	closing.Go(func() {
-		for _, other := range others[1:] {
-			time.Sleep(4 * time.Second)
-			other.CloseWrite()
-		}
-	})
-	begun := time.Now()
-	c.conn.SetDeadline(begun.Add(time.Minute))
+	others := []*session{r.endUnread(t), r.endUnread(t), r.endUnread(t)}
 	expect(t, "idempotent client", c.produce(batch(1)), []answerOf{{0, 0, 1}})
-	if took := time.Since(begun); took > time.Second {
-		t.Errorf("that took %v, and GiveUp is %v", took, r.cfg.GiveUp)
+	mustStillEnd(t, others...)
+}
+
+// endUnread connects a client that gets a large answer, does not read it, and closes its half of the
+// connection. Oncegate then waits for some seconds to learn what this client receives.
+func (r *rig) endUnread(t *testing.T) *session {
+	t.Helper()
+	const size = 100 << 10
+	c := r.dial(t)
+	c.conn.(*net.TCPConn).SetReadBuffer(4096)
+	c.send(r.answerFetches(size))
+	s := r.sessionOf(t, c)
+	eventually(t, "the answer is written", func() bool { return s.out.written.Load() > size })
+	c.conn.(*net.TCPConn).CloseWrite()
+	eventually(t, "the end is noticed", s.out.gone.Load)
+	return s
+}
+
+// mustStillEnd fails if Oncegate has stopped waiting for what these sessions' clients receive.
+func mustStillEnd(t *testing.T, sessions ...*session) {
+	t.Helper()
+	for _, s := range sessions {
+		if s.out.ended.Load() {
+			t.Error("the answer came only after the end of another connection was recorded")
+		}
 	}
 }
 
 // TestOtherBatchesReplaceValues without the pause: k=2 comes right behind the end of the connection that
 // wrote k=1. The log must end with k=1, which the client writes last.
 func TestLastValueBehindAnEnd(t *testing.T) {
+	t.Parallel()
 	const rounds = 20
 	for name, newer := range map[string]func(pid int64) *kmsg.ProduceRequest{
 		"acks=0":                func(int64) *kmsg.ProduceRequest { return produceValue(0, "2", -1, 0) },
@@ -100,6 +91,7 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 		"without a producer id": func(int64) *kmsg.ProduceRequest { return produceValue(1, "2", -1, 0) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			offsets := map[int64]int{} // where the last write of k=1 is, as the client is told
 			for range rounds {
 				r := newRig(t)
@@ -127,19 +119,14 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 // A client gets no answer for k=1, then writes k=2 with an idempotency key, and then k=1 again. The log must
 // end with k=1.
 func TestLastValueBehindAKey(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) {
 		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
 	})
 	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
 	record := kmsg.Record{Key: []byte("k"), Value: []byte("2"), Headers: []kmsg.Header{{Key: "id", Value: []byte("x")}}}
-	record.Length = int32(len(record.AppendTo(nil)) - 1)
-	b := kmsg.RecordBatch{Magic: 2, NumRecords: 1, Records: record.AppendTo(nil)}
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
-	encoded := b.AppendTo(nil)
-	wire.StampBatch(encoded, -1, -1, -1)
-	wire.SealBatch(encoded)
 	newer := produceRequest(9, 1, testBatch{})
-	newer.Topics[0].Partitions[0].Records = encoded
+	newer.Topics[0].Partitions[0].Records = batches.Of(batches.Plain(), record)
 	c := r.dial(t)
 	expect(t, "k=2", c.produce(newer), []answerOf{{0, 0, 1}})
 	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 2}})
@@ -147,14 +134,11 @@ func TestLastValueBehindAKey(t *testing.T) {
 
 // The same for a client without a producer id: it must not get an error.
 func TestPlainClientWaitsForNoOthers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
-	other := r.dial(t)
-	other.conn.(*net.TCPConn).SetReadBuffer(4096)
-	other.send(r.answerFetches(100 << 10))
-	time.Sleep(300 * time.Millisecond)
-	other.conn.(*net.TCPConn).CloseWrite()
-	time.Sleep(100 * time.Millisecond)
+	other := r.endUnread(t)
 	expect(t, "a new message", c.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
+	mustStillEnd(t, other)
 }

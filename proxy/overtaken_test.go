@@ -10,6 +10,7 @@ import (
 // A value is stored, but its answer hangs, and the client gives up. A newer value is acknowledged
 // on another connection. If the old value comes again, it must be stored behind that.
 func TestOvertakenValueWhoseAnswerHangs(t *testing.T) {
+	t.Parallel()
 	r, hangs := newHoldingRig(t, kversion.V4_0_0(), func(c *Config) { c.GiveUp = time.Minute })
 	defer close(hangs)
 	c, other, direct := r.dial(t), r.dial(t), r.direct(t) // over the broker's own address

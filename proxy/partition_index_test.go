@@ -11,6 +11,7 @@ import (
 // Each partition keeps its own offset, in whatever order the broker names the partitions. That
 // goes for the original and its retry.
 func TestAnswerInAnyOrder(t *testing.T) {
+	t.Parallel()
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 		res := kmsg.NewPtrProduceResponse()
 		res.Version = 9
@@ -44,6 +45,7 @@ func TestAnswerInAnyOrder(t *testing.T) {
 }
 
 func TestPartitionIndex(t *testing.T) {
+	t.Parallel()
 	request := func(numbers ...int32) (all []batch) {
 		for _, n := range numbers {
 			all = append(all, batch{partition: n})

@@ -46,6 +46,7 @@ func (r *rig) as(t *testing.T, user, password string) *testClient {
 // The client's retry is stored once. That is also so if the broker has closed another connection
 // before.
 func TestLostAnswerOfClientsOwnLogin(t *testing.T) {
+	t.Parallel()
 	for _, other := range []string{"", "alice", "bob"} {
 		for _, idempotent := range []bool{false, true} {
 			t.Run(fmt.Sprintf("closed before=%s, idempotent=%v", other, idempotent), func(t *testing.T) {
@@ -80,6 +81,7 @@ func TestLostAnswerOfClientsOwnLogin(t *testing.T) {
 // stored, Oncegate has to read the log with the client's rights. alice may not read it, so her
 // retry is stored again. Nothing is ever lost.
 func TestRegroupedRetryOfClientsOwnLogin(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		user, password, again string
 		end                   int64
@@ -98,6 +100,7 @@ func TestRegroupedRetryOfClientsOwnLogin(t *testing.T) {
 // Two users may have the same client id and address. The records of one are not a retry of the
 // other's.
 func TestUsersOfTheBrokerAreToldApart(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	req := produceRequest(9, 1, plain(0, "ab", 7))
 	r.hangUp(t, r.as(t, "alice", "apple"), plain(0, "ab", 7))
@@ -107,6 +110,7 @@ func TestUsersOfTheBrokerAreToldApart(t *testing.T) {
 
 // The topic was deleted and created again. The new one lacks the records, so they are stored.
 func TestRetryToANewTopicOfClientsOwnLogin(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	r.hangUp(t, r.as(t, "alice", "apple"), plain(0, "ab", 7))
 	root := r.dial(t).as("root", "cherry")
@@ -123,6 +127,7 @@ func TestRetryToANewTopicOfClientsOwnLogin(t *testing.T) {
 // A client loses its rights while a retry is due. It gets the same error as from the broker, over
 // an old connection and over a new one.
 func TestRetryWithoutRights(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	old := r.as(t, "alice", "apple")
 	r.hangUp(t, r.as(t, "alice", "apple"), plain(0, "ab", 7))
@@ -140,6 +145,7 @@ func TestRetryWithoutRights(t *testing.T) {
 
 // A client names the topic by its id. Oncegate has just been started, and has never seen that id.
 func TestUnknownTopicIDOfClientsOwnLogin(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	req := produceRequest(13, 1, plain(0, "ab", 1))
 	req.Topics[0].TopicID = r.broker.TopicInfo(testTopic).TopicID
@@ -154,6 +160,7 @@ func TestUnknownTopicIDOfClientsOwnLogin(t *testing.T) {
 // Another user gets another one. So does everybody after the cluster was replaced: the new one
 // gives out the same ids again.
 func TestProducerIDsOfClientsOwnLogins(t *testing.T) {
+	t.Parallel()
 	port := freePort(t)
 	start := func() *kfake.Cluster { return guarded(t, users(kfake.Ports(port), kfake.ClusterID("same"))...) }
 	broker := start()
@@ -192,6 +199,7 @@ func TestProducerIDsOfClientsOwnLogins(t *testing.T) {
 // Some brokers give out no producer ids, or only to some users. The batches then pass as they
 // came. The broker is asked only once in each session, and the log tells it once.
 func TestBrokersWithoutProducerIDs(t *testing.T) {
+	t.Parallel()
 	never := errors.New("the broker does not know this request")
 	for name, prepare := range map[string]func(*kfake.Cluster){
 		"the user may not": func(broker *kfake.Cluster) {
@@ -231,6 +239,7 @@ func TestBrokersWithoutProducerIDs(t *testing.T) {
 // A broker offers InitProducerId, but closes the connection when it comes. Its clients must not
 // connect again for ever.
 func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	r.broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
@@ -265,6 +274,7 @@ func offer(broker *kfake.Cluster, keysAndVersions ...any) {
 // A broker gives a user a producer id, but refuses its batches because of it. The client would
 // take that error for final. Its retry passes as it came.
 func TestRefusedStampOfClientsOwnLogin(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	c := r.as(t, "alice", "apple")
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -278,6 +288,7 @@ func TestRefusedStampOfClientsOwnLogin(t *testing.T) {
 // A client has several requests in flight, so that one producer id isn't enough, and the broker
 // gives no second one. The client gets no error.
 func TestNoSecondProducerID(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	c := r.as(t, "alice", "apple")
 	r.broker.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -301,6 +312,7 @@ func TestNoSecondProducerID(t *testing.T) {
 // The broker waits for its first producer ids after a start. The client only waits a little, and
 // its retry is still stored once.
 func TestProducerIDsThatComeLater(t *testing.T) {
+	t.Parallel()
 	for _, why := range []error{kerr.CoordinatorLoadInProgress, kerr.RequestTimedOut} {
 		r, cut := passingRig(t)
 		c := r.as(t, "alice", "apple")
@@ -319,6 +331,7 @@ func TestProducerIDsThatComeLater(t *testing.T) {
 
 // A client that has not logged in yet may name a user of any length. Oncegate keeps only a part.
 func TestLongUser(t *testing.T) {
+	t.Parallel()
 	r, _ := passingRig(t)
 	c := r.dial(t)
 	c.ask(handshake(1, "PLAIN"))

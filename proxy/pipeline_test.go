@@ -13,6 +13,7 @@ import (
 // clients disconnect. Each batch must be stored once and in its place, and all memory must be
 // given back.
 func TestPipelinesAreStoredInOrder(t *testing.T) {
+	t.Parallel()
 	faults := newDice(1)
 	r, l := newLyingRig(t, func([]byte, []byte) ([]byte, bool) {
 		if faults.roll(15) == 0 {

@@ -13,6 +13,7 @@ import (
 // Oncegate's user may write to a topic but not read it, and Oncegate is killed with a batch in
 // flight. The client goes on without an error. Only a part of a batch may be stored twice.
 func TestKilledWithoutTheRightToRead(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		late        bool // the next process does not send the batch again by itself
 		retry       string
@@ -43,6 +44,7 @@ func TestKilledWithoutTheRightToRead(t *testing.T) {
 // 400 connections with one client id send equal messages. All are forwarded before the broker
 // answers any, and all are stored.
 func TestManyConnectionsWithOneClientID(t *testing.T) {
+	t.Parallel()
 	const count = 400
 	r, release := newHoldingRig(t, kversion.Stable(), func(c *Config) { c.GiveUp, c.MemoryBudget = time.Minute, 64<<20 })
 	r.addr = r.Addr().String()
@@ -66,6 +68,7 @@ func TestManyConnectionsWithOneClientID(t *testing.T) {
 
 // "localhost" may lead to ::1 first, and to 127.0.0.1 for the retry.
 func TestRetryOverAnotherLoopbackAddress(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
 		t.Skip("no IPv6: ", err)
@@ -83,6 +86,7 @@ func TestRetryOverAnotherLoopbackAddress(t *testing.T) {
 // first one needs a retry for its success. That leaves nothing for the others, though another copy
 // is still open.
 func TestAnotherApplicationWithTheSameName(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.hangUp(t, r.dial(t), plain(0, "xa", 7))
 	for i, timestamp := range []int64{7, 7, 60_000} {

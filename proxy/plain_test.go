@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
@@ -36,6 +37,7 @@ func (r *rig) hangUp(t *testing.T, c *testClient, batches ...testBatch) {
 
 // A client sends a request for many partitions again. One question about the topic is enough.
 func TestRetryForManyPartitions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	var all []testBatch
 	for p := range int32(testPartitions) {
@@ -63,6 +65,7 @@ func TestRetryForManyPartitions(t *testing.T) {
 // A client disconnects before it gets an answer, and sends the same records again. They are
 // stored once, and the retry gets the offsets of the original, whatever timestamps it has.
 func TestUnansweredRetry(t *testing.T) {
+	t.Parallel()
 	for name, again := range map[string]testBatch{"same bytes": plain(0, "ab", 7), "later timestamps": plain(0, "ab", 8)} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -80,6 +83,7 @@ func TestUnansweredRetry(t *testing.T) {
 // A retry may come at once over a connection that existed before. By then Oncegate must know
 // that the other connection has ended, even if it hasn't read that yet.
 func TestRetryOverAnOlderConnection(t *testing.T) {
+	t.Parallel()
 	release, held := make(chan struct{}), make(chan struct{})
 	r, l := newLyingRig(t, func([]byte, []byte) ([]byte, bool) {
 		held <- struct{}{}
@@ -103,6 +107,7 @@ func TestRetryOverAnOlderConnection(t *testing.T) {
 // A retry may hold more, fewer or other records than the original. Only the stored ones are
 // left out.
 func TestRegroupedRetry(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		retries []testBatch
 		offsets []int64 // −1 if the records are not next to each other in the log
@@ -128,6 +133,7 @@ func TestRegroupedRetry(t *testing.T) {
 // If the client has its success, equal records are new, however the connection ended and
 // whatever timestamps they have.
 func TestEqualMessagesAreStored(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(net.Conn){
 		"closed": func(c net.Conn) { c.Close() },
 		"reset":  func(c net.Conn) { c.(*net.TCPConn).SetLinger(0); c.Close() },
@@ -150,11 +156,13 @@ func TestEqualMessagesAreStored(t *testing.T) {
 // The client's machine has received the answer, but the client closes the connection without
 // reading it. That counts as a success, so the next equal record is stored.
 func TestUnreadAnswerCounts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	c.send(produceRequest(9, 1, plain(0, "a", 7)))
 	eventually(t, "it is stored", func() bool { return r.dial(t).end(0) == 1 })
-	time.Sleep(20 * time.Millisecond)
+	s := r.sessionOf(t, c)
+	eventually(t, "the answer is written", func() bool { return s.out.taken.Load() > 0 })
 	c.conn.Close()
 	c = r.dial(t)
 	expect(t, "another", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 1}})
@@ -162,6 +170,7 @@ func TestUnreadAnswerCounts(t *testing.T) {
 
 // Equal records of another client are new.
 func TestClientsAreToldApart(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.hangUp(t, r.dial(t), plain(0, "ab", 7))
 	other := r.dial(t)
@@ -173,6 +182,7 @@ func TestClientsAreToldApart(t *testing.T) {
 // Batches with and without a producer id, and those that want no answer, may share a
 // connection or a request.
 func TestStampedAndTrackedTogether(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -188,6 +198,7 @@ func TestStampedAndTrackedTogether(t *testing.T) {
 // forwarded, it may write over a new connection, or Oncegate may shut down. Everything that was sent
 // must still be stored.
 func TestNothingIsLostWithoutAcks(t *testing.T) {
+	t.Parallel()
 	for name, stop := range map[string]bool{"client comes back": false, "Oncegate stops": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -230,19 +241,9 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 	}
 }
 
-// direct returns a client that is connected to the broker itself.
-func (r *rig) direct(t *testing.T) *testClient {
-	t.Helper()
-	conn, err := net.Dial("tcp", r.broker.ListenAddrs()[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return &testClient{t: t, conn: conn, name: "direct"}
-}
-
 // A refused batch does not harm the ones behind it.
 func TestRefusedBatchDoesNotBlockOthers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	c.produce(produceRequest(9, 1, plain(0, "a", 1)))
@@ -277,6 +278,7 @@ func refusal(req kmsg.Request, code int16) kmsg.Response {
 // The client gets an error. If it does not retry, nothing more is sent. If it does, the
 // records are stored once, whether they were stored before or not.
 func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
+	t.Parallel()
 	for name, stored := range map[string]bool{"stored all the same": true, "not stored": false} {
 		for _, code := range []int16{6, 7, 20} {
 			t.Run(fmt.Sprint(name, " ", code), func(t *testing.T) {
@@ -319,6 +321,7 @@ func errorInstead(answer []byte, code int16) []byte {
 // A batch is stored but answered with an error. Its retry comes in two parts, and the first
 // one gets an error, too. Every record must be stored once.
 func TestErrorForAPartOfARetry(t *testing.T) {
+	t.Parallel()
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false })
 	c := r.dial(t)
 	for _, step := range []struct {
@@ -336,6 +339,7 @@ func TestErrorForAPartOfARetry(t *testing.T) {
 // Nobody knows whether a batch is stored, and the retry groups its records differently. The
 // old records must go into the old slot alone, and the new ones behind them.
 func TestUnknownBatchIsRegrouped(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		retries []string
 		offsets []int64
@@ -360,6 +364,7 @@ func TestUnknownBatchIsRegrouped(t *testing.T) {
 // A batch is stored, and its connection breaks. Oncegate sends it again, and the broker
 // refuses this copy, as it may after a restart. That says nothing about the first copy.
 func TestRefusedCopy(t *testing.T) {
+	t.Parallel()
 	for name, code := range map[string]int16{"unknown topic": 3, "not leader": 6, "not enough replicas": 19} {
 		t.Run(name, func(t *testing.T) {
 			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
@@ -391,6 +396,7 @@ func TestRefusedCopy(t *testing.T) {
 // The client was answered "timed out", and its connection was closed. Its retry gets the
 // original's offset.
 func TestGivenUpBatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
 	c := r.dial(t)
 	release := make(chan struct{})
@@ -408,6 +414,7 @@ func TestGivenUpBatch(t *testing.T) {
 // After a failover, the addresses lead to another cluster. Nothing that is known of the
 // previous one may be used for it. All messages must be stored there.
 func TestAnotherCluster(t *testing.T) {
+	t.Parallel()
 	port := freePort(t)
 	broker := clusterAt(t, port, "blue")
 	r := newRigBefore(t, broker, broker.ListenAddrs())
@@ -435,6 +442,7 @@ func TestAnotherCluster(t *testing.T) {
 // Several programs with one client id send equal messages at the same time. None of them waits
 // for another.
 func TestEqualMessagesDoNotWait(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	release := make(chan struct{})
 	r.holdProduce(release)
@@ -455,6 +463,7 @@ func TestEqualMessagesDoNotWait(t *testing.T) {
 // A client that asked for acks=1 may have a timeout that is too short for all in-sync
 // replicas. Oncegate must raise it.
 func TestRaisedAcksHaveTime(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	got := make(chan kmsg.ProduceRequest, 1)
@@ -473,6 +482,7 @@ func TestRaisedAcksHaveTime(t *testing.T) {
 // Oncegate's user may write to a topic but not read it. So Oncegate can't find out what a slot
 // holds. The records must be stored, and the client must not have to wait.
 func TestLogThatCannotBeRead(t *testing.T) {
+	t.Parallel()
 	r := errorRig(t, 7, true)
 	r.forbidReading()
 	c := r.dial(t)
@@ -492,6 +502,7 @@ func (r *rig) failNextSearch() {
 // The log can't be read for a moment, for example while its leader starts. The client gets a
 // retriable error, and its records are stored once.
 func TestLogThatIsAwayForAMoment(t *testing.T) {
+	t.Parallel()
 	r := errorRig(t, 7, true)
 	r.failNextSearch()
 	c := r.dial(t)
@@ -503,6 +514,7 @@ func TestLogThatIsAwayForAMoment(t *testing.T) {
 
 // All loopback addresses count as one host.
 func TestLoopbackIsOneHost(t *testing.T) {
+	t.Parallel()
 	for addr, want := range map[string]string{"127.0.0.1": "loopback", "::1": "loopback", "127.0.0.9": "loopback", "10.0.0.7": "10.0.0.7"} {
 		conn := remote{addr: &net.TCPAddr{IP: net.ParseIP(addr), Port: 1}}
 		expect(t, addr, hostOf(conn), want)
@@ -519,6 +531,7 @@ func (r remote) RemoteAddr() net.Addr { return r.addr }
 // A producer with acks=0 reads no answers. It must learn from a failed write that the broker
 // has closed the connection.
 func TestWritesFailWithoutAcks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1)))[0].code, 0)
@@ -526,8 +539,8 @@ func TestWritesFailWithoutAcks(t *testing.T) {
 	req := produceRequest(9, 0, plain(0, "a", 7))
 	c.send(req)
 	c.mustBeClosed()
-	c.sendQuietly(req) // the answer is a reset
-	time.Sleep(20 * time.Millisecond)
+	c.sendQuietly(req)   // the answer is a reset
+	peer.Last(c.conn, 0) // waits until the request is acknowledged or refused
 	if c.sendQuietly(req) == nil {
 		t.Error("a write succeeded, though nobody forwards the request")
 	}

@@ -26,6 +26,7 @@ func eachVersion(t *testing.T, test func(t *testing.T, version int16)) {
 // A retry on a new connection is answered with the original's offset and never
 // reaches the broker.
 func TestRetryIsAnswered(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, version int16) {
 		r := newRig(t)
 		first := r.dial(t)
@@ -54,6 +55,7 @@ func (r *rig) countProduces() func() int {
 // A request with new batches and duplicates is split. Its answer has every partition once, in
 // the request's order.
 func TestMixedRequestIsSplitAndMerged(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, version int16) {
 		r := newRig(t)
 		c := r.dial(t)
@@ -69,6 +71,7 @@ func TestMixedRequestIsSplitAndMerged(t *testing.T) {
 // A retry goes to the broker if the original is unanswered, since the original's connection
 // may hang. Both get the original's offset.
 func TestRetryOfUnansweredBatch(t *testing.T) {
+	t.Parallel()
 	for name, closed := range map[string]bool{"connection goes on": false, "connection closed": true} {
 		for _, first := range []int32{0, 1} {
 			t.Run(fmt.Sprint(name, ", sequence ", first), func(t *testing.T) {
@@ -103,6 +106,7 @@ func TestRetryOfUnansweredBatch(t *testing.T) {
 // Five batches reach a broker that no longer leads. Each gets the broker's own answer, whether
 // the producer is known or new.
 func TestPipelinedBatchesGetTheBrokersAnswers(t *testing.T) {
+	t.Parallel()
 	for _, code := range []int16{6, 19} {
 		for _, known := range []bool{true, false} {
 			t.Run(fmt.Sprintf("error %d, known=%v", code, known), func(t *testing.T) {
@@ -144,6 +148,7 @@ func TestPipelinedBatchesGetTheBrokersAnswers(t *testing.T) {
 
 // The first message of a partition is too large. Later ones must be stored.
 func TestFirstBatchIsTooLarge(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -157,6 +162,7 @@ func TestFirstBatchIsTooLarge(t *testing.T) {
 // A request waits as a whole behind its producer's first batch for one of its partitions. Once
 // the first batches are answered, nothing waits.
 func TestOnlyFirstBatchesAreWaitedFor(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	c := r.dial(t)
 	both := func(first int32) *kmsg.ProduceRequest {
@@ -184,6 +190,7 @@ func TestOnlyFirstBatchesAreWaitedFor(t *testing.T) {
 
 // Oncegate's own answers keep the order of the requests.
 func TestAnswersKeepTheOrderOfRequests(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -198,6 +205,7 @@ func TestAnswersKeepTheOrderOfRequests(t *testing.T) {
 
 // Old epochs and gaps are refused.
 func TestEpochsAndGaps(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -210,6 +218,7 @@ func TestEpochsAndGaps(t *testing.T) {
 
 // Batches with acks=0 are forwarded unchanged, with and without a producer id.
 func TestAcksZero(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.Stamp = false })
 	c := r.dial(t)
 	pid := c.producerID()
@@ -223,6 +232,7 @@ func TestAcksZero(t *testing.T) {
 // If the connection to the broker breaks after the append, Oncegate itself sends the batch
 // again. The client gets one answer, and the log holds the batch once.
 func TestUpstreamConnectionIsRepaired(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -247,6 +257,7 @@ func TestUpstreamConnectionIsRepaired(t *testing.T) {
 // The broker is away for a moment while a batch is in flight. What the client sends meanwhile
 // reaches the broker later, even if it must not be sent twice.
 func TestSentWhileTheBrokerIsAway(t *testing.T) {
+	t.Parallel()
 	for name, other := range map[string]kmsg.Request{"a question": kmsg.NewPtrListGroupsRequest(), "acks=0": produceRequest(9, 0, plain(1, "z", 7))} {
 		t.Run(name, func(t *testing.T) {
 			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
@@ -292,6 +303,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 
 // Clients keep trying while a broker is down. The log has only one warning about it.
 func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -317,6 +329,7 @@ func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 // If Oncegate gives up on a silent broker, an idempotent client only sees its connection end.
 // TestLeaderDiesBeforeItAnswers says why.
 func TestSilentUpstreamIsGivenUp(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) }) // once the broker is closed
 	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
@@ -335,6 +348,7 @@ func TestSilentUpstreamIsGivenUp(t *testing.T) {
 
 // A slow broker does not count as silent, however long its queue is.
 func TestSlowBrokerIsWaitedFor(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = 400 * time.Millisecond })
 	c := r.dial(t)
 	pid := c.producerID()
@@ -355,6 +369,7 @@ func TestSlowBrokerIsWaitedFor(t *testing.T) {
 // A producer's first batch is far back in a slow broker's queue. The batches behind it wait for
 // its answer, and get no error.
 func TestFirstBatchInASlowQueue(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.GiveUp = 700 * time.Millisecond })
 	c := r.dial(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -378,6 +393,7 @@ func TestFirstBatchInASlowQueue(t *testing.T) {
 
 // A batch must not keep its memory from others behind a request that a silent broker does not answer.
 func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) }) // once the broker is closed
 	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
@@ -400,6 +416,7 @@ func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 // If a batch has the sequences of a stored one but other content, it is answered as a broker
 // would answer it. It is counted, and logged once per producer.
 func TestReusedSequence(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -422,6 +439,7 @@ func TestReusedSequence(t *testing.T) {
 // A duplicate and a new batch arrive together. The broker's answer to the second may come
 // before Oncegate has written its own answer to the first.
 func TestPipelinedDuplicateBeforeNew(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -439,6 +457,7 @@ func TestPipelinedDuplicateBeforeNew(t *testing.T) {
 // A batch without a sequence that has no stamp is never sent twice, since the broker could not
 // recognise the second copy. Instead, Oncegate closes the client's connection.
 func TestUntrackedBatchIsNotSentAgain(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)

@@ -3,9 +3,8 @@ package proxy
 import (
 	"context"
 	"encoding/binary"
+	"flag"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -20,10 +19,17 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "12") // the tests mostly wait; the command line can change it
+	goleak.VerifyTestMain(m)
+}
 
 // rig is a proxy in front of an embedded broker.
 type rig struct {
@@ -31,18 +37,31 @@ type rig struct {
 	broker *kfake.Cluster
 	logs   *observer.ObservedLogs
 	addr   string // of the listener for broker 0
+	// network connects its clients; nil means TCP.
+	network func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 const testTopic, testPartitions = "orders", 4
 
+// patience is the length of a rig's time limits. No machine is so slow that they pass by
+// accident. A test about a limit sets a shorter one.
+const patience = wait.Limit / 2
+
 func newRig(t *testing.T, change ...func(*Config)) *rig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
+	broker := newBroker(t)
+	return newRigBefore(t, broker, broker.ListenAddrs(), change...)
+}
+
+// newBroker runs an embedded broker with testTopic until the test ends.
+func newBroker(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
+	t.Helper()
+	broker, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic)}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
-	return newRigBefore(t, broker, broker.ListenAddrs(), change...)
+	return broker
 }
 
 func newRigBefore(t *testing.T, broker *kfake.Cluster, addrs []string, change ...func(*Config)) *rig {
@@ -53,15 +72,21 @@ func newRigBefore(t *testing.T, broker *kfake.Cluster, addrs []string, change ..
 // newRigAs returns a rig whose proxy logs in to the broker.
 func newRigAs(t *testing.T, as upstream.SASL, broker *kfake.Cluster, addrs []string, change ...func(*Config)) *rig {
 	t.Helper()
+	return startRig(t, upstream.Config{Brokers: addrs, SASL: as}, broker, change...)
+}
+
+// startRig starts a proxy with the brokers, the login and the network of up.
+func startRig(t *testing.T, up upstream.Config, broker *kfake.Cluster, change ...func(*Config)) *rig {
+	t.Helper()
 	core, logs := observer.New(zapcore.DebugLevel)
 	log := zap.New(core)
-	up := upstream.Config{Brokers: addrs, ClientID: "oncegate", DialTimeout: 2 * time.Second, RefreshInterval: time.Minute, SASL: as, Log: log}
+	up.ClientID, up.DialTimeout, up.RefreshInterval, up.Log = "oncegate", patience, time.Minute, log
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
 	cfg := Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers,
 		Listen: "127.0.0.1:0", BrokerBase: freePort(t), BrokerCount: 1,
-		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: 200 * time.Millisecond, GiveUp: 2 * time.Second,
+		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: patience, GiveUp: patience,
 		Idle: time.Minute, CacheBytes: 1 << 20, RaiseAcks: true, Stamp: true, InDoubtTTL: time.Minute, Log: log,
 	}
 	for _, c := range change {
@@ -76,7 +101,7 @@ func newRigAs(t *testing.T, as upstream.SASL, broker *kfake.Cluster, addrs []str
 	var running sync.WaitGroup
 	running.Go(func() { cluster.Run(ctx) })
 	t.Cleanup(func() {
-		within, done := context.WithTimeout(context.Background(), 5*time.Second)
+		within, done := context.WithTimeout(context.Background(), wait.Limit)
 		defer done()
 		if err := p.Shutdown(within); err != nil {
 			t.Error(err)
@@ -91,31 +116,16 @@ func newRigAs(t *testing.T, as upstream.SASL, broker *kfake.Cluster, addrs []str
 	})
 	select {
 	case <-cluster.Ready():
-	case <-time.After(5 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal(cluster.Err())
 	}
-	return &rig{Proxy: p, broker: broker, logs: logs, addr: fmt.Sprintf("127.0.0.1:%d", cfg.BrokerBase)}
+	return &rig{Proxy: p, broker: broker, logs: logs, addr: fmt.Sprintf("127.0.0.1:%d", cfg.BrokerBase), network: up.Network}
 }
 
-// freePort returns the first of a few free ports in a row. They lie below the range that
-// systems use for outgoing connections.
+// freePort returns the first of a few free ports in a row.
 func freePort(t *testing.T) int {
 	t.Helper()
-	const few = 4
-next:
-	for range 100 {
-		port := 10_000 + rand.IntN(20_000)
-		for i := range few {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port+i))
-			if err != nil {
-				continue next
-			}
-			l.Close()
-		}
-		return port
-	}
-	t.Fatal("no free ports")
-	return 0
+	return kafka.Ports(t, 4)
 }
 
 // logged waits for a log message that contains text.
@@ -143,16 +153,35 @@ func (r *rig) unanswered() int {
 	return r.sum(func(s *session) int { return s.pending.size - s.renewal.unwritten })
 }
 
-func eventually(t *testing.T, what string, is func() bool) {
+// sessionOf returns a client's session.
+func (r *rig) sessionOf(t *testing.T, c *testClient) (found *session) {
 	t.Helper()
-	for range 2000 {
-		if is() {
-			return
+	eventually(t, "the client has a session", func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for s := range r.sessions {
+			if s.client.RemoteAddr().String() == c.conn.LocalAddr().String() {
+				found = s
+			}
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("timed out waiting until %s", what)
+		return found != nil
+	})
+	return found
 }
+
+// awaitSessions waits until so many clients are left.
+func (r *rig) awaitSessions(t *testing.T, n int64) {
+	t.Helper()
+	eventually(t, fmt.Sprint(n, " sessions are left"), func() bool { return r.Stats().Connections.Load() == n })
+}
+
+// Short names for what most tests use.
+var (
+	eventually   = wait.Until
+	listenBefore = relay.Before
+	readFrame    = relay.ReadFrame
+	writeFrame   = relay.WriteFrame
+)
 
 // testClient sends and receives single frames.
 type testClient struct {
@@ -164,13 +193,30 @@ type testClient struct {
 
 func (r *rig) dial(t *testing.T) *testClient {
 	t.Helper()
-	conn, err := net.Dial("tcp", r.addr)
+	return r.dialAs(t, r.addr, "test")
+}
+
+// direct returns a client that is connected to the broker itself.
+func (r *rig) direct(t *testing.T) *testClient {
+	t.Helper()
+	c := r.dialAs(t, r.broker.ListenAddrs()[0], "direct")
+	c.conn.SetDeadline(time.Time{})
+	return c
+}
+
+func (r *rig) dialAs(t *testing.T, addr, name string) *testClient {
+	t.Helper()
+	dial := r.network
+	if dial == nil {
+		dial = func(_ context.Context, addr string) (net.Conn, error) { return net.Dial("tcp", addr) }
+	}
+	conn, err := dial(t.Context(), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(30 * time.Second))
-	return &testClient{t: t, conn: conn, name: "test"}
+	conn.SetDeadline(time.Now().Add(wait.Limit))
+	return &testClient{t: t, conn: conn, name: name}
 }
 
 func (c *testClient) send(req kmsg.Request) (correlationID int32) {
@@ -203,16 +249,6 @@ func (c *testClient) receive(req kmsg.Request, correlationID int32) kmsg.Respons
 		c.t.Fatal(err)
 	}
 	return resp
-}
-
-func readFrame(r io.Reader) ([]byte, error) {
-	var n [4]byte
-	if _, err := io.ReadFull(r, n[:]); err != nil {
-		return nil, err
-	}
-	frame := make([]byte, binary.BigEndian.Uint32(n[:]))
-	_, err := io.ReadFull(r, frame)
-	return frame, err
 }
 
 func (c *testClient) ask(req kmsg.Request) kmsg.Response {
@@ -265,7 +301,7 @@ func produceRequest(version, acks int16, batches ...testBatch) *kmsg.ProduceRequ
 }
 
 func (b testBatch) encode() []byte {
-	var records []byte
+	var records []kmsg.Record
 	if b.values != "" {
 		b.count = int32(len(b.values))
 	}
@@ -274,7 +310,7 @@ func (b testBatch) encode() []byte {
 		b.count = int32(len(ids))
 	}
 	for i := range b.count {
-		r := kmsg.Record{OffsetDelta: i, Value: []byte{byte(i)}}
+		r := kmsg.Record{Value: []byte{byte(i)}}
 		if b.values != "" {
 			r.Value = []byte{b.values[i]}
 		}
@@ -290,18 +326,10 @@ func (b testBatch) encode() []byte {
 				r.Value = []byte("same")
 			}
 		}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		records = r.AppendTo(records)
+		records = append(records, r)
 	}
-	batch := kmsg.RecordBatch{
-		Magic: 2, LastOffsetDelta: b.count - 1, FirstTimestamp: b.timestamp, MaxTimestamp: b.timestamp,
-		ProducerID: b.pid, ProducerEpoch: b.epoch, FirstSequence: b.first, NumRecords: b.count, Records: records,
-	}
-	batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-	out := batch.AppendTo(nil)
-	wire.StampBatch(out, b.pid, b.epoch, b.first)
-	wire.SealBatch(out)
-	return out
+	header := kmsg.RecordBatch{FirstTimestamp: b.timestamp, MaxTimestamp: b.timestamp, ProducerID: b.pid, ProducerEpoch: b.epoch, FirstSequence: b.first}
+	return batches.Of(header, records...)
 }
 
 // producerID gets a producer id from the broker, through the proxy.

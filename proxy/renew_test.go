@@ -57,14 +57,16 @@ func (s *session) endsInFlight(t *testing.T, d time.Duration) (up net.Conn) {
 // Before the authentication of an upstream connection ends, another connection replaces it.
 // Requests in flight are answered first, new ones wait, and nothing is sent twice.
 func TestUpstreamConnectionIsRenewed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
 	release := make(chan struct{})
-	r.holdProduce(release)
+	held := r.holdProduce(release)
 	s := r.theSession(t)
 	first := produceRequest(9, -1, testBatch{pid: pid, count: 1})
 	firstID := c.send(first)
+	<-held
 	old := s.endsInFlight(t, 100*time.Millisecond)
 	second := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
 	secondID := c.send(second)
@@ -87,14 +89,16 @@ func TestUpstreamConnectionIsRenewed(t *testing.T) {
 
 // A connection that breaks while its renewal waits for answers is repaired as usual.
 func TestConnectionBreaksWhileItIsRenewed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
 	release := make(chan struct{})
-	r.holdProduce(release)
+	held := r.holdProduce(release)
 	s := r.theSession(t)
 	req := produceRequest(9, -1, testBatch{pid: pid, count: 1})
 	id := c.send(req)
+	<-held
 	old := s.endsInFlight(t, 50*time.Millisecond)
 	old.Close()
 	eventually(t, "it is sent again", func() bool { return r.Stats().Resent.Load() == 1 })
@@ -105,39 +109,40 @@ func TestConnectionBreaksWhileItIsRenewed(t *testing.T) {
 
 // Whatever is in flight when a connection is replaced, each request gets its answer, in order.
 func TestRenewedOverAndOver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
 	s := r.theSession(t)
-	renewals := 0
-	up := s.endsIn(50 * time.Millisecond)
-	const requests, flight = 800, 4
-	var reqs [requests]*kmsg.ProduceRequest
-	var ids [requests]int32
-	for i := range requests + flight {
-		if i < requests {
-			reqs[i] = produceRequest(9, -1, testBatch{pid: pid, first: int32(i), count: 1})
-			ids[i] = c.send(reqs[i])
-			time.Sleep(time.Millisecond)
+	const flight = 4
+	request := func(i int32) *kmsg.ProduceRequest {
+		return produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1})
+	}
+	before, sent := c.next, int32(0)
+	answer := func(i int32) {
+		expect(t, "answer", answersOf(c.receive(request(i), before+1+i)), []answerOf{{0, 0, int64(i)}})
+	}
+	for renewals, up := 0, s.endsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ { // or until the client's deadline
+		c.send(request(sent))
+		if sent >= flight {
+			answer(sent - flight)
 		}
-		if i >= flight {
-			expect(t, "answer", answersOf(c.receive(reqs[i-flight], ids[i-flight])), []answerOf{{0, 0, int64(i - flight)}})
-		}
-		if now := s.upstream(); now != up {
+		if s.upstream() != up {
 			renewals++
-			up = s.endsIn(50 * time.Millisecond)
+			up = s.endsIn(5 * time.Millisecond)
 		}
 	}
-	if renewals < 5 {
-		t.Errorf("%d renewals, want at least 5", renewals)
+	for i := sent - flight; i < sent; i++ {
+		answer(i)
 	}
 	expect(t, "sent again", r.Stats().Resent.Load(), 0)
-	expect(t, "log end", c.end(0), requests)
+	expect(t, "log end", c.end(0), int64(sent))
 }
 
 // A slow broker has not handled a message with acks=0 yet. The next one must not overtake it on
 // the new connection.
 func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
+	t.Parallel()
 	for name, renew := range map[string]bool{"one connection": false, "renewed": true} {
 		t.Run(name, func(t *testing.T) {
 			broker, err := kfake.NewCluster(kfake.NumBrokers(1))
@@ -183,6 +188,7 @@ func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
 // can miss the end of TLS, and then closes only at the end of TCP. A broker that hangs never
 // closes. In all cases the next message must be stored.
 func TestRenewalWithoutAcksEnds(t *testing.T) {
+	t.Parallel()
 	for name, peer := range map[string]struct {
 		giveUp time.Duration
 		linger func(*testing.T, net.Conn)

@@ -3,7 +3,6 @@ package proxy
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -11,11 +10,8 @@ import (
 // and then the client continued through the other one. When it comes back to the first, the old
 // refusal is no longer true.
 func TestClientGoesOnThroughAnotherReplica(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	one, other := newRigBefore(t, broker, broker.ListenAddrs()), newRigBefore(t, broker, broker.ListenAddrs())
 	send := func(c *testClient, first int32) answerOf {
 		return c.produce(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))[0]

@@ -1,19 +1,20 @@
 package proxy
 
 import (
-	"encoding/binary"
-	"net"
 	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // Two batches are in flight. The broker refuses the first and stores the second, and both answers
 // get lost. Oncegate sends both again, so the first lands behind the second. If they hold values of
 // one key, the log must still end with the second.
 func TestFirstValueIsRefusedUnheard(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		keyed bool
 		log   string
@@ -25,25 +26,20 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 			}
 			t.Cleanup(broker.Close)
 			var produces atomic.Int32
-			addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-				for {
-					request, err := readFrame(client)
-					if err != nil {
-						return
-					}
-					nth := int32(0)
-					if binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) {
-						nth = produces.Add(1)
-					}
-					if nth == 1 {
-						continue
-					}
-					writeFrame(server, request)
-					if answer, err := readFrame(server); err != nil || nth == 2 || !writeFrame(client, answer) {
-						return
-					}
+			addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+				if x.Key != kmsg.Produce {
+					x.Pass()
+					return
 				}
-			})
+				switch produces.Add(1) {
+				case 1:
+				case 2:
+					x.Forward()
+					x.Cut()
+				default:
+					x.Pass()
+				}
+			}))
 			r := newRigBefore(t, broker, []string{addr})
 			r.addr = r.Addr().String()
 			write := func(value string) *kmsg.ProduceRequest {

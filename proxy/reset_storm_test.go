@@ -5,21 +5,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // Clients read successes and reset their connections while other answers are on their way.
-// Each success must have its own copy. The bug that this test was written for takes some ten
-// seconds to show up.
-func TestSuccessesBeforeAReset(t *testing.T) {
-	const clientCount, during = 3, time.Second
+// Each success must have its own copy.
+func TestSuccessesBeforeManyResets(t *testing.T) {
+	t.Parallel()
+	const clientCount, resets = 3, 50
 	r := newRig(t)
 	var told [clientCount]atomic.Int64
 	var clients sync.WaitGroup
-	until := time.Now().Add(during)
 	for at := range int32(clientCount) {
 		clients.Go(func() {
-			for time.Now().Before(until) {
+			for range resets {
 				c := r.dial(t)
 				c.name = string(rune('x' + at))
 				for range 3 { // after that, its machine acknowledges answers with a delay

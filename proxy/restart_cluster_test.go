@@ -13,6 +13,7 @@ import (
 // The brokers have no topic ids. A batch gets an error, and Oncegate is restarted in front of
 // another cluster. That has given the same producer id to somebody else. The retry must be stored.
 func TestAnotherClusterAfterARestart(t *testing.T) {
+	t.Parallel()
 	start := func(id string) *kfake.Cluster {
 		broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.MaxVersions(kversion.V2_6_0()), kfake.ClusterID(id))
 		if err != nil {

@@ -17,6 +17,7 @@ func withoutIdempotence(c *Config) {
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The retry has
 // a later timestamp, which says nothing of where in the log the batch is.
 func TestLateRetryAfterAKillWithoutIdempotence(t *testing.T) {
+	t.Parallel()
 	for _, later := range []time.Duration{0, 30 * time.Second} {
 		t.Run(later.String(), func(t *testing.T) {
 			first, c, handled := newUnanswered(t, []bool{true}, withoutIdempotence)

@@ -5,6 +5,7 @@ import "testing"
 // k=1 waits at a broker that hangs. The client keeps that connection, and writes k=2 to the new
 // leader. After a kill, k=1 must not be sent to the new leader.
 func TestOvertakenValueIsNotSentAfterAKill(t *testing.T) {
+	t.Parallel()
 	for client, want := range map[string]string{"test": "2x", "another one": "21x"} {
 		t.Run(client, func(t *testing.T) {
 			first, old, handled := newUnanswered(t, []bool{false})

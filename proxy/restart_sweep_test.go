@@ -11,6 +11,7 @@ import (
 // Copies are forgotten, for their age or their number, while k=1 is still being sent again. k=2 must
 // wait for it all the same.
 func TestSweepWhileABatchIsSentAfterAKill(t *testing.T) {
+	t.Parallel()
 	first, c, handled := newUnanswered(t, []bool{false})
 	c.send(produceValue(1, "1", -1, 0))
 	eventually(t, "k=1 is in flight", handled)

@@ -57,6 +57,7 @@ func (r *journaled) snapshot(t *testing.T) (dir string) {
 // Oncegate is killed before it knows whether a batch is stored. The client sends the records
 // again, in some form. They are stored once.
 func TestKilledWithABatchInFlight(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		retry  testBatch
 		offset int64
@@ -69,11 +70,7 @@ func TestKilledWithABatchInFlight(t *testing.T) {
 	} {
 		for _, stored := range []bool{true, false} {
 			t.Run(name+map[bool]string{true: ", stored", false: ", lost"}[stored], func(t *testing.T) {
-				broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(broker.Close)
+				broker := newBroker(t)
 				first := newJournaled(t, broker, t.TempDir())
 				var arrived atomic.Bool
 				release := make(chan struct{})
@@ -103,6 +100,7 @@ func TestKilledWithABatchInFlight(t *testing.T) {
 // process stores them by itself, in their order, before anything newer of the same client. That also
 // works if it is killed before it has done so.
 func TestBatchesOfClientsThatAreGone(t *testing.T) {
+	t.Parallel()
 	first, c, handled := newUnanswered(t, []bool{false, false, false})
 	broker := first.broker
 	for _, records := range []string{"a", "bc", "d"} {
@@ -135,11 +133,8 @@ func TestBatchesOfClientsThatAreGone(t *testing.T) {
 // restart comes before the client's machine has acknowledged the answer. The next equal
 // message must be stored.
 func TestSpentBetweenTwoRestarts(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	r := newJournaled(t, broker, t.TempDir())
 	var arrived atomic.Bool
 	release := make(chan struct{})
@@ -160,11 +155,8 @@ func TestSpentBetweenTwoRestarts(t *testing.T) {
 // A retry was answered, and its client continues. After a restart, the copy that paid for that
 // success must not pay again: the next equal message is stored.
 func TestSpentBeforeARestart(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	r := newJournaled(t, broker, t.TempDir())
 	r.hangUp(t, r.dial(t), plain(0, "a", 7))
 	open := r.kill(t)
@@ -178,11 +170,8 @@ func TestSpentBeforeARestart(t *testing.T) {
 // A batch is answered with an error, and another one in the same request with success. After a
 // restart the first one must still be open.
 func TestErrorBesideASuccessOutlivesARestart(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	r := newJournaled(t, broker, t.TempDir())
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := refusal(req, 7).(*kmsg.ProduceResponse)
@@ -198,11 +187,8 @@ func TestErrorBesideASuccessOutlivesARestart(t *testing.T) {
 // is killed while it writes that record into the batch's slot. Then the other record is sent
 // again: it isn't stored yet.
 func TestKilledWhileAPartIsStored(t *testing.T) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	t.Parallel()
+	broker := newBroker(t)
 	first := newJournaled(t, broker, t.TempDir())
 	c := first.dial(t)
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
@@ -222,6 +208,7 @@ func TestKilledWhileAPartIsStored(t *testing.T) {
 // The client names its topic by an id that it has learnt before Oncegate was started. Its batch
 // in flight is sent again after a kill, like any other.
 func TestBatchByTopicIDIsSentAfterAKill(t *testing.T) {
+	t.Parallel()
 	first, c, handled := newUnanswered(t, []bool{false})
 	c.send(first.byID(produceRequest(13, 1, plain(0, "a", 7))))
 	eventually(t, "it is on its way", handled)

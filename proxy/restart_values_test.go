@@ -1,47 +1,33 @@
 package proxy
 
 import (
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // newUnanswered returns a proxy whose bootstrap address leads to a broker that answers no Produce
 // request. stored says which of them it stores. The broker's own address works.
 func newUnanswered(t *testing.T, stored []bool, change ...func(*Config)) (r *journaled, c *testClient, handled func() bool) {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t)
 	var count atomic.Int32
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
-			}
-			var answer []byte
-			produce, n := request[1] == byte(kmsg.Produce), int(count.Load())
-			if !produce || n < len(stored) && stored[n] {
-				writeFrame(server, request)
-				answer, _ = readFrame(server)
-			}
-			if produce {
-				count.Add(1)
-			} else if !writeFrame(client, answer) {
-				return
-			}
+	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if x.Key != kmsg.Produce {
+			x.Pass()
+			return
 		}
-	})
+		if n := int(count.Load()); n < len(stored) && stored[n] {
+			x.Forward()
+		}
+		count.Add(1)
+	}))
 	dir := t.TempDir()
 	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
@@ -87,6 +73,7 @@ func (r *rig) values(t *testing.T) (all string) {
 // k=1 and k=2 are in flight when Oncegate is killed, and it is left to the client to send them again.
 // The log must end with k=2, and hold it twice only if that is needed.
 func TestValuesAreRetriedAfterAKill(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		stored   []bool
 		together bool

@@ -9,10 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/frame"
-
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // liar forwards frames to a broker. It can replace the broker's answers to the test's clients
@@ -26,45 +27,35 @@ type liar struct {
 // nil for the true answer. If end is true, the connection is closed after that.
 type lie func(request, answer []byte) (instead []byte, end bool)
 
-func newLiar(t *testing.T, target string) *liar {
-	l := &liar{}
-	l.addr = listenBefore(t, target, l.serve)
-	return l
-}
-
 func (l *liar) tell(f lie) { l.lie.Store(&f) }
 
-func (l *liar) serve(client, server net.Conn) {
-	for {
-		request, err := readFrame(client)
-		if err != nil || !writeFrame(server, request) {
-			return
-		}
-		body, err := readFrame(server)
-		if err != nil {
-			return
-		}
-		answer := append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)
-		f := l.lie.Load()
-		if f == nil || kmsg.Key(binary.BigEndian.Uint16(request)) != kmsg.Produce || !bytes.Contains(request[:min(len(request), 20)], []byte("\x00\x04test")) {
-			client.Write(answer)
-			continue
-		}
-		instead, end := (*f)(request, answer)
-		if instead == nil {
-			instead = answer
-		}
-		client.Write(instead)
-		if end {
-			return
-		}
+func (l *liar) serve(x *relay.Exchange) {
+	answer := x.Forward()
+	f := l.lie.Load()
+	if answer == nil || f == nil || x.Key != kmsg.Produce || !isFromTest(x.Request) {
+		x.Answer(answer)
+		return
 	}
+	answer = relay.Prefixed(answer)
+	instead, end := (*f)(x.Request, answer)
+	if instead == nil {
+		instead = answer
+	}
+	if x.Write(instead); end {
+		x.Cut()
+	}
+}
+
+// isFromTest reports whether a request has the client id of the tests' clients.
+func isFromTest(request []byte) bool {
+	return bytes.Contains(request[:min(len(request), 20)], []byte("\x00\x04test"))
 }
 
 // A broker sends an answer that can't be right. The client must never be told that its batch
 // is stored. The proxy must keep working. Once the broker answers correctly again, the retry
 // is stored or answered as it should be.
 func TestRubbishFromBroker(t *testing.T) {
+	t.Parallel()
 	resized := func(size uint32) lie {
 		return func(_, answer []byte) ([]byte, bool) {
 			binary.BigEndian.PutUint32(answer, size)
@@ -122,40 +113,35 @@ func TestRubbishFromBroker(t *testing.T) {
 				"tracked": func(c *testClient) testBatch { return testBatch{pid: c.producerID(), values: "ab", timestamp: 7} },
 				"stamped": func(*testClient) testBatch { return plain(0, "ab", 7) },
 			} {
-				r, l := newLyingRig(t, l)
-				c := r.dial(t)
-				batch := make(c)
-				l.on()
-				req := produceRequest(9, -1, batch)
-				id, end := c.send(req), int64(2)
-				frame, err := readFrame(c.conn)
-				if err == nil {
-					told, err := decodeProduce(frame, id)
-					if err != nil {
-						t.Errorf("%s: the client got an invalid answer: %v", kind, err)
-					} else if len(told) != 1 || told[0].code == codeNone && !isTruth(told[0]) {
-						t.Errorf("%s: the client got the answer %+v", kind, told)
-					} else if told[0].code == codeNone && kind == "stamped" {
-						end = 4 // it got a success, so what it sends again is new
+				inBubble(t, func(t *testing.T, b *bubble) {
+					r, l := b.newLyingRig(l, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
+					c := r.dial(t)
+					batch := make(c)
+					l.on()
+					req := produceRequest(9, -1, batch)
+					id, end := c.send(req), int64(2)
+					frame, err := readFrame(c.conn)
+					if err == nil {
+						told, err := decodeProduce(frame, id)
+						if err != nil {
+							t.Errorf("%s: the client got an invalid answer: %v", kind, err)
+						} else if len(told) != 1 || told[0].code == codeNone && !isTruth(told[0]) {
+							t.Errorf("%s: the client got the answer %+v", kind, told)
+						} else if told[0].code == codeNone && kind == "stamped" {
+							end = 4 // it got a success, so what it sends again is new
+						}
+					} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
+						t.Errorf("%s: no answer, and the connection stays open", kind)
 					}
-				} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
-					t.Errorf("%s: no answer, and the connection stays open", kind)
-				}
-				l.off()
-				c.conn.Close()
-				again := r.dial(t)
-				again.conn.SetDeadline(time.Now().Add(30 * time.Second))
-				var told []answerOf
-				for range 20 {
-					if told = again.produce(req); told[0].code == codeNone {
-						break
+					l.off()
+					c.conn.Close()
+					again := r.dial(t)
+					var told []answerOf
+					if !wait.For(400*time.Millisecond, func() bool { told = again.produce(req); return told[0].code == codeNone }) {
+						t.Errorf("%s: the retry is answered %+v", kind, told)
 					}
-					time.Sleep(20 * time.Millisecond)
-				}
-				if told[0].code != codeNone {
-					t.Errorf("%s: the retry is answered %+v", kind, told)
-				}
-				expect(t, kind+": log end", again.end(0), end)
+					expect(t, kind+": log end", again.end(0), end)
+				})
 			}
 		})
 	}
@@ -205,13 +191,19 @@ func (l *lyingRig) once() {
 
 func newLyingRig(t *testing.T, f lie, change ...func(*Config)) (*rig, *lyingRig) {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
-	l := &lyingRig{liar: newLiar(t, broker.ListenAddrs()[0]), f: f}
-	r := newRigBefore(t, broker, []string{l.addr}, append(change, func(c *Config) { c.GiveUp = 300 * time.Millisecond })...)
+	broker, l := newBroker(t), &lyingRig{liar: new(liar), f: f}
+	l.addr = listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(l.serve))
+	r := newRigBefore(t, broker, []string{l.addr}, change...)
+	r.addr = r.Addr().String()
+	return r, l
+}
+
+// newLyingRig is newLyingRig in the bubble.
+func (b *bubble) newLyingRig(f lie, change ...func(*Config)) (*rig, *lyingRig) {
+	b.t.Helper()
+	broker, l := b.newBroker(), &lyingRig{liar: new(liar), f: f}
+	l.addr = b.listenBefore(broker.ListenAddrs()[0], relay.EachRequest(l.serve))
+	r := b.newRigBefore(broker, []string{l.addr}, change...)
 	r.addr = r.Addr().String()
 	return r, l
 }

@@ -3,7 +3,6 @@ package proxy
 import (
 	"net"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -25,6 +24,7 @@ func (foreign) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 
 
 // The clients of one machine may have half of the connections.
 func TestNoMachineTakesAllConnections(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) {
 		c.MaxConnections = 4
 		c.Network = func(addr string) (net.Listener, error) {
@@ -40,8 +40,7 @@ func TestNoMachineTakesAllConnections(t *testing.T) {
 	first.conn.Close()
 	eventually(t, "there is room again", func() bool {
 		c := r.dial(t)
-		c.conn.SetDeadline(time.Now().Add(time.Second))
-		c.send(produceRequest(9, 1, plain(0, "a", 1)))
+		c.sendQuietly(produceRequest(9, 1, plain(0, "a", 1)))
 		_, err := readFrame(c.conn)
 		return err == nil
 	})
@@ -51,6 +50,7 @@ func TestNoMachineTakesAllConnections(t *testing.T) {
 // last second go to the limited cache, however long DEDUP_IDLE is. Their retries are still
 // recognised.
 func TestInventedProducersTakeNoMemory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.CacheBytes = 64 << 10 })
 	c := r.dial(t)
 	const producers, most = 1000, 64 << 10 / windowBytes
@@ -65,6 +65,7 @@ func TestInventedProducersTakeNoMemory(t *testing.T) {
 // Oncegate must still know that, however many producers there are. Otherwise the broker would
 // store the second batch first.
 func TestRefusedFirstBatchIsRemembered(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.CacheBytes = 1 })
 	c := r.dial(t)
 	pid := c.producerID()

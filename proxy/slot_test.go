@@ -13,6 +13,7 @@ import (
 // A client disconnects before it learns that its batch was refused, and its retry fills the
 // slot. Another message must not get the same slot, since the broker would drop it.
 func TestSlotOfARefusedBatch(t *testing.T) {
+	t.Parallel()
 	r, release := newHoldingRig(t, kversion.V4_0_0())
 	retry := r.dial(t) // over the broker's own address
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
@@ -33,6 +34,7 @@ func TestSlotOfARefusedBatch(t *testing.T) {
 // sends it again in parts. While the first part is being written, the original is refused as
 // well. That says nothing about the part. Each acknowledged record must be stored.
 func TestLateRefusalWhileAPartIsWritten(t *testing.T) {
+	t.Parallel()
 	r, release := newHoldingRig(t, kversion.V4_0_0())
 	retry := r.dial(t) // over the broker's own address
 	for range 2 {
@@ -60,6 +62,7 @@ func TestLateRefusalWhileAPartIsWritten(t *testing.T) {
 // The first attempt is refused while the retry is in flight, and Oncegate is killed. The
 // client sends the message again. It must be stored once.
 func TestKilledAfterALateRefusal(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 	if err != nil {

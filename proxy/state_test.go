@@ -25,6 +25,7 @@ func (r *rig) stateOf(t *testing.T) ProducerState {
 
 // Each client is told what is promised for what it sends, and why.
 func TestPromises(t *testing.T) {
+	t.Parallel()
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
 	passing := newRigBefore(t, broker, broker.ListenAddrs())
 	passing.addr = passing.Addr().String()
@@ -66,31 +67,35 @@ func TestPromises(t *testing.T) {
 // Clients take turns with Oncegate's producer ids. None is told what another has written, and
 // one that has gone is still told for a while.
 func TestStampsOfOthersAreNotTold(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.Idle = 2 * time.Second })
-	first := r.dial(t)
-	first.name = "first"
-	first.produce(produceRequest(9, -1, plain(0, "a", 1)))
-	expect(t, "the first is connected", r.stateOf(t).Connected, true)
-	first.conn.Close()
-	eventually(t, "the first has gone", func() bool { return !r.stateOf(t).Connected })
-	expect(t, "it has stored", r.stateOf(t).Stored, 1)
-	second := r.dial(t)
-	second.name = "second"
-	second.produce(produceRequest(9, -1, plain(1, "b", 2)))
-	all, _ := r.ProducerStates()
-	expect(t, "lines", len(all), 2)
-	for _, s := range all {
-		if s.Connected != (s.ClientID == "second") || (s.Partition == 1) != s.Connected || s.Stored != 1 {
-			t.Errorf("told is %+v", s)
+	t.Parallel()
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.Idle = 2 * time.Second })
+		first := r.dial(t)
+		first.name = "first"
+		first.produce(produceRequest(9, -1, plain(0, "a", 1)))
+		expect(t, "the first is connected", r.stateOf(t).Connected, true)
+		first.conn.Close()
+		eventually(t, "the first has gone", func() bool { return !r.stateOf(t).Connected })
+		expect(t, "it has stored", r.stateOf(t).Stored, 1)
+		second := r.dial(t)
+		second.name = "second"
+		second.produce(produceRequest(9, -1, plain(1, "b", 2)))
+		all, _ := r.ProducerStates()
+		expect(t, "lines", len(all), 2)
+		for _, s := range all {
+			if s.Connected != (s.ClientID == "second") || (s.Partition == 1) != s.Connected || s.Stored != 1 {
+				t.Errorf("told is %+v", s)
+			}
 		}
-	}
-	expect(t, "producer ids that are free", len(r.producers.Sizes()), 0) // the second has the first one's
-	eventually(t, "the first is forgotten", func() bool { all, _ := r.ProducerStates(); return len(all) == 1 })
+		expect(t, "producer ids that are free", len(r.producers.Sizes()), 0) // the second has the first one's
+		eventually(t, "the first is forgotten", func() bool { all, _ := r.ProducerStates(); return len(all) == 1 })
+	})
 }
 
 // A batch whose outcome nobody knows is not in flight any more. Oncegate then takes another
 // producer id, and the client is still shown as connected wherever it has written.
 func TestStateAfterUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	for i := range int32(2) {
@@ -114,6 +119,7 @@ func TestStateAfterUnknownOutcome(t *testing.T) {
 
 // A broker that can't be reached is told so, with the reason.
 func TestBrokersInTrouble(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.dial(t).producerID()
 	if all := r.Brokers(); len(all) != 1 || all[0].Trouble != "" || all[0].Connections != 1 {
@@ -129,6 +135,7 @@ func TestBrokersInTrouble(t *testing.T) {
 // A client's connection shows that a broker can be reached, though the last one of Oncegate's
 // own has failed.
 func TestReachedBrokerIsNotInTrouble(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)

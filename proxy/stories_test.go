@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"bytes"
-	"encoding/binary"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // story is what a client writes for one key, and what the log then holds.
@@ -30,6 +29,7 @@ type story struct {
 
 // A client gets errors for values of one key, and sends them again.
 func TestValuesAreSentAgain(t *testing.T) {
+	t.Parallel()
 	for name, s := range map[string]story{
 		"none was stored, and they are joined": {rounds: []string{"a?", "b?", "ab"}, direct: "ab", through: "ab"},
 		"equal values behind a new one":        {rounds: []string{"aab!", "zaab"}, direct: "aabzaab", through: "aabzab"},
@@ -69,27 +69,17 @@ func (s story) play(t *testing.T, through bool) string {
 	})
 	stores := make(chan bool, mostStamped)
 	defer close(stores)
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-		for {
-			request, err := readFrame(client)
-			if err != nil {
-				return
-			}
-			var answer []byte
-			fails := binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) && failing.Load()
-			if !fails || <-stores {
-				writeFrame(server, request)
-				answer, err = readFrame(server)
-			}
-			if fails {
-				header := append(bytes.Clone(request[4:8]), 0) // the correlation id, and no tags
-				answer = refusal(produceValues("x"), codeNotLeader).AppendTo(header)
-			}
-			if err != nil || !writeFrame(client, answer) {
-				return
-			}
+	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if x.Key != kmsg.Produce || !failing.Load() {
+			x.Pass()
+			return
 		}
-	})
+		if <-stores {
+			x.Forward()
+		}
+		header := append(bytes.Clone(x.Request[4:8]), 0) // the correlation id, and no tags
+		x.Answer(refusal(produceValues("x"), codeNotLeader).AppendTo(header))
+	}))
 	r := &rig{broker: broker, addr: addr}
 	if through {
 		r = newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = time.Minute })

@@ -14,6 +14,7 @@ import (
 // others that aren't. Connections break on both sides. There must never be more successes than
 // copies in the log.
 func TestSuccessesAreStored(t *testing.T) {
+	t.Parallel()
 	broken := newDice(1)
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 		switch roll := broken.roll(100); {

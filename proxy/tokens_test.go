@@ -73,6 +73,7 @@ func serveTokens(conn net.Conn, answers []string, got chan string) {
 // Tokens without a Kafka header are forwarded unchanged both ways, whatever they look like.
 // What follows them is read as requests again.
 func TestTokensPass(t *testing.T) {
+	t.Parallel()
 	produce := string([]byte{0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0}) // looks like a Produce request
 	t.Run("Kafka with idempotence", func(t *testing.T) { tokensPass(t, produce, func(*Config) {}) })
 	t.Run("Kafka without idempotence", func(t *testing.T) { tokensPass(t, "\x00A\x00password", withoutIdempotence) })
@@ -137,6 +138,7 @@ func tokensPass(t *testing.T, odd string, change func(*Config)) {
 // A mechanism with an unknown number of tokens is refused. If Oncegate read a token as a
 // request, anything could happen.
 func TestUnknownTokensAreRefused(t *testing.T) {
+	t.Parallel()
 	addr, _ := tokenBroker(t, nil)
 	r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} })
 	r.addr = r.Addr().String()
@@ -150,6 +152,7 @@ func TestUnknownTokensAreRefused(t *testing.T) {
 
 // Only tokens may have answers that are shorter than a header.
 func TestShortAnswerIsNoToken(t *testing.T) {
+	t.Parallel()
 	addr, got := tokenBroker(t, []string{""})
 	r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} })
 	r.addr = r.Addr().String()

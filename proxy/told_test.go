@@ -9,6 +9,7 @@ import (
 // in time, so that they stay within their share of the memory. Beyond it, answers would count as
 // arrived without a question.
 func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
+	t.Parallel()
 	const budget = 4 << 20
 	r := newRig(t, func(c *Config) { c.MemoryBudget = budget })
 	var all []*testClient

@@ -15,6 +15,7 @@ import (
 // moves. Its log is still there. So the next stamped batch must not begin again at a sequence
 // that the broker has stored. It would be taken for a duplicate and be lost.
 func TestTopicUnknownForAMoment(t *testing.T) {
+	t.Parallel()
 	for _, version := range []int16{9, 13} { // which names topics by id
 		for _, code := range []int16{3, 100, 29} {
 			r := newRig(t)
@@ -42,6 +43,7 @@ func TestTopicUnknownForAMoment(t *testing.T) {
 // A client that names a missing partition gets the same error from the broker. That must not
 // make records of other clients be lost.
 func TestMissingPartition(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, other := r.dial(t), r.dial(t)
 	other.name = "other"
@@ -58,6 +60,7 @@ func TestMissingPartition(t *testing.T) {
 // Clients use a topic's name and its id before Oncegate knows that they belong together. The
 // same connection and later ones must stamp batches for both.
 func TestTopicByNameAndByID(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	c.ask(kmsg.NewPtrMetadataRequest()) // version 0 returns no ids
@@ -105,6 +108,7 @@ func forOldAndNewBrokers(t *testing.T, test func(*testing.T, *rig)) {
 // A topic is deleted and created again, and its clients never ask for topic ids; old brokers
 // have none. The new topic must get all records, whatever the old one held.
 func TestTopicIsRecreated(t *testing.T) {
+	t.Parallel()
 	forOldAndNewBrokers(t, func(t *testing.T, r *rig) {
 		c := r.dial(t)
 		expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1)))[0].code, 0)
@@ -119,6 +123,7 @@ func TestTopicIsRecreated(t *testing.T) {
 // A topic was deleted and created again, but only its leader has heard of it. An equal message must
 // be stored in the new topic.
 func TestOnlyTheLeaderKnowsTheNewTopic(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.hangUp(t, r.dial(t), plain(0, "a", 7))
 	old := r.broker.TopicInfo(testTopic).TopicID
@@ -156,6 +161,7 @@ func (r *rig) remakeTopic(t *testing.T) {
 
 // A client sends to a missing topic again and again. No attempt must leave anything behind.
 func TestMissingTopic(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	expect(t, "an existing topic", c.produce(produceRequest(9, -1, plain(0, "a", 1)))[0].code, 0)
@@ -174,6 +180,7 @@ func TestMissingTopic(t *testing.T) {
 // A client writes to more topics at once than a session remembers. The brokers are not asked about
 // them again for each request.
 func TestRequestsForManyTopics(t *testing.T) {
+	t.Parallel()
 	names := make([]string, mostConfirmed+500)
 	for i := range names {
 		names[i] = fmt.Sprint("topic-", i)

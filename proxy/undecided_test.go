@@ -10,6 +10,7 @@ import (
 // and the broker is slow to answer. Meanwhile the client disconnects, and sends the first
 // message once more. It must be stored only once.
 func TestClientLeavesWhileItsRetryIsDecidedOn(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.hangUp(t, r.dial(t), plain(0, "a", 7))
 	c, other := r.dial(t), r.dial(t)

@@ -10,6 +10,7 @@ import (
 // A broker refuses a batch with acks=0 by closing the connection. The client must notice, even
 // while it waits for answers to other batches.
 func TestRefusalWithoutAnAnswer(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)
 	pid := c.producerID()

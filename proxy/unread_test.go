@@ -12,6 +12,7 @@ import (
 // Clients that ask for large answers and read none are disconnected once others wait for the
 // memory.
 func TestUnreadAnswers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.MemoryBudget = 8 << 20 })
 	large := "large"
 	r.broker.ControlKey(int16(kmsg.Metadata), func(asked kmsg.Request) (kmsg.Response, error, bool) {

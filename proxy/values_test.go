@@ -10,12 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // A client gets no answer for k=1, then writes k=2, and then k=1 again. The log must end with k=1,
 // whatever kind of batch k=2 came in.
 func TestOtherBatchesReplaceValues(t *testing.T) {
+	t.Parallel()
 	const tooMuch = 33 << 20 // more than Oncegate decompresses
 	for name, newer := range map[string]func(c *testClient) *kmsg.ProduceRequest{
 		"without a producer id": func(*testClient) *kmsg.ProduceRequest { return produceValue(1, "2", -1, 10) },
@@ -42,6 +43,7 @@ func TestOtherBatchesReplaceValues(t *testing.T) {
 
 // The same, but k=2 is in flight when k=1 gets an error, and its success has no offset.
 func TestValueWithoutAnOffset(t *testing.T) {
+	t.Parallel()
 	var r *rig
 	var answers atomic.Int32
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
@@ -66,6 +68,7 @@ func TestValueWithoutAnOffset(t *testing.T) {
 // A connection has just ended, and it is still being recorded which of its messages may come again.
 // Until then, nothing that could replace them is forwarded.
 func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	c, direct := r.dial(t), r.direct(t)
 	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{}})
@@ -81,40 +84,29 @@ func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
 // produceValue returns a request to write k=value. If padding is not 0, the batch has a second
 // record of so many zeros, and is compressed.
 func produceValue(acks int16, value string, producerID int64, padding int) *kmsg.ProduceRequest {
-	var plain []byte
-	count := int32(0)
-	add := func(key string, value []byte) {
-		r := kmsg.Record{OffsetDelta: count, Key: []byte(key), Value: value}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		plain, count = r.AppendTo(plain), count+1
+	header, all := batches.Plain(), []kmsg.Record{{Key: []byte("k"), Value: []byte(value)}}
+	if header.ProducerID = producerID; producerID >= 0 {
+		header.ProducerEpoch, header.FirstSequence = 0, 0
 	}
-	b := kmsg.RecordBatch{Magic: 2}
-	if add("k", []byte(value)); padding > 0 {
-		add("padding", make([]byte, padding))
+	body := batches.Records(all...)
+	if padding > 0 {
 		const gzipped = 1
-		b.Attributes = gzipped
+		header.Attributes, all = gzipped, append(all, kmsg.Record{Key: []byte("padding"), Value: make([]byte, padding)})
 		var packed bytes.Buffer
-		w := gzip.NewWriter(&packed)
-		w.Write(plain)
+		w, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed)
+		w.Write(batches.Records(all...))
 		w.Close()
-		plain = packed.Bytes()
+		body = packed.Bytes()
 	}
-	b.Records, b.NumRecords, b.LastOffsetDelta = plain, count, count-1
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
-	encoded, epoch, first := b.AppendTo(nil), int16(-1), int32(-1)
-	if producerID >= 0 {
-		epoch, first = 0, 0
-	}
-	wire.StampBatch(encoded, producerID, epoch, first)
-	wire.SealBatch(encoded)
 	req := produceRequest(9, acks, testBatch{})
-	req.Topics[0].Partitions[0].Records = encoded
+	req.Topics[0].Partitions[0].Records = batches.Encode(header, len(all), body)
 	return req
 }
 
 // A message may be stored, but its client gets no answer. Then it is deleted. An equal message needs
 // a copy of its own, although the broker takes it for a duplicate.
 func TestDeletedCopyPaysForNothing(t *testing.T) {
+	t.Parallel()
 	for again, end := range map[string]int64{"a": 2, "ab": 3} { // alone, and with another one
 		t.Run(again, func(t *testing.T) {
 			r := newRig(t)
@@ -155,6 +147,7 @@ func (r *rig) abandon(t *testing.T, req *kmsg.ProduceRequest, f func()) {
 // A batch was damaged on its way to Oncegate, and holds a retry. It must not get a valid checksum
 // when the retry is left out.
 func TestDamagedBatchIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	damaged := produceRequest(9, 1, plain(0, "ab", 7))
 	records := damaged.Topics[0].Partitions[0].Records

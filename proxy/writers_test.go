@@ -10,6 +10,7 @@ import (
 
 // A connection that was alone must notice a newer one, even if its partition was forgotten meanwhile.
 func TestSoloEnds(t *testing.T) {
+	t.Parallel()
 	for name, others := range map[string]int32{"remembered": 0, "forgotten": writers.MostPartitions} {
 		t.Run(name, func(t *testing.T) {
 			proxy, w := new(Proxy), new(writers.Table).Joins("a")

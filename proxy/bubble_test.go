@@ -1,0 +1,151 @@
+package proxy
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// bubble is a network in memory, for tests of time limits. They run with the clock of
+// testing/synctest, which goes on only while all goroutines wait. So a sleep takes no time, and
+// the machine's speed changes nothing.
+type bubble struct {
+	t     *testing.T
+	mu    sync.Mutex
+	ports map[int]*bubbleListener
+}
+
+// inBubble runs a test in a bubble. It can't have subtests.
+func inBubble(t *testing.T, test func(*testing.T, *bubble)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { test(t, &bubble{t: t, ports: make(map[int]*bubbleListener)}) })
+}
+
+// newRig is newRig in the bubble.
+func (b *bubble) newRig(change ...func(*Config)) *rig {
+	b.t.Helper()
+	broker := b.newBroker()
+	return b.newRigBefore(broker, broker.ListenAddrs(), change...)
+}
+
+func (b *bubble) newBroker(opts ...kfake.Opt) *kfake.Cluster {
+	b.t.Helper()
+	return newBroker(b.t, append(opts, kfake.ListenFn(func(_, addr string) (net.Listener, error) { return b.listen(addr) }))...)
+}
+
+func (b *bubble) newRigBefore(broker *kfake.Cluster, addrs []string, change ...func(*Config)) *rig {
+	b.t.Helper()
+	up := upstream.Config{Brokers: addrs, Network: func(_ context.Context, addr string) (net.Conn, error) { return b.dial(addr) }}
+	return startRig(b.t, up, broker, append([]func(*Config){func(c *Config) { c.Network = b.listen }}, change...)...)
+}
+
+// listenBefore is listenBefore in the bubble.
+func (b *bubble) listenBefore(target string, serve relay.Handler) (addr string) {
+	l, _ := b.listen("127.0.0.1:0")
+	relay.Serve(b.t, l, func() (net.Conn, error) { return b.dial(target) }, serve)
+	return l.Addr().String()
+}
+
+func (b *bubble) listen(addr string) (net.Listener, error) {
+	at, err := net.ResolveTCPAddr("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if at.Port == 0 {
+		at.Port = 40_000 + len(b.ports)
+	}
+	l := &bubbleListener{addr: at, conns: make(chan net.Conn)}
+	l.open, l.close = context.WithCancel(context.Background())
+	b.ports[at.Port] = l
+	return l, nil
+}
+
+func (b *bubble) dial(addr string) (net.Conn, error) {
+	at, err := net.ResolveTCPAddr("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	b.mu.Lock()
+	l := b.ports[at.Port]
+	b.mu.Unlock()
+	if l == nil {
+		return nil, net.ErrClosed
+	}
+	client, near := net.Pipe()
+	far, server := net.Pipe()
+	select {
+	case l.conns <- bubbleConn{server}:
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+	go carry(far, near)
+	go carry(near, far)
+	return bubbleConn{client}, nil
+}
+
+// carry passes bytes on. It holds those that are not read yet, as a kernel does.
+func carry(to, from net.Conn) {
+	held := make(chan []byte, 1024)
+	go func() {
+		defer close(held)
+		for {
+			piece := make([]byte, 4096)
+			n, err := from.Read(piece)
+			if err != nil {
+				return
+			}
+			held <- piece[:n]
+		}
+	}()
+	for piece := range held {
+		to.Write(piece)
+	}
+	to.Close()
+}
+
+type bubbleListener struct {
+	addr  *net.TCPAddr
+	conns chan net.Conn
+	open  context.Context
+	close context.CancelFunc
+}
+
+func (l *bubbleListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *bubbleListener) Close() error   { l.close(); return nil }
+func (l *bubbleListener) Addr() net.Addr { return l.addr }
+
+// bubbleConn answers the questions of internal/peer: whatever is written has arrived, and only a
+// read notices the end.
+type bubbleConn struct{ net.Conn }
+
+func (bubbleConn) Unacknowledged() int  { return 0 }
+func (bubbleConn) PeerClosed() bool     { return false }
+func (bubbleConn) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
+func (bubbleConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 2} }
+
+// Read reports this side's own Close as a socket does.
+func (c bubbleConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err == io.ErrClosedPipe {
+		err = net.ErrClosed
+	}
+	return n, err
+}

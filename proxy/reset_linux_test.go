@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/oncegate/oncegate/internal/peer"
+)
+
+// A client reads a success, and resets its connection before its machine has acknowledged the
+// answer. Oncegate's read gets the error of the reset. So its next write fails just as after a
+// normal close. The client has its success all the same: the next equal message must be stored.
+func TestSuccessesBeforeAReset(t *testing.T) {
+	t.Parallel()
+	// The kernel holds an acknowledgement back for only 40 ms.
+	eventually(t, "a reset overtakes the acknowledgement", func() bool { return resetAfterASuccess(t) })
+}
+
+// resetAfterASuccess plays that story. It reports whether the success stayed unacknowledged.
+func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
+	answers := make(chan struct{})
+	defer close(answers)
+	r, l := newLyingRig(t, func(_, _ []byte) ([]byte, bool) { <-answers; return nil, false })
+	c := r.dial(t)
+	c.producerID()
+	s := r.theSession(t)
+	s.unwatch() // so that the request goroutine is the first to notice the reset
+	resetRead, writeFailed := make(chan struct{}), make(chan struct{})
+	goOn := sync.OnceFunc(func() { close(writeFailed) })
+	defer goOn()
+	var calls atomic.Int32
+	arrived := s.arrived
+	s.arrived = func() int64 {
+		if calls.Add(1) == 1 {
+			close(resetRead)
+			<-writeFailed
+		}
+		return arrived()
+	}
+	l.on()
+	req := produceRequest(9, 1, plain(0, "a", 7))
+	id := c.send(req)
+	c.send(produceRequest(9, 1, plain(1, "b", 7)))
+	eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
+	delayAcknowledgements(t, c.conn)
+	answers <- struct{}{}
+	expect(t, "the success", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
+	c.conn.(*net.TCPConn).SetLinger(0)
+	c.conn.Close()
+	<-resetRead
+	written := s.out.written.Load()
+	unacknowledged = peer.Received(s.client, written) < written
+	answers <- struct{}{}
+	eventually(t, "the write has failed", s.out.ended.Load)
+	goOn()
+	l.off()
+	eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
+	expect(t, "the next equal message", r.dial(t).produce(req), []answerOf{{0, 0, 1}})
+	return unacknowledged
+}
+
+func delayAcknowledgements(t *testing.T, conn net.Conn) {
+	t.Helper()
+	raw, err := conn.(*net.TCPConn).SyscallConn()
+	if err == nil {
+		raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
