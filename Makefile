@@ -1,4 +1,4 @@
-# The targets a contributor needs. CI runs `make test-all` and `make image` (as root).
+# The targets a contributor needs. CI runs each of `make ci-stages`, as root.
 # Longer runs have their own targets.
 
 GO ?= go
@@ -6,19 +6,28 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more tools lint unit suites long ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more ci-stages tools more-tools lint unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
 
 test: tools unit ## Oncegate's own packages with the race detector, and the common cases on real Kafka
 
-test-all: test more ## all that CI runs, except the image
+test-all: test more long ## all that CI runs, except the image; then the long cases
 
-more: lint chart suites long
+MORE := lint chart compat suites clusters faults defaults-short
+more: $(MORE) ## what CI runs after `make test`, except the image
 
-tools: ## installs what the tests need and this machine lacks, on Debian and Ubuntu
-	@test/install.sh java=default-jdk-headless mvn=maven kcat=kcat krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 redis-server=redis-server gcc=gcc curl=curl jq=jq npm=npm chromium=chromium zsh=zsh fish=fish
+ci-stages:
+	@echo test $(MORE) image
+
+tools: ## installs what `make test` needs and this machine lacks, on Debian and Ubuntu
+	@test/install.sh java=default-jdk-headless javac=default-jdk-headless mvn=maven kcat=kcat redis-server=redis-server gcc=gcc
+
+more-tools: tools ## the same for all other tests
+	@test/install.sh krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 curl=curl jq=jq git=git npm=npm python3=python3 \
+		chromium=chromium zsh=zsh fish=fish
+	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 
 lint:
 	@test -z "$$(gofmt -l .)" || { echo "these files need gofmt -w:"; gofmt -l .; exit 1; }
@@ -26,51 +35,87 @@ lint:
 	$(GO) tool staticcheck ./...
 
 .PHONY: docs-test
-docs-test: tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
+docs-test: more-tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
 	$(GO) test ./test/docs -count=1 -v
 
-# Tests that take long, and find what others rarely miss.
-LONG_TESTS := TestMatrix|TestWithoutIdempotence|TestKafkaWithoutIdempotence|TestClientsOwnLogins|TestRedirect|TestFrozenBroker|TestScenarios|TestTroubles|TestRealKafka|TestLeadersKeepMoving|TestPlainProducersSurviveKills|TestKilledWithFramesInFlight|TestKilledAtEveryMoment|TestKeysOutliveKills|TestKeysAtEachStep|TestProduceAndConsume|TestRestart|TestBrokerKilledWhileProducing|TestOncegateEndsWhileProducing|TestOldestKafka|TestHalfOpenConnections|TestModelCheckOfLateAnswers|TestRetryInABusyLogWithoutTopicIDs|TestCommandsInText
-LONG := ^($(LONG_TESTS))$$
+# A test that is named in one of these lists runs only in that list's target. `make test` and
+# `make suites` run all others.
+#
+# `make clusters`: tests that start a Kafka of their own, or install client libraries.
+CLUSTER_TESTS := TestKafkaIsMadeAnew TestKafkaIsMadeAnewWhileAConnectionHangs TestStampsOfAFormerKafka \
+	TestRetryAfterTheBrokerStartedAgain TestTransactionsV1 TestUncleanElection TestEqualMessages \
+	TestCheckRealKafka TestAuditOfRealKafka TestRealKafkaAuthenticates TestRealKafkaAnswers TestRealKerberos TestRealKafka
+# `make faults`: the short forms of `make chaos`, `make clients`, `make stamp` and `make keys`.
+FAULT_TESTS := TestMatrix TestRedirect TestKilledWithFramesInFlight TestKeysAtEachStep
+# `make long`: tests that take long, and find what others rarely miss. CI does not run them.
+LONG_TESTS := TestWithoutIdempotence TestKafkaWithoutIdempotence TestClientsOwnLogins TestFrozenBroker TestScenarios TestTroubles \
+	TestLeadersKeepMoving TestPlainProducersSurviveKills TestKilledAtEveryMoment TestKeysOutliveKills TestProduceAndConsume TestRestart \
+	TestBrokerKilledWhileProducing TestOncegateEndsWhileProducing TestOldestKafka TestHalfOpenConnections TestModelCheckOfLateAnswers
+
+space := $() $()
+# $(call named,TESTS) is a pattern for exactly these tests.
+named = '^($(subst $(space),|,$(strip $1)))$$'
+# $(call with,TESTS) lists the packages that have one of these tests.
+with = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*_test.go' '^func ($(subst $(space),|,$(strip $1)))\b' .))))
+LISTED = $(CLUSTER_TESTS) $(FAULT_TESTS) $(LONG_TESTS)
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
-# model checks many times slower.
+# model checks many times slower. It slows bcrypt down as much.
 CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate
+CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser
+SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
+# The race detector changes what these tests check, or slows their large batches down too much.
+WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs
 # The slowest come first. These tests mostly wait, so three packages run at a time.
-UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/cold ./internal/... ./proxy/...)
-SUITES = $$($(GO) list ./packaging ./test/... | grep -v '/test/e2e$$')
+UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/... | grep -vE '/dedup(/stamp|/keys|/emulate)?$$')
+SUITES = $$($(GO) list ./packaging ./test/... | grep -vE '/test/(e2e|compat|defaults)(/|$$)')
+# These run one at a time: on a busy machine, clients give up on answers that they have received.
+ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
 # -vet=off: `make lint` does that, and it would have to read all libraries again for -race.
 TEST = $(GO) test -count=1 -vet=off
-RACE = $(TEST) -race -timeout 25m
+# By default, each process with the race detector sleeps for a second before it ends.
+RACE = GORACE=atexit_sleep_ms=0 $(TEST) -race -timeout 25m
 # Some tests build the binary. On a new machine, they would all compile the same libraries at once.
-BUILD_FIRST = $(GO) build -o /dev/null
+BUILD_FIRST = $(GO) build -ldflags=-w -o /dev/null
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
-unit suites long: export NOT_RUN_FILE := $(CURDIR)/.not-run
+unit suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -skip '$(LONG)' $(CORES)
+	@$(TEST) -skip $(call named,$(LISTED) $(CONCURRENT_LOGINS)) $(CORES) ./internal/credentials
+	@$(TEST) -run $(call named,$(WITHOUT_RACE)) ./proxy
+	@$(TEST) -run $(call named,TestSeeds) ./test/simulate -seeds 20
 	@$(BUILD_FIRST) -race ./cmd/oncegate
-	@$(RACE) -p 3 -skip '$(LONG)' $(UNITS)
+	@$(RACE) -p 3 -skip $(call named,$(LISTED) $(WITHOUT_RACE) $(SERIAL_LOGINS)) $(UNITS)
 	@$(NOT_RUN)
 
-suites: ## the simulation, attacks, logins, the documentation, the status page and the packages
+suites: more-tools ## the simulation, attacks, logins, the documentation, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
 	@$(BUILD_FIRST) ./cmd/oncegate
-	@$(RACE) -skip '$(LONG)' $(SUITES)
-	$(TEST) -run 'TestAllocatesNothing|TestWrite|TestKilled|TestRetryOfAVeryLargeBatch' ./proxy/... # what the race detector changes
+	@$(RACE) -skip $(call named,$(LISTED)) $(SUITES)
+	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./proxy/frame # without the race detector, they use other system calls
 	@$(NOT_RUN)
 
-# These run one at a time: on a busy machine, clients give up on answers that they have received.
-ALONE := ./test/chaos ./test/clients ./test/e2e
-WITH_LONG = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir=dedup '^func ($(LONG_TESTS))\b' . | xargs -n 1 dirname))
-long: ## the long cases
+clusters: more-tools ## the cases that start a Kafka of their own
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -run '$(LONG)' $(CORES)
-	@$(RACE) -p 2 -run '$(LONG)' $(filter-out $(ALONE),$(WITH_LONG))
-	@$(RACE) -p 1 -run '$(LONG)' $(ALONE)
+	@$(RACE) -p 2 -run $(call named,$(CLUSTER_TESTS)) $(call with,$(CLUSTER_TESTS))
 	@$(NOT_RUN)
+
+faults: more-tools ## a few cells of the matrices of chaos and clients, and kills of Oncegate with and without keys; needs root
+	@rm -f $(NOT_RUN_FILE)
+	@$(RACE) -p 1 -run $(call named,$(FAULT_TESTS)) $(call with,$(FAULT_TESTS))
+	@$(NOT_RUN)
+
+long: more-tools ## the long cases; needs root
+	@rm -f $(NOT_RUN_FILE)
+	@$(TEST) -run $(call named,$(LONG_TESTS)) $(CORES)
+	@$(RACE) -p 2 -run $(call named,$(LONG_TESTS)) $(filter-out $(ALONE) $(CORES),$(call with,$(LONG_TESTS)))
+	@$(RACE) -p 1 -run $(call named,$(LONG_TESTS)) $(ALONE)
+	@$(NOT_RUN)
+
+defaults-short: more-tools ## a few libraries of `make defaults`
+	$(TEST) -timeout 25m ./test/defaults
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
 	@test/install.sh chromium=chromium
@@ -114,7 +159,7 @@ keys: ## programs that are killed 100 times and send again, with keys, while Onc
 defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
 	$(GO) test ./test/defaults -count=1 -v -timeout 60m -full
 
-compat: ## what the releases offer still works, and what they have stored still opens
+compat: tools ## what the releases offer still works, and what they have stored still opens
 	$(GO) test ./test/compat -count=1
 
 moving: ## idempotent producers of six client libraries while leaders move, and a broker and two Oncegates restart, beside controls; 8 minutes
