@@ -8,12 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // Others write to the log all the time. The search for a batch that is not there must end, and
 // not read everything that is written meanwhile.
 func TestSearchOfABusyLogEnds(t *testing.T) {
+	t.Parallel()
 	k := startKafka(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
@@ -22,10 +23,7 @@ func TestSearchOfABusyLogEnds(t *testing.T) {
 		k.KeepControl()
 		reads.Add(1)
 		asked := req.(*kmsg.FetchRequest).Topics[0].Partitions[0]
-		batch := kmsg.RecordBatch{FirstOffset: asked.FetchOffset, Magic: 2, ProducerID: 8, NumRecords: 1}
-		batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-		raw := batch.AppendTo(nil)
-		wire.SealBatch(raw)
+		raw := batches.Encode(kmsg.RecordBatch{FirstOffset: asked.FetchOffset, ProducerID: 8}, 1, nil)
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
 		topic, part := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
 		part.HighWatermark, part.RecordBatches = asked.FetchOffset+1, raw

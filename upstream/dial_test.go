@@ -15,11 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Without TLS and SASL, Dial returns the socket itself, so that the kernel can splice. Nothing
 // has been sent to the broker.
 func TestPlaintextIsTheSocketItself(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -52,6 +54,7 @@ func TestPlaintextIsTheSocketItself(t *testing.T) {
 }
 
 func TestDialErrorsSayStepAndRemedy(t *testing.T) {
+	t.Parallel()
 	ca, other := secured.NewAuthority(t), secured.NewAuthority(t)
 	plain := startKafka(t).ListenAddrs()[0]
 	tlsAddr := startKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
@@ -120,6 +123,7 @@ func TestDialErrorsSayStepAndRemedy(t *testing.T) {
 }
 
 func TestDialEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -128,19 +132,20 @@ func TestDialEndsWithItsContext(t *testing.T) {
 	cfg, _ := configFor()
 	cfg.DialTimeout = time.Minute
 	cfg.SASL = SASL{Mechanism: Plain, User: "u", Password: FixedSecret("p")}
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	started := time.Now()
-	if _, err := NewDialer(cfg).Dial(ctx, silent.Addr().String()); err == nil {
-		t.Fatal("Dial succeeded, though the broker never answered")
-	}
-	if took := time.Since(started); took > 2*time.Second {
-		t.Errorf("took %v", took)
-	}
+	wait.Quick(t, "Dial", 2*time.Second, func() time.Duration {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		started := time.Now()
+		if _, err := NewDialer(cfg).Dial(ctx, silent.Addr().String()); err == nil {
+			t.Fatal("Dial succeeded, though the broker never answered")
+		}
+		return time.Since(started)
+	})
 }
 
 // Brokers can be addressed by name.
 func TestNamesAreResolved(t *testing.T) {
+	t.Parallel()
 	_, port, _ := net.SplitHostPort(startKafka(t).ListenAddrs()[0])
 	cfg, _ := configFor()
 	conn, err := dial(t, NewDialer(cfg), net.JoinHostPort("localhost", port))
@@ -153,6 +158,7 @@ func TestNamesAreResolved(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	ca := secured.NewAuthority(t)
 	server := ca.Server(t)
 	server.ClientAuth = tls.RequireAndVerifyClientCert
@@ -188,6 +194,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestCheckReportsEverything(t *testing.T) {
+	t.Parallel()
 	cfg, _ := configFor()
 	cfg.TLS = &TLS{CAFile: "/nowhere/ca.pem", CertFile: "/nowhere/cert.pem"}
 	cfg.SASL = SASL{Mechanism: ScramSHA256}
@@ -203,6 +210,7 @@ func TestCheckReportsEverything(t *testing.T) {
 }
 
 func TestFilesAreReloaded(t *testing.T) {
+	t.Parallel()
 	ca, next := secured.NewAuthority(t), secured.NewAuthority(t)
 	first := startKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
 	second := startKafka(t, kfake.TLS(next.Server(t))).ListenAddrs()[0]

@@ -14,6 +14,7 @@ import (
 // A producer writes rarely, and others write more meanwhile than a search reads. Its batch is still
 // found if the answer gets lost.
 func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
+	t.Parallel()
 	for _, others := range []int{1, mostReads + 10} {
 		k := startPlain(t)
 		var lose, next atomic.Bool

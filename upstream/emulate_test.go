@@ -80,6 +80,7 @@ func stored(t *testing.T, k *kfake.Cluster) string {
 // An idempotent client works unchanged with brokers that have no idempotence, whether they say so or
 // only refuse the request.
 func TestEmulate(t *testing.T) {
+	t.Parallel()
 	old := kversion.V2_6_0()
 	old.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
 	for name, opts := range map[string][]kfake.Opt{"refused": nil, "unknown": {kfake.MaxVersions(old)}} {
@@ -105,6 +106,7 @@ func TestEmulate(t *testing.T) {
 
 // A broker with idempotence is left alone.
 func TestDontEmulate(t *testing.T) {
+	t.Parallel()
 	k := startKafka(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = AskBrokers
@@ -118,6 +120,7 @@ func TestDontEmulate(t *testing.T) {
 // A broker that closes the connection may only be stopping. That doesn't prove that it has no
 // idempotence. A controller takes no messages, so it proves nothing either.
 func TestEmulateOnlyOnProof(t *testing.T) {
+	t.Parallel()
 	k := startKafka(t)
 	k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -178,6 +181,7 @@ func produce(t *testing.T, client *kgo.Client, values ...string) {
 
 // If the answer to a batch gets lost, the log shows whether the batch is stored.
 func TestEmulateLostAnswers(t *testing.T) {
+	t.Parallel()
 	for _, reaches := range []bool{true, false} {
 		k := startPlain(t)
 		var lose, refuse atomic.Bool
@@ -205,6 +209,7 @@ func TestEmulateLostAnswers(t *testing.T) {
 // A client uses a sequence again for another message, as kafkajs does after an error. Kafka would
 // acknowledge it and store nothing. Oncegate must store it.
 func TestEmulateSequenceUsedAgain(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	client := through(t, NewDialer(lossy(k, new(atomic.Bool))), k)
 	produce(t, client, "a")
@@ -249,6 +254,7 @@ func TestEmulateBrokerStandsStill(t *testing.T) {
 
 // After a restart, Oncegate finds the batches of the earlier process by their marks.
 func TestEmulateAfterRestart(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	var lose atomic.Bool
 	var current atomic.Pointer[Dialer]
@@ -266,6 +272,7 @@ func TestEmulateAfterRestart(t *testing.T) {
 // Without the right to read, nobody can tell whether a batch is stored. The settings say what happens
 // to it.
 func TestEmulateWithoutRead(t *testing.T) {
+	t.Parallel()
 	for _, fail := range []bool{false, true} {
 		k := startPlain(t)
 		var lose, guarded atomic.Bool
@@ -299,6 +306,7 @@ func TestEmulateWithoutRead(t *testing.T) {
 
 // If the broker doesn't keep Oncegate's marks, an equal batch in the log may be the one that is looked for.
 func TestEmulateWithoutMarks(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	k.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -319,6 +327,7 @@ func TestEmulateWithoutMarks(t *testing.T) {
 
 // A client may send several requests before it reads an answer.
 func TestEmulatePipelined(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = ByOncegate
@@ -345,6 +354,7 @@ func TestEmulatePipelined(t *testing.T) {
 // If the broker closes the connection while a client is still writing, the client gets the answers
 // that came before.
 func TestEmulateEndWhileWriting(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	k.ControlKey(int16(kmsg.ListGroups), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, net.ErrClosed, true })
 	cfg, _ := configFor(k.ListenAddrs()...)
@@ -372,6 +382,7 @@ func TestEmulateEndWhileWriting(t *testing.T) {
 
 // A transactional producer gets an error that it doesn't retry.
 func TestEmulateRefusesTransactions(t *testing.T) {
+	t.Parallel()
 	k := startPlain(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = ByOncegate

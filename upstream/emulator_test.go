@@ -10,6 +10,7 @@ import (
 // A producer of an earlier process is forgotten. Later producers still count as new, so that their
 // first batches are not looked for in the log.
 func TestNewProducerAfterAForgottenOne(t *testing.T) {
+	t.Parallel()
 	e := newEmulator(&Config{})
 	p := e.partition(place{})
 	p.core.Stored(emulate.Batch{ProducerID: e.newID() + 1000}, 0, e.now())

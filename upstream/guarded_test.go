@@ -5,11 +5,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The brokers ask for SASL, and only clients have credentials. Oncegate learns the brokers
 // from answers to clients. Its own questions fail at once.
 func TestGuardedBrokers(t *testing.T) {
+	t.Parallel()
 	k := saslKafka(t)
 	addr := k.ListenAddrs()[0]
 	cfg, logs := configFor(unusedAddr(t), addr)
@@ -22,16 +25,16 @@ func TestGuardedBrokers(t *testing.T) {
 	if n := warnings(logs, "clients log in to the brokers themselves"); n != 1 {
 		t.Errorf("%d messages", n)
 	}
-	began := time.Now()
-	if _, _, err := c.LeaseProducerID(""); !errors.Is(err, ErrNoProducerIDs) || !errors.Is(err, errGuarded) {
-		t.Errorf("a producer id: %v", err)
-	}
-	if _, err := c.leaderAddr("orders", 0); !errors.Is(err, errGuarded) {
-		t.Errorf("a leader: %v", err)
-	}
-	if d := time.Since(began); d > time.Second {
-		t.Errorf("the questions took %v", d)
-	}
+	wait.Quick(t, "the questions", time.Second, func() time.Duration {
+		began := time.Now()
+		if _, _, err := c.LeaseProducerID(""); !errors.Is(err, ErrNoProducerIDs) || !errors.Is(err, errGuarded) {
+			t.Errorf("a producer id: %v", err)
+		}
+		if _, err := c.leaderAddr("orders", 0); !errors.Is(err, errGuarded) {
+			t.Errorf("a leader: %v", err)
+		}
+		return time.Since(began)
+	})
 	c.Observe([]Broker{{ID: 2, Addr: "b:1"}, {ID: 1, Addr: addr}})
 	c.Observe(nil) // an answer without brokers changes nothing
 	if got := c.Brokers(); !slices.Equal(got, []Broker{{ID: 1, Addr: addr}, {ID: 2, Addr: "b:1"}}) {
@@ -44,6 +47,7 @@ func TestGuardedBrokers(t *testing.T) {
 // Brokers without SASL don't count as guarded, and neither do brokers that can't be reached.
 // An answer to a client then changes nothing.
 func TestUnguardedBrokers(t *testing.T) {
+	t.Parallel()
 	cfg, _ := configFor(startKafka(t).ListenAddrs()[0])
 	open := run(t, cfg)
 	ready(t, open)

@@ -10,6 +10,7 @@ import (
 
 // A batch is stored between the two questions for offsets. The search must not begin behind it.
 func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
+	t.Parallel()
 	k := startKafka(t, kfake.SeedTopics(1, "orders"))
 	stored := int64(0)
 	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -14,6 +14,7 @@ import (
 
 // The log is read from a given time on, and its batches come with their headers.
 func TestLogIsRead(t *testing.T) {
+	t.Parallel()
 	k := startKafka(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
@@ -77,6 +78,7 @@ func TestLogIsRead(t *testing.T) {
 
 // A broker may cut off the last batch. Reading ends at a batch with a wrong length.
 func TestHeadersOfIncompleteBatches(t *testing.T) {
+	t.Parallel()
 	batch := make([]byte, wire.BatchHeaderLen)
 	batch[7], batch[11], batch[16], batch[26], batch[60] = 40, wire.BatchHeaderLen-12, 2, 4, 5 // offset, length, magic, last offset delta, records
 	n := 0

@@ -1,6 +1,8 @@
 package upstream
 
 import (
+	"flag"
+	"fmt"
 	"net"
 	"os"
 	"testing"
@@ -12,9 +14,14 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/oncegate/oncegate/test/kafka"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "12") // the tests mostly wait; the command line can change it
+	goleak.VerifyTestMain(m)
+}
 
 func startKafka(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
@@ -67,12 +74,7 @@ func brokersOver(t *testing.T, conn net.Conn) int {
 // unusedAddr is an address where nothing listens.
 func unusedAddr(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
+	return fmt.Sprintf("127.0.0.1:%d", kafka.Ports(t, 1))
 }
 
 func writeFile(t *testing.T, file, content string) {

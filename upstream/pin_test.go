@@ -9,6 +9,7 @@ import (
 
 // A pinned IP address is used only while the name has it.
 func TestPin(t *testing.T) {
+	t.Parallel()
 	const addr = "localhost:9092"
 	for to, want := range map[string]string{"127.0.0.1:9092": "127.0.0.1:9092", "127.0.0.9:9092": "", "127.0.0.1:9093": ""} {
 		var got string

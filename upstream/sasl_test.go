@@ -35,6 +35,7 @@ func saslKafka(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 
 // After the SASL login, the caller can send raw requests on the connection.
 func TestSASL(t *testing.T) {
+	t.Parallel()
 	ca := secured.NewAuthority(t)
 	plain := saslKafka(t).ListenAddrs()[0]
 	tlsAddr := saslKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
@@ -66,6 +67,7 @@ func TestSASL(t *testing.T) {
 
 // Every error names the step that failed and what to do. It contains no secret.
 func TestSASLErrors(t *testing.T) {
+	t.Parallel()
 	const wrong = "not-the-password"
 	kafka := saslKafka(t)
 	plainOnly := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
@@ -159,6 +161,7 @@ func answering(t *testing.T, handshake func(*kmsg.SASLHandshakeRequest, *kmsg.SA
 // If a password changes in its file, the next connection uses the new one, and so does
 // Cluster.
 func TestPasswordFileIsRotated(t *testing.T) {
+	t.Parallel()
 	addr := saslKafka(t).ListenAddrs()[0]
 	file := filepath.Join(t.TempDir(), "password")
 	writeFile(t, file, "old\n")
@@ -252,6 +255,7 @@ func (c counted) Accept() (net.Conn, error) {
 }
 
 func TestOAuthBearer(t *testing.T) {
+	t.Parallel()
 	got := make(chan string, 10)
 	addr := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
 		if req.Mechanism != "OAUTHBEARER" {
@@ -285,6 +289,7 @@ func TestOAuthBearer(t *testing.T) {
 
 // A token that a broker has refused is not used again, however long it is valid.
 func TestRefusedTokenIsForgotten(t *testing.T) {
+	t.Parallel()
 	addr := answering(t, nil, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 		if !bytes.Contains(req.SASLAuthBytes, []byte("token-2")) {
 			resp.ErrorCode = 58
@@ -312,6 +317,7 @@ func TestRefusedTokenIsForgotten(t *testing.T) {
 
 // If Kerberos can't be used, the error names the reason, and nothing hangs.
 func TestKerberosErrors(t *testing.T) {
+	t.Parallel()
 	addr := answering(t, nil, nil)
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "krb5.conf")

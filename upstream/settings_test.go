@@ -13,6 +13,7 @@ import (
 
 // Error messages name the variable to set. Every variable that they name must exist.
 func TestErrorsNameSettings(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +41,7 @@ func TestErrorsNameSettings(t *testing.T) {
 }
 
 func TestMechanismsAreTheSettings(t *testing.T) {
+	t.Parallel()
 	_, _, err := config.Load([]string{"UPSTREAM_SASL_MECHANISM=none"})
 	words := regexp.MustCompile(`UPSTREAM_SASL_MECHANISM="none" can't be used: it must be (.*)`).FindStringSubmatch(err.Error())
 	if words == nil {

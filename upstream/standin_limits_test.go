@@ -11,10 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A client reads no answers. That must not stop others who write to the same partition.
 func TestEmulateClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	other, k := newByHand(t, 1)
 	e := other.conn.(*emulated).standIn.emulator
 	broker, err := net.Dial("tcp", k.ListenAddrs()[0])
@@ -29,14 +31,13 @@ func TestEmulateClientThatDoesNotRead(t *testing.T) {
 	request := wire.AppendRequest(nil, 1, "test", deaf.request(0, 0))
 	deaf.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...))
 	defer time.AfterFunc(30*time.Second, func() { other.conn.Close() }).Stop() // or the test would hang
-	for deadline := time.Now().Add(30 * time.Second); k.PartitionInfo("orders", 0).HighWatermark == 0 && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "its batch is stored", func() bool { return k.PartitionInfo("orders", 0).HighWatermark > 0 })
 	other.write(0, 0, 0)
 }
 
 // Clients can name partitions that don't exist. These must take no memory afterwards.
 func TestEmulateForgetsMissingPartitions(t *testing.T) {
+	t.Parallel()
 	p, _ := newByHand(t, 1)
 	p.write(0, 0, 0)
 	p.write(0, kerr.UnknownTopicOrPartition.Code, 1, 2, 3)

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // leaderEnds lets the test say where the leader's own log of partition 0 ends. Consumers see less, if
@@ -27,6 +29,7 @@ func leaderEnds(k *kfake.Cluster, end func() int64) {
 // Others keep writing to a partition, so its followers are always a little behind. A search must not
 // run after the end of the log.
 func TestEmulateSearchInBusyLog(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 1)
 	var end atomic.Int64
 	leaderEnds(k, func() int64 { return end.Add(1) })
@@ -34,9 +37,7 @@ func TestEmulateSearchInBusyLog(t *testing.T) {
 		k.KeepControl()
 		told := kmsg.FetchResponseTopicPartition{HighWatermark: end.Load() - 1}
 		for at := req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset; at < told.HighWatermark; at++ {
-			b := kmsg.RecordBatch{FirstOffset: at, Magic: 2, NumRecords: 1, Records: (&kmsg.Record{Length: 6}).AppendTo(nil)}
-			b.Length = int32(len(b.AppendTo(nil)) - 12)
-			told.RecordBatches = b.AppendTo(told.RecordBatches)
+			told.RecordBatches = append(told.RecordBatches, batches.Of(kmsg.RecordBatch{FirstOffset: at}, kmsg.Record{})...)
 		}
 		r := req.ResponseKind().(*kmsg.FetchResponse)
 		r.Topics = []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{told}}}
@@ -52,6 +53,7 @@ func TestEmulateSearchInBusyLog(t *testing.T) {
 // While a partition has too few in-sync replicas, the end of its log can't be read. That must not stop
 // the broker's other partitions.
 func TestEmulateSearchWithTooFewReplicas(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 2)
 	defer time.AfterFunc(30*time.Second, func() { p.conn.Close() }).Stop()
 	var end atomic.Int64
@@ -71,6 +73,7 @@ func TestEmulateSearchWithTooFewReplicas(t *testing.T) {
 // Kafka answers a reader that is over its quota without any topic (KIP-219). The search goes on after
 // the pause.
 func TestEmulateSearchOverQuota(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 1)
 	p.write(0, 0, 0)
 	k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -11,6 +11,7 @@ import (
 // A retry is damaged on its way. That is no sequence that is used again: the batch stays known, and so
 // do those behind it.
 func TestEmulateDamagedRetry(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 1)
 	p.value = "a"
 	p.write(0, 0, 0)
@@ -35,6 +36,7 @@ func TestEmulateDamagedRetry(t *testing.T) {
 // A client has used a sequence again, so the log has its mark twice. After a restart, a retry must find
 // its own batch.
 func TestEmulateSequenceUsedAgainBeforeARestart(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 1)
 	write := func(sequence int32, value string) {
 		p.value = value

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -11,12 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // Some services offer only old versions of Fetch, or only new ones. A lost answer must not stop a
 // producer for ever.
 func TestEmulateWithOtherFetchVersions(t *testing.T) {
+	t.Parallel()
 	for name, offered := range map[string]kmsg.ApiVersionsResponseApiKey{"old": {MaxVersion: 6}, "new": {MinVersion: 11, MaxVersion: 13}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,13 +81,11 @@ func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
 
 // request returns a request with a record for each partition.
 func (p *byHand) request(sequence int32, partitions ...int32) *kmsg.ProduceRequest {
-	record, now := kmsg.Record{Length: int32(6 + len(p.value)), Value: []byte(p.value)}, time.Now().UnixMilli()
-	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: p.id, FirstSequence: sequence, NumRecords: 1, Records: record.AppendTo(nil)}
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
-	b.CRC = int32(wire.SumBatch(b.AppendTo(nil)))
+	now := time.Now().UnixMilli()
+	b := batches.Of(kmsg.RecordBatch{PartitionLeaderEpoch: -1, FirstTimestamp: now, MaxTimestamp: now, ProducerID: p.id, FirstSequence: sequence}, kmsg.Record{Value: []byte(p.value)})
 	req := &kmsg.ProduceRequest{Version: 7, Acks: -1, Topics: []kmsg.ProduceRequestTopic{{Topic: "orders"}}}
 	for _, index := range partitions {
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: index, Records: b.AppendTo(nil)})
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: index, Records: bytes.Clone(b)})
 	}
 	return req
 }
@@ -109,6 +109,7 @@ func (p *byHand) write(sequence int32, want int16, partitions ...int32) (offset 
 // Oncegate writes other records into one of its slots, to learn what fills it. That must store
 // nothing. A client that does the same has used a sequence again, and its records are new.
 func TestEmulateOtherRecordsInASlot(t *testing.T) {
+	t.Parallel()
 	p, _ := newByHand(t, 1)
 	leased, _, err := NewCluster(Config{}, p.dialer).LeaseProducerID("")
 	if err != nil {
@@ -127,6 +128,7 @@ func TestEmulateOtherRecordsInASlot(t *testing.T) {
 // librdkafka sends a request for each partition. After a restart of Oncegate, only the first one has
 // to wait for what the earlier process has sent.
 func TestEmulateWaitsOnceAfterRestart(t *testing.T) {
+	t.Parallel()
 	const partitions, settle = 20, emulate.Settle * time.Millisecond
 	p, _ := newByHand(t, partitions)
 	p.id = 7 // from the earlier process
@@ -141,6 +143,7 @@ func TestEmulateWaitsOnceAfterRestart(t *testing.T) {
 
 // A request for many quiet partitions must not cost a round trip for each.
 func TestEmulateAsksForAllEndsAtOnce(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 5)
 	var asked atomic.Int32
 	k.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -156,6 +159,7 @@ func TestEmulateAsksForAllEndsAtOnce(t *testing.T) {
 // Kafka has deleted a producer's last batch, and has refused the next one. If the one behind that
 // were stored, the refused one would never be.
 func TestEmulateNoGapBehindDeletedRecords(t *testing.T) {
+	t.Parallel()
 	p, _ := newByHand(t, 1)
 	p.write(0, 0, 0)
 	remove := kmsg.NewPtrDeleteRecordsRequest()
@@ -180,6 +184,7 @@ func refuseEnd(k *kfake.Cluster) {
 // A producer that isn't known sends two batches to a quiet partition. The first is refused, because
 // the broker doesn't tell the end of the log. If the second were stored, the first would never be.
 func TestEmulateNoGapWithoutTheEnd(t *testing.T) {
+	t.Parallel()
 	p, k := newByHand(t, 1)
 	p.write(0, 0, 0)
 	e := p.conn.(*emulated).standIn.emulator
@@ -195,6 +200,7 @@ func TestEmulateNoGapWithoutTheEnd(t *testing.T) {
 // A producer was idle for an hour. Then its second batch arrives before the first, as after a leader
 // has moved. If it were stored, the first would never be.
 func TestEmulateNoGapAfterAPause(t *testing.T) {
+	t.Parallel()
 	p, _ := newByHand(t, 1)
 	p.write(0, 0, 0)
 	e := p.conn.(*emulated).standIn.emulator

@@ -22,6 +22,7 @@ func jwt(claims string) string {
 }
 
 func TestTokenExpiry(t *testing.T) {
+	t.Parallel()
 	at := time.Now().Add(time.Hour).Truncate(time.Second)
 	for _, c := range []struct {
 		token string
@@ -40,6 +41,7 @@ func TestTokenExpiry(t *testing.T) {
 }
 
 func TestTokenFromCommand(t *testing.T) {
+	t.Parallel()
 	script := filepath.Join(t.TempDir(), "token.sh")
 	for _, c := range []struct{ script, token, fault string }{
 		{"echo abc", "abc", ""},
@@ -69,6 +71,7 @@ func TestTokenFromCommand(t *testing.T) {
 // The endpoint is asked by the client credentials grant. Its errors may repeat what it was
 // sent, but must not reveal a secret.
 func TestTokenFromEndpoint(t *testing.T) {
+	t.Parallel()
 	const wrong = "wrong&secret"
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id, escaped, _ := r.BasicAuth()
@@ -131,6 +134,7 @@ func TestTokenFromAWS(t *testing.T) {
 }
 
 func TestTokensAreKept(t *testing.T) {
+	t.Parallel()
 	asked := 0
 	next := func() (string, time.Time, error) { return "", time.Time{}, errors.New("not set") }
 	cache := tokenCache{source: func(context.Context) (string, time.Time, error) { asked++; return next() }}

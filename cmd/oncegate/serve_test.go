@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The log warns of a listener that other machines can reach without TLS, and
@@ -62,14 +64,33 @@ func TestSilentUpstreamIsLogged(t *testing.T) {
 	t.Setenv("UPSTREAM_DIAL_TIMEOUT", "500ms")
 	t.Setenv("LISTEN_ADDRESS", "127.0.0.1:0")
 	t.Setenv("ADMIN_ADDRESS", "127.0.0.1:0")
-	ctx, end := context.WithTimeout(t.Context(), 4*time.Second)
-	defer end()
-	var log strings.Builder
-	code := runServe(ctx, &log)
-	_, warning, _ := strings.Cut(log.String(), "no broker has answered yet")
-	if code != 0 || !strings.Contains(warning, "accepts the connection and does not answer") {
-		t.Errorf("code %d, logged is\n%s", code, log.String())
+	wait.Quick(t, "the warning", 4*time.Second, func() time.Duration {
+		ctx, end := context.WithTimeout(t.Context(), wait.Limit)
+		defer end()
+		log, begun := endingLog{at: "no broker has answered yet", end: end}, time.Now()
+		code := runServe(ctx, &log)
+		_, warning, _ := strings.Cut(log.String(), log.at)
+		if code != 0 || !strings.Contains(warning, "accepts the connection and does not answer") {
+			t.Fatalf("code %d, logged is\n%s", code, log.String())
+		}
+		return log.came.Sub(begun)
+	})
+}
+
+// endingLog is a log that calls end at a message, and notes when that came first.
+type endingLog struct {
+	strings.Builder
+	at   string
+	end  func()
+	came time.Time
+}
+
+func (l *endingLog) Write(line []byte) (int, error) {
+	if l.came.IsZero() && bytes.Contains(line, []byte(l.at)) {
+		l.came = time.Now()
+		l.end()
 	}
+	return l.Builder.Write(line)
 }
 
 // A Job can stop its sidecar itself if QUIT_ADDRESS is set.
@@ -86,17 +107,17 @@ func TestQuit(t *testing.T) {
 	ended := make(chan int, 1)
 	var log strings.Builder
 	go func() { ended <- runServe(t.Context(), &log) }()
-	for range 100 {
-		if r, err := http.Post("http://"+quit+"/quitquitquit", "", nil); err == nil {
-			answer, err := io.ReadAll(r.Body)
-			r.Body.Close()
-			if string(answer) != "draining\n" || err != nil {
-				t.Errorf("the answer is %q, %v", answer, err)
-			}
-			break
+	wait.Until(t, "it answers", func() bool {
+		r, err := http.Post("http://"+quit+"/quitquitquit", "", nil)
+		if err != nil {
+			return false
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		defer r.Body.Close()
+		if answer, err := io.ReadAll(r.Body); string(answer) != "draining\n" || err != nil {
+			t.Errorf("the answer is %q, %v", answer, err)
+		}
+		return true
+	})
 	select {
 	case code := <-ended:
 		if code != 0 {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 func auditTopic(t testing.TB, topic *Topic, o Options) *Result {
@@ -101,18 +103,11 @@ func TestAuditLeavesAbortedRecordsOut(t *testing.T) {
 func rawProduce(t testing.TB, client *kgo.Client, topic string, pid int64, epoch int16, base int32, values ...string) {
 	t.Helper()
 	now := time.Now().UnixMilli()
-	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(len(values) - 1), FirstTimestamp: now, MaxTimestamp: now,
-		ProducerID: pid, ProducerEpoch: epoch, FirstSequence: base, NumRecords: int32(len(values)),
+	var records []kmsg.Record
+	for _, v := range values {
+		records = append(records, kmsg.Record{Value: []byte(v)})
 	}
-	for i, v := range values {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: []byte(v)}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		batch.Records = r.AppendTo(batch.Records)
-	}
-	batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-	raw := batch.AppendTo(nil)
-	sumBatch(raw)
+	raw := batches.Of(kmsg.RecordBatch{PartitionLeaderEpoch: -1, FirstTimestamp: now, MaxTimestamp: now, ProducerID: pid, ProducerEpoch: epoch, FirstSequence: base}, records...)
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Records = raw
 	rt := kmsg.NewProduceRequestTopic()

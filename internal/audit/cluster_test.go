@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -60,14 +61,9 @@ func createTopic(t testing.TB, client *kgo.Client, name string, partitions int32
 		t.Fatal(err)
 	}
 	// Real brokers learn of it a moment later.
-	for giveUp := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		_, err := OpenTopic(testContext(t), client, name, Selection{})
-		if err == nil {
-			return
-		}
-		if time.Now().After(giveUp) {
-			t.Fatal(err)
-		}
+	var err error
+	if !wait.For(wait.Limit, func() bool { _, err = OpenTopic(testContext(t), client, name, Selection{}); return err == nil }) {
+		t.Fatal(err)
 	}
 }
 

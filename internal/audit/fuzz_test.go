@@ -2,30 +2,22 @@ package audit
 
 import (
 	"bytes"
-	"encoding/binary"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // For any answer of a broker, reading ends with batches or an error. The batches
 // are within the range and in the order of their offsets.
 func FuzzBatches(f *testing.F) {
-	record := func(i int) []byte {
-		r := kmsg.Record{OffsetDelta: int32(i), Key: []byte("k"), Value: []byte("client:1")}
-		body := r.AppendTo(nil)[1:]
-		return append(binary.AppendVarint(nil, int64(len(body))), body...)
-	}
 	batch := func(attributes int16, base int64, n int) []byte {
-		b := kmsg.RecordBatch{FirstOffset: base, Magic: 2, Attributes: attributes, LastOffsetDelta: int32(n - 1), ProducerID: 7, NumRecords: int32(n)}
-		for i := range n {
-			b.Records = append(b.Records, record(i)...)
-		}
-		out := b.AppendTo(nil)
-		binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))
-		sumBatch(out)
-		return out
+		records := slices.Repeat([]kmsg.Record{{Key: []byte("k"), Value: []byte("client:1")}}, n)
+		return batches.Of(kmsg.RecordBatch{FirstOffset: base, Attributes: attributes, ProducerID: 7}, records...)
 	}
 	f.Add(batch(0, 0, 3))
 	f.Add(bytes.Join([][]byte{batch(0, 0, 1), batch(1<<4, 1, 2), batch(1<<4|1<<5, 3, 1)}, nil))
@@ -39,7 +31,7 @@ func FuzzBatches(f *testing.F) {
 		for b, rest, ok := cutBatch(raw); ok; b, rest, ok = cutBatch(rest) {
 			// The CRC would keep the fuzzer out.
 			if b = bytes.Clone(b); len(b) > 21 && b[16] == 2 {
-				sumBatch(b)
+				wire.SealBatch(b)
 			}
 			got, err := d.decode(b)
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -67,16 +68,26 @@ func TestGuessingHoldsUpNobodyElse(t *testing.T) {
 	all.Wait()
 }
 
+// processorTime returns how long this process has computed. Other processes don't change that.
+func processorTime(t *testing.T) time.Duration {
+	t.Helper()
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 // Many clients of one user log in together after a restart. They need bcrypt only
 // once.
 func TestManyClientsOfOneUser(t *testing.T) {
 	u := usersOf(t, "alice:"+withCost(t, 7))
-	began := time.Now()
+	began := processorTime(t)
 	if err := try(u, "host", "alice", "wrong"); err == nil {
 		t.Error("a guess got in")
 	}
-	one := time.Since(began)
-	began = time.Now()
+	one := processorTime(t) - began
+	began = processorTime(t)
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
@@ -86,7 +97,7 @@ func TestManyClientsOfOneUser(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if took := time.Since(began); took > 20*one {
+	if took := processorTime(t) - began; took > 20*one {
 		t.Errorf("100 clients took %v, one %v", took, one)
 	}
 }
@@ -101,11 +112,11 @@ func TestRefusalsTakeAsLong(t *testing.T) {
 	least := make(map[string]time.Duration)
 	for range 10 {
 		for _, user := range []string{"slow", "fast", "known", "plain", "nobody"} {
-			began := time.Now()
+			began := processorTime(t)
 			if try(u, "host", user, "wrong") == nil {
 				t.Errorf("%s got in", user)
 			}
-			if took := time.Since(began); least[user] == 0 || took < least[user] {
+			if took := processorTime(t) - began; least[user] == 0 || took < least[user] {
 				least[user] = took
 			}
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Without Oncegate, lost acknowledgements cause duplicates. With Oncegate there are none, because
@@ -70,7 +72,7 @@ func TestDemoForgetsOldRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer stop()
 	wrote := make(chan error, 1)
 	go func() { wrote <- d.KeepWriting(ctx) }()
@@ -80,11 +82,8 @@ func TestDemoForgetsOldRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for heap() > before+20_000_000 {
-		if ctx.Err() != nil {
-			t.Fatalf("of 90 MB, %d MB are still in memory", (heap()-before)/1_000_000)
-		}
-		time.Sleep(100 * time.Millisecond)
+	if !wait.For(wait.Limit, func() bool { return heap() <= before+20_000_000 }) {
+		t.Fatalf("of 90 MB, %d MB are still in memory", (heap()-before)/1_000_000)
 	}
 	stop()
 	if err := <-wrote; err != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // While Watch holds a request at Asked, it hasn't reached the broker. While Watch
@@ -42,7 +44,7 @@ func TestMoments(t *testing.T) {
 			if at := <-held; at.ClientID != "a client" {
 				t.Errorf("the client is %q", at.ClientID)
 			}
-			if got := client.outcome(); got != c.sees {
+			if got := client.outcome(c.sees); got != c.sees {
 				t.Errorf("the client sees %q while the request is held, not %q", got, c.sees)
 			}
 			if b.mu.Lock(); len(b.got) != c.reached {
@@ -54,7 +56,7 @@ func TestMoments(t *testing.T) {
 				t.Errorf("%d requests reached the broker after all", got)
 			}
 			if c.sees == "silence" {
-				if got := client.outcome(); got != "answer 1" {
+				if got := client.outcome("answer 1"); got != "answer 1" {
 					t.Errorf("the client sees %q after all", got)
 				}
 			}
@@ -81,12 +83,12 @@ func TestBreaks(t *testing.T) {
 			strike <- func() { p.Break(how) }
 			client := dial(t, p)
 			client.send(produce(9, -1))
-			if got := client.outcome(); got != want {
+			if got := client.outcome(want); got != want {
 				t.Errorf("the client sees %q, not %q", got, want)
 			}
 			if how == HalfOpen {
 				client.send(produce(9, -1))
-				time.Sleep(50 * time.Millisecond)
+				client.outcome("silence")
 				if got := b.await(1); got != 1 {
 					t.Errorf("%d requests passed", got)
 				}
@@ -106,18 +108,18 @@ func TestPace(t *testing.T) {
 	client := dial(t, p)
 	p.Pause()
 	client.send(produce(9, -1))
-	if got := client.outcome(); got != "silence" {
+	if got := client.outcome("silence"); got != "silence" {
 		t.Errorf("%q came through a pause", got)
 	}
 	p.Resume()
-	if got := client.outcome(); got != "answer 1" {
+	if got := client.outcome("answer 1"); got != "answer 1" {
 		t.Errorf("%q after a pause", got)
 	}
 	const lag = 40 * time.Millisecond
 	p.SetLag(lag)
 	began := time.Now()
 	client.send(produce(9, -1))
-	if got := client.outcome(); got != "answer 2" {
+	if got := client.outcome("answer 2"); got != "answer 2" {
 		t.Errorf("%q with a lag", got)
 	}
 	if took := time.Since(began); took < 2*lag {
@@ -125,11 +127,11 @@ func TestPace(t *testing.T) {
 	}
 	p.SetLag(time.Minute)
 	client.send(produce(9, -1))
-	if got := client.outcome(); got != "silence" {
+	if got := client.outcome("silence"); got != "silence" {
 		t.Errorf("%q through a long lag", got)
 	}
 	p.SetLag(0)
-	if got := client.outcome(); got != "answer 3" {
+	if got := client.outcome("answer 3"); got != "answer 3" {
 		t.Errorf("%q after a long lag", got)
 	}
 }
@@ -157,11 +159,7 @@ func TestReceivedAfterTheClientHasGone(t *testing.T) {
 	client.conn.Close()
 	time.Sleep(50 * time.Millisecond)
 	close(behind)
-	for until := time.Now().Add(5 * time.Second); received.Load() < 3; time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatalf("%d of 3 answers were counted", received.Load())
-		}
-	}
+	wait.Until(t, "all three answers are counted", func() bool { return received.Load() == 3 })
 }
 
 // The target is slow to read, so the end of the stream waits behind a large request. If the proxy

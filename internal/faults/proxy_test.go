@@ -9,12 +9,15 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,6 +30,8 @@ type broker struct {
 
 	mu  sync.Mutex
 	got []uint32 // correlation ids
+
+	late atomic.Bool // it gives no answer, and waits until the other side has closed
 }
 
 func startBroker(t *testing.T) *broker {
@@ -64,22 +69,24 @@ func (b *broker) serve(conn net.Conn) {
 		b.got = append(b.got, binary.BigEndian.Uint32(frame[8:]))
 		b.mu.Unlock()
 		if parseRequest(frame).answered {
-			time.Sleep(40 * time.Millisecond) // CutAfter must be able to close the connection before
+			if b.late.Load() {
+				io.Copy(io.Discard, in)
+				return
+			}
 			conn.Write(append([]byte{0, 0, 0, 4}, frame[8:12]...))
 		}
 	}
 }
 
 // await waits until n requests have come, and returns how many have.
-func (b *broker) await(n int) int {
-	for deadline := time.Now().Add(time.Second); ; time.Sleep(time.Millisecond) {
+func (b *broker) await(n int) (got int) {
+	wait.For(wait.Limit, func() bool {
 		b.mu.Lock()
-		got := len(b.got)
-		b.mu.Unlock()
-		if got >= n || time.Now().After(deadline) {
-			return got
-		}
-	}
+		defer b.mu.Unlock()
+		got = len(b.got)
+		return got >= n
+	})
+	return got
 }
 
 // client sends requests with rising correlation ids.
@@ -108,10 +115,14 @@ func (c *client) send(r kmsg.Request) {
 	}
 }
 
-// outcome returns what comes back within a short time: an answer's correlation id,
-// or how the connection ended.
-func (c *client) outcome() string {
-	c.conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+// outcome returns what comes back: an answer's correlation id, or how the connection ended. It
+// waits for only a short time if the test wants silence.
+func (c *client) outcome(want string) string {
+	limit := wait.Limit
+	if want == "silence" {
+		limit = 200 * time.Millisecond
+	}
+	c.conn.SetReadDeadline(time.Now().Add(limit))
 	answer := make([]byte, 8)
 	_, err := io.ReadFull(c.conn, answer)
 	switch {
@@ -159,7 +170,9 @@ func TestKinds(t *testing.T) {
 				const delay = 30 * time.Millisecond
 				plan := &Plan{Delay: delay}
 				plan.Next(c.kind)
+				t.Parallel()
 				b := startBroker(t)
+				b.late.Store(c.kind == CutAfter)
 				p, err := Listen("127.0.0.1:0", b.listener.Addr().String(), plan)
 				if err != nil {
 					t.Fatal(err)
@@ -168,7 +181,7 @@ func TestKinds(t *testing.T) {
 				client := dial(t, p)
 				began := time.Now()
 				client.send(produce(version, -1))
-				if got := client.outcome(); got != c.sees {
+				if got := client.outcome(c.sees); got != c.sees {
 					t.Errorf("the client sees %q, not %q", got, c.sees)
 				}
 				if took := time.Since(began); c.kind == DelayAck && took < delay {
@@ -187,6 +200,7 @@ func TestKinds(t *testing.T) {
 				if c.kind == None {
 					want = 0
 				}
+				wait.For(wait.Limit, func() bool { return plan.Count() >= want })
 				if plan.Count() != want || plan.Count(c.kind) != 1 && c.kind != None {
 					t.Errorf("counted %q", plan.Counts())
 				}
@@ -230,12 +244,12 @@ func TestOtherRequestsPass(t *testing.T) {
 	client.send(produce(9, 0))
 	client.send(kmsg.NewPtrMetadataRequest())
 	for _, want := range []string{"answer 1", "answer 3"} {
-		if got := client.outcome(); got != want {
+		if got := client.outcome(want); got != want {
 			t.Errorf("%q, not %q", got, want)
 		}
 	}
 	client.send(produce(9, 1))
-	if got := client.outcome(); got != "closed" {
+	if got := client.outcome("closed"); got != "closed" {
 		t.Errorf("%q, though its acknowledgement was to be lost", got)
 	}
 }
@@ -251,11 +265,11 @@ func TestCutAll(t *testing.T) {
 	for range 2 {
 		client := dial(t, p)
 		client.send(kmsg.NewPtrMetadataRequest())
-		if got := client.outcome(); got != "answer 1" {
+		if got := client.outcome("answer 1"); got != "answer 1" {
 			t.Fatal(got)
 		}
 		p.CutAll()
-		if got := client.outcome(); got != "closed" && got != "reset" {
+		if got := client.outcome("closed"); got != "closed" && got != "reset" {
 			t.Errorf("%q after CutAll", got)
 		}
 	}

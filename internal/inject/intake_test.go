@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 const goodPod = `{"metadata":{"annotations":{"oncegate.io/inject":"true","oncegate.io/upstream-brokers":"k:1"}},"spec":{"containers":[{"name":"app"}]}}`
@@ -102,7 +104,7 @@ func serving(t *testing.T) (address string, roots *x509.CertPool) {
 	i := &injector{sidecar: sidecarOf(t, small), log: zap.NewNop(), keeper: fromFolder(folder, zap.NewNop())}
 	address, stop := start(t, i)
 	t.Cleanup(func() { stop() })
-	until(t, func() bool { return i.keeper.serving.Load() != nil })
+	wait.Until(t, "it has a certificate", func() bool { return i.keeper.serving.Load() != nil })
 	roots = x509.NewCertPool()
 	roots.AppendCertsFromPEM(p.certificate)
 	return address, roots

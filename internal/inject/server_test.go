@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // apiServer is the part of an API server that an injector talks to.
@@ -133,7 +135,7 @@ const reviewOfPod = `{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview
 
 // post sends a review as the API server does, over a new connection.
 func post(address, path, body string, roots *x509.CertPool) (*response, int, error) {
-	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "injector.there.svc"}}}
+	client := &http.Client{Timeout: wait.Limit, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "injector.there.svc"}}}
 	r, err := client.Post("https://"+address+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		return nil, 0, err
@@ -150,6 +152,7 @@ func post(address, path, body string, roots *x509.CertPool) (*response, int, err
 // Two replicas have certificates that are valid for a few seconds only. They still
 // answer every review.
 func TestCertificatesChangeUnderLoad(t *testing.T) {
+	t.Parallel()
 	a := &apiServer{}
 	var addresses [2]string
 	var stops [2]func() error
@@ -161,12 +164,12 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 		defer stops[n]()
 	}
 	for n := range addresses {
-		until(t, func() bool { return served[n].serving.Load() != nil })
+		wait.Until(t, "the replica has a certificate", func() bool { return served[n].serving.Load() != nil })
 	}
 	body := fmt.Sprintf(reviewOfPod, `{"metadata":{"annotations":{"oncegate.io/inject":"true","oncegate.io/upstream-brokers":"k:1"}},"spec":{"containers":[{"name":"app"}]}}`)
 	seen := make(map[string]bool)
-	reviews := 0
-	for end := time.Now().Add(6 * time.Second); time.Now().Before(end); {
+	reviews, begun := 0, time.Now()
+	wait.Until(t, "three certificates were used", func() bool {
 		for n := range addresses {
 			roots := a.trusted()
 			r, code, err := post(addresses[n], "/pods", body, roots)
@@ -176,28 +179,14 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 			reviews++
 			seen[string(served[n].serving.Load().Certificate[0])] = true
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	if len(seen) < 3 {
-		t.Errorf("only %d certificates in six seconds: the test has shown nothing", len(seen))
-	}
+		return len(seen) >= 3 && time.Since(begun) > 6*time.Second // two lifetimes
+	})
 	for n := range stops {
 		if err := stops[n](); err != nil {
 			t.Errorf("replica %d: %v", n, err)
 		}
 	}
 	t.Logf("%d reviews over %d certificates", reviews, len(seen))
-}
-
-func until(t *testing.T, ok func() bool) {
-	t.Helper()
-	for range 500 {
-		if ok() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatal("the condition was not met within 5 s")
 }
 
 func TestAnotherReplicaIsFaster(t *testing.T) {
@@ -256,7 +245,7 @@ func TestServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, func() bool { return i.keeper.serving.Load() != nil })
+	wait.Until(t, "it has a certificate", func() bool { return i.keeper.serving.Load() != nil })
 
 	for name, c := range map[string]struct {
 		path, object string

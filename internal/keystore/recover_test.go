@@ -1,7 +1,6 @@
 package keystore
 
 import (
-	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // acknowledge records that a broker has stored a batch whose keys are claimed.
@@ -24,36 +24,13 @@ func (s *opened) acknowledge(b *Batch) {
 
 // nameFor returns an address whose new connections lead to the server that is the master then.
 func nameFor(t *testing.T, master *atomic.Pointer[redis.Server]) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	pass := func(to, from net.Conn) {
-		io.Copy(to, from)
-		to.Close()
-	}
-	go func() {
-		for {
-			near, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", master.Load().Addr)
-			if err != nil {
-				near.Close()
-				continue
-			}
-			go pass(near, far)
-			go pass(far, near)
-		}
-	}()
-	return l.Addr().String()
+	return relay.Listen(t, "127.0.0.1:0", func() string { return master.Load().Addr }, relay.Join)
 }
 
 // The master becomes a replica and keeps its connections. Its name leads to the new master.
 // Oncegate must connect again, also if the old master accepts its news, since they change nothing.
 func TestMasterBecomesReplica(t *testing.T) {
+	t.Parallel()
 	old, next := redis.Start(t), redis.Start(t, "--repl-diskless-sync-delay", "0")
 	order := func(to *redis.Server, command ...any) {
 		c := client.NewClient(&client.Options{Addr: to.Addr})
@@ -80,8 +57,9 @@ func TestMasterBecomesReplica(t *testing.T) {
 // Many batches are acknowledged at once. The store can't take all the news within the time for one
 // answer. It must get them in parts, or it would count as down for ever.
 func TestMuchNews(t *testing.T) {
+	t.Parallel()
 	var slow atomic.Bool
-	relay, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {
+	way, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {
 		if slow.Load() {
 			time.Sleep(time.Duration(len(p.Bytes)) * time.Microsecond)
 		}
@@ -89,8 +67,8 @@ func TestMuchNews(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { relay.Close() })
-	s := open(t, nil, relay.Addr().String())
+	t.Cleanup(func() { way.Close() })
+	s := open(t, nil, way.Addr().String())
 	var all []*Batch
 	for producer := range 50 {
 		letters := make([]rune, 1000)

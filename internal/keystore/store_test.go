@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -21,10 +22,15 @@ import (
 	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/relay"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
-func TestMain(m *testing.M) { os.Exit(kafka.Main(m)) }
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "8") // the tests mostly wait; the command line can change it
+	os.Exit(kafka.Main(m))
+}
 
 // opened is a Store and its log.
 type opened struct {
@@ -62,15 +68,11 @@ func batch(producer int64, letters string) *Batch {
 func (s *opened) insist(t *testing.T, producer int64, letters string) *Batch {
 	t.Helper()
 	b := batch(producer, letters)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		err := s.Claim(t.Context(), []*Batch{b})
-		if err == nil {
-			return b
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%v\n%v", err, s.logs.All())
-		}
+	var err error
+	if !wait.For(wait.Limit, func() bool { err = s.Claim(t.Context(), []*Batch{b}); return err == nil }) {
+		t.Fatalf("%v\n%v", err, s.logs.All())
 	}
+	return b
 }
 
 // claim claims letters for a producer's slot. It returns what the store held for each: "mine",
@@ -111,15 +113,7 @@ func expect(t *testing.T, what string, got []string, want ...string) {
 	}
 }
 
-// await waits until a condition holds.
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not after 20 s", what)
-		}
-	}
-}
+var await = wait.Until
 
 func (s *opened) logged(part string) bool {
 	return slices.ContainsFunc(s.logs.All(), func(e observer.LoggedEntry) bool {
@@ -130,6 +124,7 @@ func (s *opened) logged(part string) bool {
 // Two Oncegates claim the same keys. The first one gets them, and the second one learns in which
 // slot they are pending, and later where they are stored.
 func TestClaims(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	a, b := open(t, nil, server.Addr), open(t, nil, server.Addr)
 	expect(t, "first", a.claim(t, 1, "xy"), "mine", "mine")
@@ -171,8 +166,8 @@ func TestFreeAgain(t *testing.T) {
 // However many batches and keys there are, one round trip is enough, and it brings the news along.
 func TestOneRoundTrip(t *testing.T) {
 	server := redis.Start(t)
-	relay, turns, _ := count(t, server.Addr)
-	s := open(t, nil, relay)
+	addr, turns, _ := count(t, server.Addr)
+	s := open(t, nil, addr)
 	s.store(t, 1, "abc", 0)
 	await(t, "the first look", func() bool { return s.since.Load() > 0 })
 	s.stop() // so that nothing else is sent
@@ -197,8 +192,8 @@ func TestOneRoundTrip(t *testing.T) {
 // The connection breaks before the store's answer. The client library must not send the claim
 // again: in between, another Oncegate may have set some of the keys free.
 func TestClaimIsSentOnce(t *testing.T) {
-	relay, turns, lose := count(t, redis.Start(t).Addr)
-	s := open(t, nil, relay)
+	addr, turns, lose := count(t, redis.Start(t).Addr)
+	s := open(t, nil, addr)
 	await(t, "the first look", func() bool { return s.since.Load() > 0 })
 	s.stop()
 	<-s.ended
@@ -216,53 +211,39 @@ func TestClaimIsSentOnce(t *testing.T) {
 // has answered. If lose is set, the next answer is lost, and the connection breaks.
 func count(t *testing.T, to string) (addr string, turns *atomic.Int32, lose *atomic.Bool) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
 	turns, lose = new(atomic.Int32), new(atomic.Bool)
-	go func() {
-		for {
-			near, err := l.Accept()
-			if err != nil {
-				return
+	addr = relay.Before(t, to, func(client, server net.Conn) {
+		var answered atomic.Bool
+		answered.Store(true)
+		spoken := func() bool {
+			if answered.Swap(false) {
+				turns.Add(1)
 			}
-			far, err := net.Dial("tcp", to)
-			if err != nil {
-				near.Close()
-				continue
-			}
-			var answered atomic.Bool
-			answered.Store(true)
-			relay := func(to, from net.Conn, passes func() bool) {
-				defer to.Close()
-				buf := make([]byte, 64<<10)
-				for {
-					n, err := from.Read(buf)
-					if err != nil || !passes() {
-						return
-					}
-					if _, err := to.Write(buf[:n]); err != nil {
-						return
-					}
-				}
-			}
-			go relay(near, far, func() bool { answered.Store(true); return !lose.Swap(false) })
-			go relay(far, near, func() bool {
-				if answered.Swap(false) {
-					turns.Add(1)
-				}
-				return true
-			})
+			return true
 		}
-	}()
-	return l.Addr().String(), turns, lose
+		relay.Join(watched{client, spoken}, watched{server, func() bool { answered.Store(true); return !lose.Swap(false) }})
+	})
+	return addr, turns, lose
+}
+
+// watched is a connection that calls passes after each read. It breaks if that reports false.
+type watched struct {
+	net.Conn
+	passes func() bool
+}
+
+func (c watched) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err == nil && !c.passes() {
+		return 0, net.ErrClosed
+	}
+	return n, err
 }
 
 // The store is killed, and frozen. Nobody waits for it longer than once. When it is back, it has
 // all keys.
 func TestStoreIsDown(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	s := open(t, nil, server.Addr)
 	s.store(t, 1, "a", 5)
@@ -304,6 +285,7 @@ func TestStoreIsDown(t *testing.T) {
 // The store is restarted without its data. Oncegate soon gives it back the keys that it knows to
 // be stored, though no client writes. It says for how long keys are known.
 func TestStoreIsEmptied(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	s := open(t, nil, server.Addr)
 	s.store(t, 1, "abc", 5)
@@ -323,6 +305,7 @@ func TestStoreIsEmptied(t *testing.T) {
 
 // A master dies, and a Sentinel replaces it by its replica.
 func TestFailover(t *testing.T) {
+	t.Parallel()
 	const secret = "secret"
 	withPassword := func(c *Config) { c.Password = func() (string, error) { return secret, nil } }
 	master := redis.Start(t, "--requirepass", secret, "--masterauth", secret)
@@ -348,6 +331,7 @@ func TestFailover(t *testing.T) {
 
 // A key is kept for the window, a pending one for a day longer. A duplicate does not extend that.
 func TestKeysExpire(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	s, name := open(t, nil, server.Addr), nameOf(keys.Key{'a', 1})
 	hours := func(name string) time.Duration {
@@ -372,6 +356,7 @@ func TestKeysExpire(t *testing.T) {
 
 // If the news of a large batch were sent at once, they might never be sent in time.
 func TestNewsOfALargeBatch(t *testing.T) {
+	t.Parallel()
 	b := batch(1, "")
 	for i := range uint64(2*most + 1) {
 		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Mark: i}), append(b.Held, keys.Held{Slot: b.Slot})
@@ -390,6 +375,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 
 // A cluster refuses a command with keys of several hash slots, even if it has only one node.
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	// By default, the port of the cluster's bus lies among those that outgoing connections get.
 	bus, err := kafka.FreePorts(1)
 	if err != nil {
@@ -409,6 +395,7 @@ func TestCluster(t *testing.T) {
 
 // A store that may drop keys is refused, and so is one that is full.
 func TestStoreWithoutRoom(t *testing.T) {
+	t.Parallel()
 	for setting, want := range map[string]string{"allkeys-lru": "set noeviction", "noeviction": "OOM"} {
 		server := redis.Start(t, "--maxmemory", "1", "--maxmemory-policy", setting)
 		s := open(t, nil, server.Addr)
@@ -421,6 +408,7 @@ func TestStoreWithoutRoom(t *testing.T) {
 
 // Oncegate logs in with its user, its password and its certificate, and checks the server's.
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	ca := secured.NewAuthority(t)
 	cert, key := ca.Issue(t, "redis", time.Now().Add(time.Hour), "127.0.0.1")
 	port, err := kafka.FreePorts(1)
@@ -482,6 +470,7 @@ func BenchmarkClaim(b *testing.B) {
 // A server restarts without its newest keys, and needs a while to load the others. It refuses
 // commands meanwhile, so it must get the keys back after that.
 func TestRestartThatLoadsSlowly(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t, "--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024")
 	a := open(t, nil, server.Addr)
 	must := func(args ...any) {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestOldestIsDropped(t *testing.T) {
@@ -43,7 +45,7 @@ func TestIdleConnections(t *testing.T) {
 			start(s)
 			defer s.Close()
 			client := s.Client()
-			client.Timeout = 5 * time.Second
+			client.Timeout = wait.Limit
 			ask := func() {
 				t.Helper()
 				r, err := client.Get(s.URL)
@@ -63,7 +65,7 @@ func TestIdleConnections(t *testing.T) {
 				ask() // over one connection, which is used again and so stays
 			}
 			open := 0
-			for deadline := time.Now().Add(5 * time.Second); ; { // closing takes a moment
+			wait.For(wait.Limit, func() bool { // closing takes a moment
 				open = 0
 				ask() // the server may have accepted some of the others after the last request
 				for _, c := range idle {
@@ -72,10 +74,8 @@ func TestIdleConnections(t *testing.T) {
 						open++
 					}
 				}
-				if open <= 2 || time.Now().After(deadline) {
-					break
-				}
-			}
+				return open <= 2
+			})
 			if open != 2 {
 				t.Errorf("%d of 10 idle connections are open, want 2", open)
 			}

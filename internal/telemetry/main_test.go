@@ -3,7 +3,6 @@ package telemetry
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -16,7 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -40,12 +41,12 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
-	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: time.Second, RefreshInterval: 50 * time.Millisecond, Log: zap.NewNop()}
+	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: 50 * time.Millisecond, Log: zap.NewNop()}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
 	cfg := proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers,
-		Listen: "127.0.0.1:0", BrokerBase: freePort(t), BrokerCount: 1,
+		Listen: "127.0.0.1:0", BrokerBase: kafka.Ports(t, 1), BrokerCount: 1,
 		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: time.Second, GiveUp: 2 * time.Second,
 		Idle: time.Minute, CacheBytes: 1 << 20, RaiseAcks: true, Stamp: true, InDoubtTTL: time.Minute, ClientIDs: 10, Log: zap.NewNop(),
 	}
@@ -63,7 +64,7 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 	var running sync.WaitGroup
 	running.Go(func() { cluster.Run(ctx) })
 	t.Cleanup(func() {
-		within, done := context.WithTimeout(context.Background(), 5*time.Second)
+		within, done := context.WithTimeout(context.Background(), wait.Limit)
 		defer done()
 		if err := p.Shutdown(within); err != nil {
 			t.Error(err)
@@ -72,16 +73,6 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 		running.Wait()
 	})
 	return r
-}
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 // get sends a request to the admin server, as another pod could.
@@ -110,18 +101,12 @@ func (r *rig) value(series string) float64 {
 
 func (r *rig) eventually(what string, is func() bool) {
 	r.t.Helper()
-	for range 500 {
-		if is() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	r.t.Fatalf("it never came true that %s", what)
+	wait.Until(r.t, what, is)
 }
 
 func (r *rig) dial(clientID string) *raw.Conn {
 	r.t.Helper()
-	c, err := raw.Dial(r.proxy.Addr().String(), 10*time.Second)
+	c, err := raw.Dial(r.proxy.Addr().String(), wait.Limit)
 	if err != nil {
 		r.t.Fatal(err)
 	}

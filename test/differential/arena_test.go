@@ -12,6 +12,8 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The partitions of the arena's topic. One broker leads them all.
@@ -47,7 +49,6 @@ func newArena(t *testing.T) *arena {
 		hops: newHops(), leader: 1,
 	}
 	t.Cleanup(func() {
-		a.hops.close()
 		for _, c := range a.conns {
 			if c != nil {
 				c.Close()
@@ -55,9 +56,7 @@ func newArena(t *testing.T) *arena {
 		}
 	})
 	for _, b := range a.Brokers()[:2] {
-		if err := a.hops.listen(fmt.Sprintf("%s:%d", kafka.FaultyHost, b.Port(kafka.Faulty)), fmt.Sprintf("127.0.0.1:%d", b.Port(kafka.Faulty))); err != nil {
-			t.Fatal(err)
-		}
+		relay.Listen(t, a.FaultyBootstrap()[b.ID-1], func() string { return b.Addr(kafka.Faulty) }, relay.EachRequest(a.hops.serve))
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -189,14 +188,11 @@ func await(t *testing.T, b *kafka.Broker, req kmsg.Request, want int16, code fun
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for {
+	wait.Until(t, fmt.Sprintf("%v answers with error code %d", b, want), func() bool {
 		r, err := c.Ask(req)
 		if err != nil {
 			t.Fatalf("%v never answered with error code %d: %v", b, want, err)
 		}
-		if code(r) == want {
-			return
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return code(r) == want
+	})
 }

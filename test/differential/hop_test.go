@@ -1,17 +1,14 @@
 package differential
 
 import (
-	"bufio"
-	"encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/relay"
 )
 
 // refusal is an error that the hops return for one batch. It is for errors that Kafka can't
@@ -45,56 +42,20 @@ type slot struct {
 // hops are proxies in front of the brokers, for both sides. Like a broker, they handle the
 // requests of a connection one after the other.
 type hops struct {
-	listeners []net.Listener
-	work      sync.WaitGroup
-
 	mu      sync.Mutex
-	conns   map[net.Conn]bool
 	refused map[slot]refusal
 	held    map[slot]*hold
 	struck  map[int32]int // answers that were refusals, by partition
 }
 
 func newHops() *hops {
-	return &hops{conns: make(map[net.Conn]bool), refused: make(map[slot]refusal), held: make(map[slot]*hold), struck: make(map[int32]int)}
+	return &hops{refused: make(map[slot]refusal), held: make(map[slot]*hold), struck: make(map[int32]int)}
 }
 
 // hold holds back the answer to a batch.
 type hold struct {
 	reached chan struct{} // closed when the answer has come
 	release chan struct{} // closed to pass it on
-}
-
-// listen starts a proxy in front of a broker.
-func (h *hops) listen(addr, broker string) error {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return err
-	}
-	h.listeners = append(h.listeners, l)
-	h.work.Go(func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			h.work.Go(func() { h.serve(client, broker) })
-		}
-	})
-	return nil
-}
-
-func (h *hops) close() {
-	for _, l := range h.listeners {
-		l.Close()
-	}
-	h.forget()
-	h.mu.Lock()
-	for c := range h.conns {
-		c.Close()
-	}
-	h.mu.Unlock()
-	h.work.Wait()
 }
 
 // refuse makes the hops answer a batch with r.
@@ -139,78 +100,39 @@ func (h *hops) fate(s slot) (refusal, *hold) {
 	return r, back
 }
 
-func (h *hops) serve(client net.Conn, broker string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", broker)
-	if err != nil {
-		return
+func (h *hops) serve(x *relay.Exchange) {
+	var r refusal
+	var held *hold
+	var produce wire.Produce
+	if produce.Peek(x.Request) == nil && len(produce.Partitions) == 1 {
+		p := &produce.Partitions[0]
+		r, held = h.fate(slot{p.Index, p.Batch.ProducerID, p.Batch.BaseSequence})
 	}
-	defer server.Close()
-	h.mu.Lock()
-	h.conns[client], h.conns[server] = true, true
-	h.mu.Unlock()
-	defer func() {
+	var answer []byte
+	refused := r.code != 0
+	if !refused || r.stored() {
+		if answer = x.Forward(); answer == nil {
+			return
+		}
+		refused = refused && appended(produce.Header.Version, answer)
+	}
+	if refused {
 		h.mu.Lock()
-		delete(h.conns, client)
-		delete(h.conns, server)
+		h.struck[produce.Partitions[0].Index]++
 		h.mu.Unlock()
-	}()
-	in, back := bufio.NewReader(client), bufio.NewReader(server)
-	for {
-		request, err := readFrame(in)
-		if err != nil {
-			return
-		}
-		var r refusal
-		var held *hold
-		var produce wire.Produce
-		if produce.Peek(request[4:]) == nil && len(produce.Partitions) == 1 {
-			p := &produce.Partitions[0]
-			r, held = h.fate(slot{p.Index, p.Batch.ProducerID, p.Batch.BaseSequence})
-		}
-		var answer []byte
-		refused := r.code != 0
-		if !refused || r.stored() {
-			if _, err := server.Write(request); err != nil {
-				return
-			}
-			if answer, err = readFrame(back); err != nil {
-				return
-			}
-			refused = refused && appended(produce.Header.Version, answer)
-		}
-		if refused {
-			h.mu.Lock()
-			h.struck[produce.Partitions[0].Index]++
-			h.mu.Unlock()
-			answer = produce.AppendResponse(make([]byte, 4), func(int) wire.PartitionAnswer {
-				return wire.PartitionAnswer{ErrorCode: r.code, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
-			})
-			binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
-		}
-		if held != nil {
-			close(held.reached)
-			<-held.release
-		}
-		if _, err := client.Write(answer); err != nil {
-			return
-		}
+		answer = produce.AppendResponse(nil, func(int) wire.PartitionAnswer {
+			return wire.PartitionAnswer{ErrorCode: r.code, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+		})
 	}
+	if held != nil {
+		close(held.reached)
+		<-held.release
+	}
+	x.Answer(answer)
 }
 
 // appended reports whether the answer to a Produce request is a success.
 func appended(version int16, frame []byte) bool {
-	r, err := wire.DecodeResponse(int16(kmsg.Produce), version, frame[4:])
+	r, err := wire.DecodeResponse(int16(kmsg.Produce), version, frame)
 	return err == nil && raw.AnswerOf(r).Code == 0
-}
-
-// readFrame returns the next frame with its length before it.
-func readFrame(in *bufio.Reader) ([]byte, error) {
-	head, err := in.Peek(4)
-	if err != nil {
-		return nil, err
-	}
-	frame := make([]byte, 4+binary.BigEndian.Uint32(head))
-	_, err = io.ReadFull(in, frame)
-	return frame, err
 }

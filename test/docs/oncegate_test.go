@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // oncegate is a running Oncegate on free ports.
@@ -36,12 +37,13 @@ func serve(binary string, environ []string) (*oncegate, error) {
 	if o.Process, err = process.Start(cmd); err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(20 * time.Second); o.Running() && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	ready := func() bool {
 		check := exec.Command(binary, "check")
 		check.Env = environ
-		if check.Run() == nil {
-			return o, nil
-		}
+		return check.Run() == nil
+	}
+	if wait.For(wait.Limit, func() bool { return !o.Running() || ready() }) && o.Running() {
+		return o, nil
 	}
 	o.Kill()
 	return nil, fmt.Errorf("oncegate does not become ready:\n%s", log.String())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func init() { libraries["franz-go transactions"] = produceFranzTransactions }
@@ -118,16 +120,10 @@ func useTransactionsV1(t *testing.T, c *kafka.Cluster) {
 	if err != nil || r.ErrorCode != 0 {
 		t.Fatalf("transaction.version can't be set: error %d, %v", r.ErrorCode, err)
 	}
-	for ctx.Err() == nil {
+	wait.Until(t, "transaction.version is 1", func() bool {
 		v, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client)
-		if err == nil {
-			for _, f := range v.FinalizedFeatures {
-				if f.Name == "transaction.version" && f.MaxVersionLevel == 1 {
-					return
-				}
-			}
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatal("transaction.version did not change to 1")
+		return err == nil && slices.ContainsFunc(v.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
+			return f.Name == "transaction.version" && f.MaxVersionLevel == 1
+		})
+	})
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 const (
@@ -80,9 +80,7 @@ func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, bootstrap 
 				t.Error(err)
 			}
 			if kill {
-				for until := time.Now().Add(10 * time.Second); endOffset(t, c, topic) == end && !answered.Load() && time.Now().Before(until); {
-					time.Sleep(10 * time.Millisecond)
-				}
+				wait.For(wait.Limit, func() bool { return endOffset(t, c, topic) != end || answered.Load() })
 				cancel()
 			}
 			if err := p.Close(); err != nil && !kill {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // These rules need a real broker. In each test, a producer decides byte by byte what it
@@ -90,14 +91,10 @@ func metadata(t *testing.T, c *raw.Conn, topic string) {
 	rt := kmsg.NewMetadataRequestTopic()
 	rt.Topic = &topic
 	req.Topics = append(req.Topics, rt)
-	for range 100 {
+	wait.Until(t, "there is metadata of "+topic, func() bool {
 		r := ask(t, c, req).(*kmsg.MetadataResponse)
-		if len(r.Topics) == 1 && r.Topics[0].ErrorCode == 0 {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatalf("no metadata of %s", topic)
+		return len(r.Topics) == 1 && r.Topics[0].ErrorCode == 0
+	})
 }
 
 // If a topic is deleted and created again with the same name, it doesn't inherit the old
@@ -117,12 +114,10 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	if _, err := c.Admin().DeleteTopic(ctx, topic); err != nil {
 		t.Fatal(err)
 	}
-	for {
-		if m, err := c.Admin().Metadata(ctx, topic); err == nil && m.Topics[topic].Err != nil {
-			break
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(t, "the topic is gone", func() bool {
+		m, err := c.Admin().Metadata(t.Context(), topic)
+		return err == nil && m.Topics[topic].Err != nil
+	})
 	c.CreateTopic(t, topic, 1, nil)
 	conn = o.at(t, c.Leader(t, topic, 0))
 	metadata(t, conn, topic)
@@ -153,30 +148,26 @@ func TestPartitionIsAdded(t *testing.T) {
 	b := one(topic, pid, 0, "b")
 	b.Partition = added
 	var got raw.Answer
-	for range 100 { // until the leader serves it
-		if got = produce(t, o.at(t, leaderOf(t, c, topic, added)), b); got.Code != 3 && got.Code != 6 {
-			break
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.Until(t, "its leader serves the partition", func() bool {
+		got = produce(t, o.at(t, leaderOf(t, c, topic, added)), b)
+		return got.Code != 3 && got.Code != 6
+	})
 	mustAnswer(t, "new partition", got, raw.Answer{Offset: 0})
 	mustAnswer(t, "its retry", produce(t, o.at(t, leaderOf(t, c, topic, added)), b), raw.Answer{Offset: 0})
 }
 
-func leaderOf(t *testing.T, c *kafka.Cluster, topic string, partition int32) int32 {
+func leaderOf(t *testing.T, c *kafka.Cluster, topic string, partition int32) (leader int32) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), exchange)
-	defer cancel()
-	for {
-		m, err := c.Admin().Metadata(ctx, topic)
+	wait.Until(t, "the partition has a leader", func() bool {
+		m, err := c.Admin().Metadata(t.Context(), topic)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p, ok := m.Topics[topic].Partitions[partition]; ok && p.Leader >= 0 {
-			return p.Leader
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		p, ok := m.Topics[topic].Partitions[partition]
+		leader = p.Leader
+		return ok && leader >= 0
+	})
+	return leader
 }
 
 // For their producer, deleted records still count as stored.
@@ -242,23 +233,16 @@ func TestLateRetryOfFinishedTransaction(t *testing.T) {
 			mustAnswer(t, "retry within the transaction", raw.AnswerOf(ask(t, leader, req)), raw.Answer{Offset: 0})
 			end := kmsg.NewPtrEndTxnRequest()
 			end.Version, end.TransactionalID, end.ProducerID, end.ProducerEpoch, end.Commit = 5, topic, pid, epoch, true
-			for range 100 {
-				r := ask(t, coordinator, end).(*kmsg.EndTxnResponse)
-				if r.ErrorCode == 0 {
-					break
+			wait.Until(t, "the transaction ends", func() bool {
+				code := ask(t, coordinator, end).(*kmsg.EndTxnResponse).ErrorCode
+				if code != 0 && code != 51 { // CONCURRENT_TRANSACTIONS
+					t.Fatalf("EndTxn: error %d", code)
 				}
-				if r.ErrorCode != 51 { // CONCURRENT_TRANSACTIONS
-					t.Fatalf("EndTxn: error %d", r.ErrorCode)
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
+				return code == 0
+			})
 			var got raw.Answer
-			for range 100 { // Kafka's leaders learn of it with the marker
-				if got = raw.AnswerOf(ask(t, leader, req)); got.Code != 0 {
-					break
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
+			// Kafka's leaders learn of it with the marker.
+			wait.For(exchange/2, func() bool { got = raw.AnswerOf(ask(t, leader, req)); return got.Code != 0 })
 			if got.Code != 47 {
 				t.Errorf("got %+v, want INVALID_PRODUCER_EPOCH", got)
 			}
@@ -270,30 +254,24 @@ func coordinatorOf(t *testing.T, c *raw.Conn, id string) int32 {
 	t.Helper()
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, 1, []string{id}
-	for range 200 {
-		r := ask(t, c, req).(*kmsg.FindCoordinatorResponse)
-		if r.Coordinators[0].ErrorCode == 0 {
-			return r.Coordinators[0].NodeID
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatal("no transaction coordinator")
-	return 0
+	var found kmsg.FindCoordinatorResponseCoordinator
+	wait.Until(t, "there is a transaction coordinator", func() bool {
+		found = ask(t, c, req).(*kmsg.FindCoordinatorResponse).Coordinators[0]
+		return found.ErrorCode == 0
+	})
+	return found.NodeID
 }
 
 func initTransactional(t *testing.T, c *raw.Conn, id string) (pid int64, epoch int16) {
 	t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &id, 60_000
-	for range 200 {
-		r := ask(t, c, req).(*kmsg.InitProducerIDResponse)
-		if r.ErrorCode == 0 {
-			return r.ProducerID, r.ProducerEpoch
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatal("no transactional producer id")
-	return 0, 0
+	var r *kmsg.InitProducerIDResponse
+	wait.Until(t, "there is a transactional producer id", func() bool {
+		r = ask(t, c, req).(*kmsg.InitProducerIDResponse)
+		return r.ErrorCode == 0
+	})
+	return r.ProducerID, r.ProducerEpoch
 }
 
 // transactional makes a Produce request part of a transaction; version 12 adds
@@ -329,11 +307,7 @@ func TestUncleanElection(t *testing.T) {
 
 	c.Broker(first).Kill()
 	c.Broker(second).Resume()
-	for deadline := time.Now().Add(exchange); leaderOf(t, c, topic, 0) != second; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("no unclean election")
-		}
-	}
+	wait.Until(t, "there is an unclean election", func() bool { return leaderOf(t, c, topic, 0) == second })
 	if end := endOffset(t, c, topic); end != 1 {
 		t.Fatalf("the log ends at %d: Kafka has lost nothing, so this proves nothing", end)
 	}
@@ -347,15 +321,10 @@ func TestUncleanElection(t *testing.T) {
 
 func awaitISR(t *testing.T, c *kafka.Cluster, topic string, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), exchange)
-	defer cancel()
-	for ctx.Err() == nil {
-		if m, err := c.Admin().Metadata(ctx, topic); err == nil && len(m.Topics[topic].Partitions[0].ISR) == n {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatalf("not %d replicas in sync", n)
+	wait.Until(t, fmt.Sprint(n, " replicas are in sync"), func() bool {
+		m, err := c.Admin().Metadata(t.Context(), topic)
+		return err == nil && len(m.Topics[topic].Partitions[0].ISR) == n
+	})
 }
 
 // After a restart Oncegate knows nothing. It answers the first batch as soon as it has learned

@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // BrokerPorts is the number of ports for the brokers' listeners. The brokers' ids start at 1.
@@ -90,16 +91,15 @@ func (g *Gate) launch(t testing.TB) {
 
 func (g *Gate) awaitReady(t testing.TB) {
 	t.Helper()
-	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if r, err := http.Get("http://" + g.Admin + "/readyz"); err == nil {
-			io.Copy(io.Discard, r.Body)
-			r.Body.Close()
-			if r.StatusCode == http.StatusOK {
-				return
-			}
+	wait.Until(t, "oncegate is ready", func() bool {
+		r, err := http.Get("http://" + g.Admin + "/readyz")
+		if err != nil {
+			return false
 		}
-	}
-	t.Fatal("oncegate is not ready after 15 s")
+		defer r.Body.Close()
+		io.Copy(io.Discard, r.Body)
+		return r.StatusCode == http.StatusOK
+	})
 }
 
 // end shuts the process down normally, and checks its log for races and panics.
@@ -191,7 +191,8 @@ func Build(flags ...string) (binary string, remove func(), err error) {
 	binary = filepath.Join(dir, "oncegate")
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
-	args := append([]string{"build", "-o", binary}, flags...)
+	// Without debug information, it is linked sooner.
+	args := append([]string{"build", "-ldflags=-w", "-o", binary}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, "github.com/oncegate/oncegate/cmd/oncegate")...).CombinedOutput(); err != nil {
 		return "", nil, fmt.Errorf("building oncegate: %w\n%s", err, out)
 	}

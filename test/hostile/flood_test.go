@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 var (
@@ -97,12 +98,10 @@ func wave(t *testing.T, g *gate.Gate, n int) {
 // settled waits until the connections of a wave are gone.
 func settled(t *testing.T, g *gate.Gate, before usage) (u usage) {
 	t.Helper()
-	for range 200 {
-		if u = usageOf(t, g); u.goroutines <= before.goroutines+2 && u.fds <= before.fds+2 {
-			return u
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.For(wait.Limit, func() bool {
+		u = usageOf(t, g)
+		return u.goroutines <= before.goroutines+2 && u.fds <= before.fds+2
+	})
 	return u
 }
 
@@ -156,10 +155,10 @@ func TestTooManyConnections(t *testing.T) {
 	for range 20 {
 		open = append(open, dial(t, g))
 	}
-	waitFor(t, "all are counted", func() bool { return g.Metric(t, "oncegate_connections") == 20 })
+	wait.Until(t, "all are counted", func() bool { return g.Metric(t, "oncegate_connections") == 20 })
 	mustEnd(t, dial(t, g), 5*time.Second)
 	open[0].Close()
-	waitFor(t, "one has left", func() bool { return g.Metric(t, "oncegate_connections") == 19 })
+	wait.Until(t, "one has left", func() bool { return g.Metric(t, "oncegate_connections") == 19 })
 	c, err := raw.Dial(g.Bootstrap(), 5*time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -176,7 +175,7 @@ func TestSilentConnections(t *testing.T) {
 	for range 20 {
 		dial(t, g)
 	}
-	waitFor(t, "others are served", func() bool {
+	served := wait.For(5*time.Second, func() bool {
 		c, err := raw.Dial(g.Bootstrap(), 5*time.Second)
 		if err != nil {
 			return false
@@ -185,15 +184,7 @@ func TestSilentConnections(t *testing.T) {
 		_, err = c.Ask(kmsg.NewPtrApiVersionsRequest())
 		return err == nil
 	})
-}
-
-func waitFor(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for range 200 {
-		if is() {
-			return
-		}
-		time.Sleep(25 * time.Millisecond)
+	if !served {
+		t.Error("others are not served")
 	}
-	t.Fatalf("timed out: waited until %s", what)
 }

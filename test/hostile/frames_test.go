@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/raw"
 )
@@ -158,10 +158,7 @@ func bombBatch(t *testing.T, inflated int) []byte {
 
 // gzipBatch returns a batch of n compressed records, without a producer id.
 func gzipBatch(packed []byte, n int) []byte {
-	batch := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, Attributes: 1, LastOffsetDelta: int32(n - 1), NumRecords: int32(n), Records: packed}
-	out := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))
-	wire.StampBatch(out, -1, -1, -1)
-	wire.SealBatch(out)
-	return out
+	header := batches.Plain()
+	header.PartitionLeaderEpoch, header.Attributes = -1, 1
+	return batches.Encode(header, n, packed)
 }

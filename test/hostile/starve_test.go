@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A few clients send only the beginning of large frames. They must not hold memory that others
@@ -19,7 +20,7 @@ func TestHalfSentFramesStarveNobody(t *testing.T) {
 	for range 8 {
 		dial(t, g).Write(beginning)
 	}
-	waitFor(t, "they have memory", func() bool { return g.Metric(t, "oncegate_budget_used_bytes") > 0 })
+	wait.Until(t, "they have memory", func() bool { return g.Metric(t, "oncegate_budget_used_bytes") > 0 })
 	time.Sleep(100 * time.Millisecond)
 	t.Logf("8 clients that sent 5 KiB of 99 MiB hold %d KiB", g.Metric(t, "oncegate_budget_used_bytes")>>10)
 	other, err := raw.Dial(g.Bootstrap(), time.Minute)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -55,13 +57,13 @@ func TestDiesWithParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd.Wait()
-	for range 100 {
+	ended := func() bool {
 		// A process that has ended is a zombie until its new parent calls wait.
 		state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil || strings.Contains(string(state), ") Z ") {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
+		return err != nil || strings.Contains(string(state), ") Z ")
+	}
+	if wait.For(wait.Limit, ended) {
+		return
 	}
 	syscall.Kill(pid, syscall.SIGKILL)
 	t.Error("the process still runs after the test binary has panicked")
@@ -75,8 +77,9 @@ func TestEnds(t *testing.T) {
 		}
 		return p
 	}
-	stubborn := start("trap '' TERM; while :; do sleep 0.01; done")
-	time.Sleep(50 * time.Millisecond)
+	trapped := t.TempDir() + "/trapped"
+	stubborn := start("trap '' TERM; : >" + trapped + "; while :; do sleep 0.01; done")
+	wait.Until(t, "it ignores SIGTERM", func() bool { _, err := os.Stat(trapped); return err == nil })
 	if stubborn.Terminate(50*time.Millisecond) || !stubborn.Running() || stubborn.Err() != nil {
 		t.Error("Terminate says that a process has ended which ignores SIGTERM")
 	}

@@ -5,7 +5,6 @@ package raw
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"time"
 
@@ -13,6 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Conn is a connection to a broker or to Oncegate.
@@ -24,7 +26,7 @@ type Conn struct {
 
 // Dial connects to addr. After limit, all reads and writes on the connection fail.
 func Dial(addr string, limit time.Duration) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", addr, 5*time.Second)
+	c, err := net.DialTimeout("tcp", addr, wait.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -43,12 +45,8 @@ func (c *Conn) Send(req kmsg.Request) (int32, error) {
 
 // Receive reads the next answer. It returns an error if that is not the answer to this request.
 func (c *Conn) Receive(req kmsg.Request, correlationID int32) (kmsg.Response, error) {
-	var n [4]byte
-	if _, err := io.ReadFull(c, n[:]); err != nil {
-		return nil, err
-	}
-	frame := make([]byte, binary.BigEndian.Uint32(n[:]))
-	if _, err := io.ReadFull(c, frame); err != nil {
+	frame, err := relay.ReadFrame(c)
+	if err != nil {
 		return nil, err
 	}
 	if got, err := wire.ResponseCorrelationID(frame); err != nil || got != correlationID {
@@ -104,37 +102,30 @@ var created = time.Now().UnixMilli()
 
 // Encode returns the batch's bytes.
 func (b *Batch) Encode() []byte {
-	var records []byte
-	for i, v := range b.Values {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: v}
+	var records []kmsg.Record
+	for _, v := range b.Values {
+		r := kmsg.Record{Value: v}
 		if b.ID != "" {
 			r.Headers = []kmsg.Header{{Key: "id", Value: []byte(b.ID)}}
 		}
-		body := r.AppendTo(nil)[1:]
-		records = append(binary.AppendVarint(records, int64(len(body))), body...)
+		records = append(records, r)
 	}
-	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(len(b.Values) - 1), FirstTimestamp: created, MaxTimestamp: created,
-		NumRecords: int32(len(b.Values)), Records: records,
-	}
+	header := kmsg.RecordBatch{PartitionLeaderEpoch: -1, FirstTimestamp: created, MaxTimestamp: created, ProducerID: b.PID, ProducerEpoch: b.Epoch, FirstSequence: b.First}
+	body := batches.Records(records...)
 	if b.Snappy {
-		batch.Attributes, batch.Records = 2, snappy.Encode(nil, records)
+		header.Attributes, body = 2, snappy.Encode(nil, body)
 	}
-	out := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))
-	wire.StampBatch(out, b.PID, b.Epoch, b.First)
-	wire.SealBatch(out)
-	return out
+	return batches.Encode(header, len(records), body)
 }
 
 // Request returns a Produce request with acks=all for the batches. All of them must be for the
 // same topic.
-func Request(batches ...*Batch) *kmsg.ProduceRequest {
+func Request(all ...*Batch) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 9, -1, 10_000
 	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = batches[0].Topic
-	for _, b := range batches {
+	topic.Topic = all[0].Topic
+	for _, b := range all {
 		part := kmsg.NewProduceRequestTopicPartition()
 		part.Partition, part.Records = b.Partition, b.Encode()
 		topic.Partitions = append(topic.Partitions, part)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Server is a Redis server that keeps its port and its data over restarts. Killing it loses
@@ -77,13 +78,10 @@ func (s *Server) Restart(t testing.TB) {
 	if s.Process, err = process.Start(exec.Command("redis-server", s.args...)); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		if s.answers() {
-			return
-		}
+	if !wait.For(wait.Limit, s.answers) {
+		text, _ := os.ReadFile(filepath.Join(s.dir, "log"))
+		t.Fatalf("redis-server does not answer after %v:\n%s", wait.Limit, text)
 	}
-	text, _ := os.ReadFile(filepath.Join(s.dir, "log"))
-	t.Fatalf("redis-server does not answer after 30 s:\n%s", text)
 }
 
 // answers reports whether the server can be used, or asks for a password.

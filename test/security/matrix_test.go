@@ -27,6 +27,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 var (
@@ -122,23 +123,19 @@ var varies = regexp.MustCompile(`127\.0\.0\.1:\d+(->127\.0\.0\.1:\d+)?|\d{4}-\d\
 func readyz(t *testing.T, g *gate.Gate, status int) string {
 	t.Helper()
 	last := ""
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	if !wait.For(wait.Limit, func() bool {
 		r, err := http.Get("http://" + g.Admin + "/readyz")
 		if err != nil {
-			continue
+			return false
 		}
+		defer r.Body.Close()
 		text, err := io.ReadAll(r.Body)
-		r.Body.Close()
-		if err != nil {
-			continue
-		}
 		last = tidy(string(text))
-		if r.StatusCode == status && !strings.Contains(last, "has not answered yet") {
-			return last
-		}
+		return err == nil && r.StatusCode == status && !strings.Contains(last, "has not answered yet")
+	}) {
+		t.Fatalf("/readyz still doesn't have the status %d: %s", status, last)
 	}
-	t.Fatalf("after 30 s, /readyz still doesn't have the status %d: %s", status, last)
-	return ""
+	return last
 }
 
 // warning returns the last warning in Oncegate's log. It waits for it, since the client may get
@@ -431,12 +428,7 @@ func passedCells() (cells []cell) {
 // eventuallyStored calls try until a record is stored: it takes some time until every broker
 // knows a new password.
 func eventuallyStored(t *testing.T, g *gate.Gate, opts ...kgo.Opt) (got string) {
-	for range 20 {
-		if got = try(t, g, opts...); got == stored {
-			break
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
+	wait.For(wait.Limit, func() bool { got = try(t, g, opts...); return got == stored })
 	return got
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Settings that name a file. The files of secretFiles contain secrets, those of publicFiles
@@ -360,13 +361,10 @@ func (c *leakCase) look(t *testing.T, m *marks, env map[string]string, addr, adm
 		text, err := io.ReadAll(r.Body)
 		return string(text), err
 	}
-	for end := time.Now().Add(15 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if text, err := page("/readyz"); err == nil && !strings.Contains(text, "has not answered yet") {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("/readyz: %q, %v", text, err)
-		}
-	}
+	wait.Until(t, "/readyz knows whether Kafka answers", func() bool {
+		text, err := page("/readyz")
+		return err == nil && !strings.Contains(text, "has not answered yet")
+	})
 	if c.play != nil {
 		c.play(t, m, env, addr)
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/oncegate/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 var images = flag.String("images", "", "write status.png and status-dark.png into this folder; takes two minutes more")
@@ -117,10 +118,8 @@ func eval[T any](b *tab, expression string) T {
 // until waits for a JavaScript expression to be true.
 func (b *tab) until(what, expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(30 * time.Second); !eval[bool](b, expression); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("it never came true that %s; the page says\n%s\nand the console %q", what, eval[string](b, "document.body.innerText"), b.complaints())
-		}
+	if !wait.For(wait.Limit, func() bool { return eval[bool](b, expression) }) {
+		b.t.Fatalf("it never came true that %s; the page says\n%s\nand the console %q", what, eval[string](b, "document.body.innerText"), b.complaints())
 	}
 }
 
