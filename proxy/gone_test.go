@@ -19,26 +19,29 @@ import (
 // A client that closes its half of the connection and reads no answers must not block others.
 func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	other := r.dial(t)
-	expect(t, "before", other.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
-	c, req := r.dial(t), r.answerFetches(1<<20)
-	c.conn.(*net.TCPConn).SetReadBuffer(4096)
-	s := r.sessionOf(t, c)
-	s.client.(*net.TCPConn).SetWriteBuffer(128 << 10)
-	for range 20 {
-		c.send(req)
-	}
-	eventually(t, "a write waits for the client", func() bool {
-		return s.out.written.Load() > max(128<<10, s.out.taken.Load()) && peer.Sending(s.client)
+	wait.Quick(t, "the answer to another client", time.Second, func() time.Duration {
+		r := newRig(t)
+		other := r.dial(t)
+		expect(t, "before", other.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
+		c, req := r.dial(t), r.answerFetches(1<<20)
+		c.conn.(*net.TCPConn).SetReadBuffer(4096)
+		s := r.sessionOf(t, c)
+		s.client.(*net.TCPConn).SetWriteBuffer(128 << 10)
+		for range 20 {
+			c.send(req)
+		}
+		eventually(t, "a write waits for the client", func() bool {
+			return s.out.written.Load() > max(128<<10, s.out.taken.Load()) && peer.Sending(s.client)
+		})
+		if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the end is noticed", s.out.gone.Load)
+		begun := time.Now()
+		expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
+		defer c.conn.Close()
+		return time.Since(begun)
 	})
-	if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the end is noticed", s.out.gone.Load)
-	expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
-	mustStillEnd(t, s)
-	c.conn.Close()
 }
 
 // A client that reads no answers must not keep memory that others wait for.

@@ -43,6 +43,7 @@ func TestWaitingIsAddedLatency(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, b *bubble) {
 		r := b.newRig()
+		time.Sleep(time.Second) // the stopwatch takes the time 0 for "not timed"
 		const slow = 40 * time.Millisecond
 		c := r.dial(t)
 		known := c.producerID()
