@@ -157,7 +157,12 @@ func (s *answers) bufferedAnswer(f *frame.Reader, p *pending, size int) error {
 	case replyRewrite:
 		answer, err = s.rewrite(p, answer)
 	case replyAsked:
-		p.asked <- bytes.Clone(answer[frame.LengthPrefix:])
+		if p.key == int16(kmsg.Produce) && wire.CarriesAddresses(p.key, p.version) { // the client may get a part of it
+			answer, err = s.rewriteAddresses(p, answer)
+		}
+		if err == nil {
+			p.asked <- bytes.Clone(answer[frame.LengthPrefix:])
+		}
 	}
 	if err != nil {
 		return err
@@ -200,6 +205,15 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 	if err := r.Peek(p.version, answer[frame.LengthPrefix:]); err != nil {
 		return nil, &protocolError{fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.version, err)}
 	}
+	if r.NodeEndpoints { // before Oncegate's own answers add theirs
+		var err error
+		if answer, err = s.rewriteAddresses(p, answer); err != nil {
+			return nil, err
+		}
+		if err := r.Peek(p.version, answer[frame.LengthPrefix:]); err != nil {
+			return nil, rewriteError(p, err)
+		}
+	}
 	if p.resent && p.hasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, errCopyRefused
 	}
@@ -229,9 +243,11 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 		if p.resent && code == codeNone && b.fate == fateStamped && offset >= 0 && !s.keepsOrder(p, i, offset) {
 			return nil, errCopyRefused
 		}
+		sent := s.howSent(p, i, told)
 		if err := s.settleBatch(p, i, told); err != nil {
 			return nil, err
 		}
+		s.setFields(p, i, sent, told, answer)
 		if b.own {
 			reworded, code, offset = true, b.answer.ErrorCode, b.answer.BaseOffset
 		}
@@ -253,7 +269,7 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 	}
 	s.countRepeats(p, r)
 	if !reworded && !p.isSplit() {
-		return s.withAddresses(p, r, answer)
+		return answer, nil
 	}
 	if byNumber {
 		if err := s.asked.Peek(p.request[frame.LengthPrefix:]); err != nil {
@@ -264,15 +280,7 @@ func (s *answers) settle(p *pending, answer []byte) ([]byte, error) {
 		return p.batches[i].answer, p.batches[i].own
 	})
 	frame.SetLength(merged)
-	return s.withAddresses(p, r, merged)
-}
-
-// withAddresses rewrites the brokers' addresses in a Produce answer, if it has any.
-func (s *answers) withAddresses(p *pending, r *wire.ProduceResponse, answer []byte) ([]byte, error) {
-	if !r.NodeEndpoints {
-		return answer, nil
-	}
-	return s.rewriteAddresses(p, answer)
+	return merged, nil
 }
 
 // isSplit reports whether only a part of the client's request went upstream.

@@ -46,8 +46,8 @@ func (s *requests) question(req kmsg.Request) ([]byte, error) {
 	}
 }
 
-// ask sends a batch for partition i in a request of Oncegate's own.
-func (s *requests) ask(i int, b []byte) (*kmsg.ProduceResponseTopicPartition, error) {
+// ask sends a batch for partition i in a request of Oncegate's own. The answer has one partition.
+func (s *requests) ask(i int, b []byte) (*kmsg.ProduceResponse, error) {
 	part := &s.produce.Partitions[i]
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = s.produce.Header.Version, -1, raisedTimeout
@@ -60,8 +60,8 @@ func (s *requests) ask(i int, b []byte) (*kmsg.ProduceResponseTopicPartition, er
 	if err != nil {
 		return nil, err
 	}
-	if told := resp.(*kmsg.ProduceResponse).Topics; len(told) == 1 && len(told[0].Partitions) == 1 {
-		return &told[0].Partitions[0], nil
+	if r := resp.(*kmsg.ProduceResponse); len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+		return r, nil
 	}
 	return nil, sarama.ErrIncompleteResponse
 }

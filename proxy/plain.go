@@ -21,7 +21,8 @@ import (
 // decided on already.
 func (s *requests) stampable(p *pending, i int) bool {
 	part := &s.produce.Partitions[i]
-	return p.batches[i].fate == fateUntracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional()
+	return p.batches[i].fate == fateUntracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional() &&
+		!s.topics.RefusesStamps(part)
 }
 
 // haveStamps makes p.stamps as long as p.batches.

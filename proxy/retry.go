@@ -45,6 +45,7 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 	// If the brokers have no topic ids, a topic that was deleted and created again can't be
 	// recognised by its name. The log tells whether it holds the copies.
 	var found []*stamp.Copy
+	var throttle int32
 	tail := new(stamp.Tail)
 	for {
 		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.out.gone.Load(), Sure: sure, Tail: tail})
@@ -96,7 +97,11 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 					continue
 				}
 			}
-			return s.answerClaims(p, i, v.Claims, digests)
+			rest, err = s.answerClaims(p, i, v.Claims, digests)
+			if throttle > 0 { // if the rest goes upstream, the broker tells it again
+				p.batches[i].answer.Details = &wire.Details{ThrottleMillis: throttle}
+			}
+			return rest, err
 		case stamp.Fill:
 			if v.Whole {
 				wire.StampBatch(b, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
@@ -108,15 +113,11 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 				return nil, nil
 			}
 			s.sureOf = -1 // this takes a while
-			write := func(some []byte) (*kmsg.ProduceResponseTopicPartition, error) { return s.ask(i, some) }
-			stored, code, err := receipts.Fill(v, b, write)
-			switch {
-			case err != nil:
+			stored, told, err := s.fill(p, i, v)
+			if err != nil || p.batches[i].fate == fateLocal {
 				return nil, err
-			case code != codeNone:
-				p.batches[i].answerLocally(failure(code))
-				return nil, nil
-			case stored:
+			}
+			if throttle = max(throttle, told); stored {
 				found = append(found, v.Copy)
 			}
 		case stamp.Search:
@@ -126,6 +127,27 @@ func (s *requests) leaveOut(p *pending, i int, policy *policyOf) (rest []byte, e
 			}
 		}
 	}
+}
+
+// fill carries out a Fill verdict that isn't Whole. If the broker refuses the records, fill answers
+// batch i. throttle is how long the broker wants the client to pause, in milliseconds.
+func (s *requests) fill(p *pending, i int, v stamp.Verdict) (stored bool, throttle int32, err error) {
+	var told *kmsg.ProduceResponse
+	stored, code, err := s.proxy.receipts.Fill(v, s.produce.Records(p.request[frame.LengthPrefix:], i), func(some []byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
+		if told, err = s.ask(i, some); err != nil {
+			return nil, err
+		}
+		return &told.Topics[0].Partitions[0], nil
+	})
+	switch {
+	case err != nil:
+		return false, 0, err
+	case s.refusesStamps(code, p.stamps[i].Place.Topic):
+		p.batches[i].answerLocally(failure(codeNotEnoughReplicas))
+	case code != codeNone:
+		p.batches[i].answerLocally(refusedInSlot(told, v.Claims))
+	}
+	return stored, told.ThrottleMillis, nil
 }
 
 // replaceValues tells the core that batch i is written without a stamp, so that it may replace

@@ -7,6 +7,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
@@ -16,6 +17,7 @@ const (
 	codeNotEnoughReplicas    = dedup.CodeNotEnoughReplicas
 	codeTopicAuthorization   = 29
 	codeClusterAuthorization = 31
+	codeMessageFormat        = 43
 )
 
 // settleStamped records the broker's answer for a stamped batch. The client knows nothing of
@@ -53,7 +55,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		receipts.Deleted(st.Copy)
 	case outcome.AboutSequences(code) && (p.resent || st.Refilled()):
 		st.turn.Spoil()
-		receipts.Answered(&st.Batch, stamp.Taken, unknownOffset)
+		receipts.Taken(&st.Batch, code)
 	case outcome.AboutSequences(code):
 		s.log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", code), zap.Int64("producer_id", st.Slot.ProducerID))
 		st.turn.Spoil()
@@ -62,7 +64,7 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 		st.turn.Spoil()
 		receipts.Answered(&st.Batch, stamp.Unknown, unknownOffset)
 	default:
-		if st.Copy != nil { // a retry may have gone into the slot
+		if st.Copy != nil || code == codeClusterAuthorization { // a retry may have gone into the slot, or the id is of no use
 			st.turn.Spoil()
 		}
 		st.turn.Free(false)
@@ -75,13 +77,28 @@ func (s *answers) settleStamped(p *pending, i int, told *wire.ProduceResponsePar
 	if code == dedup.CodeUnknownTopicOrPartition || code == dedup.CodeUnknownTopicID {
 		s.topicUnknown(told)
 	}
-	if code == codeClusterAuthorization && s.saslSeen.Load() { // it means only the stamp
-		s.stopStamping("they refuse batches with a producer id from the client's user")
+	if outcome.AboutSequences(code) || deleted || s.refusesStamps(code, st.Place.Topic) {
 		b.reword(codeNotEnoughReplicas)
 	}
-	if outcome.AboutSequences(code) || deleted {
-		b.reword(codeNotEnoughReplicas)
+}
+
+// refusesStamps reports whether a broker's error may mean that it takes no stamped batch, whatever
+// its producer id. Then the client's retry passes as it comes, and gets what the broker says to that.
+func (s *session) refusesStamps(code int16, topic uint32) bool {
+	switch code {
+	case codeClusterAuthorization:
+		s.stopStamping("they refuse batches with a producer id from this user")
+	case codeMessageFormat:
+		s.topics.RefuseStamps(topic)
+		s.notice(notices.Notice{
+			What:   "a topic takes no batches with a producer id; batches without one are forwarded without protection",
+			Remedy: "set the topic's message.format.version to 0.11 or later, and restart Oncegate",
+			Topic:  s.topics.NameOf(topic),
+		})
+	default:
+		return false
 	}
+	return true
 }
 
 // wakeForLane wakes the request goroutine if it waits for a batch to be answered.

@@ -64,6 +64,35 @@ func (v *LogView) End(ctx context.Context) (int64, error) {
 	return end, err
 }
 
+// HeaderAt returns the header of the batch that holds an offset, nil if the log has none.
+func (v *LogView) HeaderAt(ctx context.Context, offset int64) (header *wire.BatchHeader, err error) {
+	version, err := v.r.fetchVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, req.MaxBytes = version, 1 // a broker sends the first batch, however large it is
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = v.r.index, offset, 1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: v.r.topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	answer, err := v.r.ask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range answer.(*kmsg.FetchResponse).Topics {
+		for _, p := range t.Partitions {
+			if code := sarama.KError(p.ErrorCode); code != sarama.ErrNoError && code != sarama.ErrOffsetOutOfRange {
+				return nil, code
+			}
+			headers(p.RecordBatches, func(h *wire.BatchHeader, _ []byte) {
+				if h.BaseOffset <= offset {
+					header = h
+				}
+			})
+		}
+	}
+	return header, nil
+}
+
 // Read calls each for the batches from an offset on, and returns the offset behind the last one.
 // It reads at least once, and stops at end or after so many reads of 1 MiB. It skips what Kafka has
 // deleted. If the followers lag behind end, the error is ErrNotCommitted.

@@ -83,6 +83,7 @@ const (
 	BatchBadMagic               // a magic that does not exist
 	BatchMany                   // more bytes than one batch: two or more batches
 	BatchBadCount               // a record count that is not the last offset delta + 1
+	BatchBadTopic               // the name of its topic is not UTF-8, so there is no such topic
 )
 
 func (p BatchProblem) String() string {
@@ -101,6 +102,8 @@ func (p BatchProblem) String() string {
 		return "more than one batch"
 	case BatchBadCount:
 		return "a batch with an impossible record count"
+	case BatchBadTopic:
+		return "for a topic whose name is not UTF-8"
 	}
 	return "unknown"
 }

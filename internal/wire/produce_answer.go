@@ -8,8 +8,9 @@ import (
 type PartitionAnswer struct {
 	ErrorCode      int16
 	BaseOffset     int64
-	LogAppendTime  int64 // milliseconds, −1 on topics with CreateTime; sent from version 2
-	LogStartOffset int64 // −1 if unknown; sent from version 5
+	LogAppendTime  int64    // milliseconds, −1 on topics with CreateTime; sent from version 2
+	LogStartOffset int64    // −1 if unknown; sent from version 5
+	Details        *Details // nil for none
 }
 
 // unanswered is the answer for a partition for which no answer came. Nobody knows whether
@@ -22,6 +23,8 @@ var unanswered = PartitionAnswer{ErrorCode: 7, BaseOffset: -1, LogAppendTime: -1
 // partitions are in the order of the request.
 func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer) []byte {
 	flexible := p.Header.Version >= produceFlexible
+	start := len(dst)
+	var details map[int]*Details
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Header.CorrelationID))
 	dst = appendNoTags(dst, flexible)
 	dst = appendCount(dst, len(p.topics), flexible)
@@ -29,14 +32,15 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer
 		topic := &p.topics[t]
 		dst = p.appendTopicHead(dst, topic)
 		for i := topic.first; i < topic.first+topic.n; i++ {
-			dst = p.appendAnswer(dst, i, answers(i))
+			a := answers(i)
+			dst, details = p.appendAnswer(dst, i, a), a.collect(details, i)
 		}
 		dst = appendNoTags(dst, flexible)
 	}
 	if p.Header.Version >= 1 {
 		dst = binary.BigEndian.AppendUint32(dst, 0) // throttle time
 	}
-	return appendNoTags(dst, flexible)
+	return p.addDetails(appendNoTags(dst, flexible), start, details)
 }
 
 // AppendMerged appends a response to the peeked request. It combines the upstream's
@@ -51,6 +55,8 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer
 func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own func(i int) (PartitionAnswer, bool)) []byte {
 	p.match(r)
 	flexible := p.Header.Version >= produceFlexible
+	start := len(dst)
+	var details map[int]*Details
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Header.CorrelationID))
 	dst = append(dst, frame[4:r.topicsAt]...) // the header's tagged fields
 	dst = appendCount(dst, len(p.topics), flexible)
@@ -64,11 +70,12 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 				answer = &r.Partitions[j]
 				tags = r.topics[answer.TopicIndex].tags
 			}
-			if a, ok := own(i); ok {
-				dst = p.appendAnswer(dst, i, a)
-			} else if answer != nil {
+			switch a, ok := own(i); {
+			case ok:
+				dst, details = p.appendAnswer(dst, i, a), a.collect(details, i)
+			case answer != nil:
 				dst = append(dst, frame[answer.start:answer.end]...)
-			} else {
+			default:
 				dst = p.appendAnswer(dst, i, unanswered)
 			}
 		}
@@ -78,7 +85,7 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 			dst = appendNoTags(dst, flexible)
 		}
 	}
-	return append(dst, frame[r.tail:]...)
+	return p.addDetails(append(dst, frame[r.tail:]...), start, details)
 }
 
 // match sets answered. For each partition of the request, it holds the index of the answer

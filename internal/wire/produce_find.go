@@ -30,7 +30,9 @@ func (p *Produce) sort() error {
 	})
 	for at := 1; at < len(p.byPartition); at++ {
 		i := &p.Partitions[p.byPartition[at]]
-		if p.compare(p.byPartition[at-1], p.topics[i.TopicIndex].rank, i.Index) == 0 {
+		// Malformed names may differ in the request, and be the same for the broker.
+		malformed := i.Problem == BatchBadTopic || p.Partitions[p.byPartition[at-1]].Problem == BatchBadTopic
+		if !malformed && p.compare(p.byPartition[at-1], p.topics[i.TopicIndex].rank, i.Index) == 0 {
 			return ErrDuplicatePartition
 		}
 	}

@@ -46,7 +46,7 @@ type produceTopic struct {
 
 // ProducePartition is one partition of a Produce request.
 type ProducePartition struct {
-	Topic      []byte   // its topic's name up to version 12
+	Topic      []byte   // its topic's name up to version 12, as a broker reads it
 	TopicID    [16]byte // its topic's id from version 13
 	TopicIndex int      // which topic of the request
 	Index      int32    // partition number
@@ -147,10 +147,11 @@ func (p *Produce) reset() {
 
 func (p *Produce) peekTopic(r *reader, flexible bool) {
 	t := produceTopic{start: r.at, first: len(p.Partitions)}
+	named := true
 	if p.Header.Version >= produceTopicIDs {
 		copy(t.id[:], r.take(len(t.id)))
 	} else {
-		t.name = r.name(flexible)
+		t.name, named = asKafkaReads(r.name(flexible))
 	}
 	t.partitionsAt = r.at
 	most := fewPartitions + len(r.b)/leastPartition
@@ -160,6 +161,9 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 		records := r.bytes(flexible)
 		part.Start, part.End = r.at-len(records), r.at
 		part.Batch, part.Problem = PeekBatch(records)
+		if !named {
+			part.Problem = BatchBadTopic
+		}
 		if flexible {
 			r.tags(noTag)
 		}

@@ -31,6 +31,8 @@ type ProduceResponsePartition struct {
 	BaseOffset     int64
 	LogAppendTime  int64 // milliseconds, −1 on topics with CreateTime
 	LogStartOffset int64 // from version 5, −1 before
+	BlamesRecords  bool  // it has record errors (version 8 and later, KIP-467)
+	Tagged         bool  // it has tagged fields
 
 	start, end int // the whole partition entry
 }
@@ -84,7 +86,7 @@ func (p *ProduceResponse) peekTopic(r *reader, version int16) {
 	if version >= produceTopicIDs {
 		copy(id[:], r.take(len(id)))
 	} else {
-		name = r.name(flexible)
+		name, _ = asKafkaReads(r.name(flexible))
 	}
 	for n := r.count(flexible); n > 0 && r.fault == nil; n-- {
 		part := ProduceResponsePartition{Topic: name, TopicID: id, TopicIndex: len(p.topics), LogStartOffset: -1, start: r.at}
@@ -97,6 +99,7 @@ func (p *ProduceResponse) peekTopic(r *reader, version int16) {
 		}
 		if version >= 8 {
 			for e := r.count(flexible); e > 0 && r.fault == nil; e-- { // record errors
+				part.BlamesRecords = true
 				r.int32()
 				r.string(flexible)
 				if flexible {
@@ -106,7 +109,9 @@ func (p *ProduceResponse) peekTopic(r *reader, version int16) {
 			r.string(flexible) // error message
 		}
 		if flexible {
+			at := r.at
 			r.tags(noTag) // among them the current leader
+			part.Tagged = r.at > at+1
 		}
 		part.end = r.at
 		p.Partitions = append(p.Partitions, part)

@@ -19,11 +19,35 @@ import (
 // AboutSequences reports whether an error is about producer ids or sequences. It means nothing
 // to a client that has none.
 func AboutSequences(code int16) bool {
+	return code == kerr.OutOfOrderSequenceNumber.Code || isDisowned(code)
+}
+
+// isDisowned reports whether an error means that the broker takes nothing more from a producer id.
+// It has forgotten the id, or takes it for that of a transaction.
+func isDisowned(code int16) bool {
 	switch code {
-	case kerr.OutOfOrderSequenceNumber.Code, kerr.InvalidProducerEpoch.Code, kerr.UnknownProducerID.Code:
+	case kerr.InvalidProducerEpoch.Code, kerr.UnknownProducerID.Code, kerr.InvalidProducerIDMapping.Code,
+		kerr.ProducerFenced.Code, kerr.InvalidTxnState.Code, kerr.TransactionAbortable.Code:
 		return true
 	}
 	return false
+}
+
+// Taken records that a broker has refused another attempt at a batch's slot with an error about
+// sequences.
+func (r *Receipts) Taken(b *Batch, code int16) {
+	r.Answered(b, stamp.Taken, unknownOffset)
+	if b.Copy != nil {
+		r.change(func(*stamp.Table) { limitSearches(b.Copy, code) })
+	}
+}
+
+// limitSearches makes one search enough, if an error does not say that the copy's slot is filled; mu
+// is held.
+func limitSearches(c *stamp.Copy, code int16) {
+	if isDisowned(code) {
+		c.Searches = max(c.Searches, MostSearches)
+	}
 }
 
 // Writer writes a batch to a partition, and returns the broker's answer.
@@ -44,6 +68,7 @@ func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (stored boo
 			stored = true
 		case AboutSequences(answer.ErrorCode):
 			t.Filled(v, stamp.Taken, unknownOffset)
+			limitSearches(v.Copy, answer.ErrorCode)
 		default:
 			t.Filled(v, stamp.Unknown, unknownOffset)
 			code = answer.ErrorCode

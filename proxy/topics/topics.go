@@ -33,6 +33,11 @@ type Table struct {
 	// Between two changes a name has one handle, and so has an id. It is read without mu.
 	changes atomic.Uint64
 	held    int // bytes that all of them take
+
+	logs [16]logs // see WithLog
+
+	plainOnly    sync.Map // see RefuseStamps; by handle
+	hasPlainOnly atomic.Bool
 }
 
 // Partition is a partition of one incarnation of a topic.
@@ -193,8 +198,24 @@ func (t *Table) Missing(name []byte) {
 // drop takes a handle out of use; mu is held.
 func (t *Table) drop(handle uint32, name int) {
 	delete(t.live, handle)
+	t.plainOnly.Delete(handle)
 	t.changes.Add(1)
 	t.held -= topicBytes + name
+}
+
+// RefuseStamps records that a topic takes no batches with a producer id.
+func (t *Table) RefuseStamps(handle uint32) {
+	t.plainOnly.Store(handle, true)
+	t.hasPlainOnly.Store(true)
+}
+
+// RefusesStamps reports whether RefuseStamps was called for a partition's topic.
+func (t *Table) RefusesStamps(part *wire.ProducePartition) bool {
+	if !t.hasPlainOnly.Load() {
+		return false
+	}
+	_, is := t.plainOnly.Load(t.Known(part.Topic, part.TopicID))
+	return is
 }
 
 // InUse reports whether some name or id still has this handle.

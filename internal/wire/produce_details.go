@@ -1,0 +1,118 @@
+package wire
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Details holds the parts of a broker's answer that most answers lack.
+type Details struct {
+	// Partition has the record errors, the message, the current leader and other tagged fields. It
+	// may be nil.
+	Partition      *kmsg.ProduceResponseTopicPartition
+	Brokers        []kmsg.ProduceResponseBroker // with the addresses that the client may see
+	ThrottleMillis int32
+}
+
+// Refused returns a broker's refusal of some records as the answer to the client's whole batch.
+// written has the index in that batch of each record that the broker got.
+func Refused(told kmsg.ProduceResponseTopicPartition, written []int) PartitionAnswer {
+	told.ErrorRecords = slices.Clone(told.ErrorRecords)
+	for i := range told.ErrorRecords {
+		e := &told.ErrorRecords[i]
+		if at := int(e.RelativeOffset); at >= 0 && at < len(written) {
+			e.RelativeOffset = int32(written[at])
+		}
+		e.ErrorMessage = renumber(e.ErrorMessage, written)
+	}
+	told.ErrorMessage = renumber(told.ErrorMessage, written)
+	return PartitionAnswer{
+		ErrorCode: told.ErrorCode, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: told.LogStartOffset,
+		Details: &Details{Partition: &told},
+	}
+}
+
+// recordNumber finds where the messages of Kafka's LogValidator name a record by its index.
+var recordNumber = regexp.MustCompile(`(batchIndex=|of message with offset |Record\(offset=)(\d+)`)
+
+func renumber(message *string, written []int) *string {
+	if message == nil {
+		return nil
+	}
+	text := recordNumber.ReplaceAllStringFunc(*message, func(found string) string {
+		parts := recordNumber.FindStringSubmatch(found)
+		if at, err := strconv.Atoi(parts[2]); err == nil && at < len(written) {
+			return parts[1] + strconv.Itoa(written[at])
+		}
+		return found
+	})
+	return &text
+}
+
+// Decode returns all fields of the answer. frame is the one that was peeked. The result has its own memory.
+func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (told kmsg.ProduceResponseTopicPartition, err error) {
+	// A response with nothing but this partition.
+	flexible := version >= produceFlexible
+	alone := appendCount(nil, 1, flexible)
+	if version >= produceTopicIDs {
+		alone = append(alone, part.TopicID[:]...)
+	} else {
+		alone = appendString(alone, "", flexible)
+	}
+	alone = append(appendCount(alone, 1, flexible), frame[part.start:part.end]...)
+	alone = appendNoTags(append(appendNoTags(alone, flexible), 0, 0, 0, 0), flexible)
+	r := kmsg.ProduceResponse{Version: version}
+	if err := r.ReadFrom(alone); err != nil {
+		return told, err
+	}
+	return r.Topics[0].Partitions[0], nil
+}
+
+// collect adds the details of the answer for partition i to all, which may be nil.
+func (a *PartitionAnswer) collect(all map[int]*Details, i int) map[int]*Details {
+	if a.Details != nil {
+		if all == nil {
+			all = make(map[int]*Details)
+		}
+		all[i] = a.Details
+	}
+	return all
+}
+
+// addDetails adds details to the response in dst[start:], which has the request's partitions in
+// their order.
+func (p *Produce) addDetails(dst []byte, start int, of map[int]*Details) []byte {
+	if of == nil {
+		return dst
+	}
+	decoded, body, err := decodeResponse(int16(kmsg.Produce), p.Header.Version, slices.Clone(dst[start:]))
+	if err != nil {
+		return dst // a broker's tagged field is malformed; the client will see that
+	}
+	r, i := decoded.(*kmsg.ProduceResponse), 0
+	for _, topic := range r.Topics {
+		for j := range topic.Partitions {
+			if d := of[i]; d != nil {
+				d.addTo(r, &topic.Partitions[j])
+			}
+			i++
+		}
+	}
+	return r.AppendTo(dst[:start+body])
+}
+
+func (d *Details) addTo(r *kmsg.ProduceResponse, part *kmsg.ProduceResponseTopicPartition) {
+	if told := d.Partition; told != nil {
+		part.ErrorRecords, part.ErrorMessage = told.ErrorRecords, told.ErrorMessage
+		part.CurrentLeader, part.UnknownTags = told.CurrentLeader, told.UnknownTags
+	}
+	for _, b := range d.Brokers {
+		if !slices.ContainsFunc(r.Brokers, func(one kmsg.ProduceResponseBroker) bool { return one.NodeID == b.NodeID }) {
+			r.Brokers = append(r.Brokers, b)
+		}
+	}
+	r.ThrottleMillis = max(r.ThrottleMillis, d.ThrottleMillis)
+}
