@@ -39,14 +39,16 @@ func TestLeaderDies(t *testing.T) {
 			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
 			if name == old {
 				c.ask(upstream.AboutTopics(withTopicIDs-1, []string{testTopic}))
+			}
+			id := c.send(req)
+			<-held
+			if name == old {
 				eventually(t, "Oncegate knows the leader", func() bool {
 					r.cfg.Cluster.Refresh()
 					_, known := r.cfg.Cluster.Leader(testTopic, 0)
 					return known
 				})
 			}
-			id := c.send(req)
-			<-held
 			expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
 			close(dead)
 			if at == kmsg.Produce {

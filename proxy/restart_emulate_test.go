@@ -10,8 +10,8 @@ import (
 // withoutIdempotence makes Oncegate check the sequences itself.
 func withoutIdempotence(c *Config) {
 	c.GiveUp = time.Minute
-	c.Dialer = upstream.NewDialer(upstream.Config{Brokers: c.Bootstrap, DialTimeout: 2 * time.Second, Idempotence: upstream.ByOncegate, Log: c.Log})
-	c.Cluster = upstream.NewCluster(upstream.Config{Brokers: c.Bootstrap, DialTimeout: 2 * time.Second, RefreshInterval: time.Minute, Log: c.Log}, c.Dialer)
+	c.Dialer = upstream.NewDialer(upstream.Config{Brokers: c.Bootstrap, DialTimeout: patience, Idempotence: upstream.ByOncegate, Log: c.Log})
+	c.Cluster = upstream.NewCluster(upstream.Config{Brokers: c.Bootstrap, DialTimeout: patience, RefreshInterval: time.Minute, Log: c.Log}, c.Dialer)
 }
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The retry has

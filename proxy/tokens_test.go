@@ -99,7 +99,7 @@ func tokensPass(t *testing.T, odd string, change func(*Config)) {
 	} {
 		t.Run(c.mechanism, func(t *testing.T) {
 			addr, got := tokenBroker(t, c.answers)
-			r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} }, change)
+			r := newRig(t, change, func(cfg *Config) { cfg.Bootstrap = []string{addr} }) // only clients go there
 			r.addr = r.Addr().String()
 			client := r.dial(t)
 			req := kmsg.NewPtrSASLHandshakeRequest()
