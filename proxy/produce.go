@@ -257,6 +257,7 @@ func (s *requests) submit(p *pending, i int) dedup.Kind {
 // dispatch sends p to the broker, answers it, or does both in two parts, as its batches' fates
 // say.
 func (s *requests) dispatch(p *pending) error {
+	s.completeSuccesses(p)
 	for i := range p.batches {
 		if b := &p.batches[i]; b.fate == fateLocal {
 			s.count(b, &s.produce.Partitions[i])
