@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // client is a producer. With a producer id, it behaves like the Java client and franz-go: it retries
@@ -305,26 +303,12 @@ func (c *client) inFlightOf(p *clientPart) (n int) {
 }
 
 func (c *client) encode(b *clientBatch) []byte {
-	var records []byte
-	for i, v := range b.values {
-		r := recordOf(v)
-		r.OffsetDelta = int32(i)
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		records = r.AppendTo(records)
-	}
-	n := int32(len(b.values))
 	at := c.plan.time(b)
-	batch := kmsg.RecordBatch{
-		Magic: 2, LastOffsetDelta: n - 1, FirstTimestamp: at, MaxTimestamp: at,
-		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: n, Records: records,
-	}
+	batch := kmsg.RecordBatch{FirstTimestamp: at, MaxTimestamp: at, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
 	if c.plan.idempotent {
 		batch.ProducerID, batch.ProducerEpoch, batch.FirstSequence = c.pid, 0, b.first
 	}
-	batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-	out := batch.AppendTo(nil)
-	wire.SealBatch(out)
-	return out
+	return encodeBatch(batch, b.values)
 }
 
 func (c *client) learn(resp *kmsg.MetadataResponse) {

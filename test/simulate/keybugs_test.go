@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -41,13 +43,9 @@ func (g bug) fetched(p *partition, batch []byte) []byte {
 			}
 		}
 	case slotMisread: // none of its records is recognised
-		batch = slices.Clone(batch)
-		for _, first := range "kjo" {
-			for _, second := range "0123456789c" {
-				copy(batch[wire.BatchHeaderLen:], bytes.ReplaceAll(batch[wire.BatchHeaderLen:], []byte{byte(first), byte(second)}, []byte{'x', byte(second)}))
-			}
-		}
-		wire.SealBatch(batch)
+		var header kmsg.RecordBatch
+		header.ReadFrom(batch)
+		return encodeBatch(header, slices.Repeat([]string{"x#x=x"}, int(h.RecordCount)))
 	}
 	return batch
 }
@@ -58,12 +56,12 @@ func (g bug) command(c *storeConn, command []string) []string {
 	switch {
 	case g == storeNotShared:
 		for i, word := range command {
-			if len(word) > len(storePrefix) && word[:len(storePrefix)] == storePrefix {
+			if strings.HasPrefix(word, storePrefix) {
 				command[i] = fmt.Sprint(word, c.site)
 			}
 		}
 	case g == claimExpires && isClaim(command):
-		command[slices.Index(command, "px")+1] = fmt.Sprint((10 * time.Millisecond).Milliseconds())
+		command[slices.Index(command, "px")+1] = "10"
 	}
 	return command
 }

@@ -15,6 +15,7 @@ type keysPlan struct {
 	place   keyPlace
 	by      records.By
 	sites   int  // Oncegates that run at the same time; more than one only with a shared store
+	race    bool // all clients begin within a few milliseconds
 	rebuild bool // IDEMPOTENCY_REBUILD=on
 	forward bool // IDEMPOTENCY_STORE_DOWN=forward
 }
@@ -64,12 +65,22 @@ func (place keyPlace) plan(seed uint64) plan {
 		p.journal, p.keys.rebuild = r.IntN(3) > 0, r.IntN(3) == 0
 	}
 	requests, common := 0, pick(r, drawnIDs, jobIDs)
+	// In a race, four applications send the same keys at the same time.
+	p.keys.race = r.IntN(3) == 0
+	for p.keys.race && len(p.clients) < 4 {
+		c := draw(r.Uint64()).clients[0]
+		c.id, c.partitions = len(p.clients), []int32{int32(r.IntN(p.partitions))}
+		p.clients = append(p.clients, c)
+	}
 	for i := range p.clients {
 		c := &p.clients[i]
 		c.ids, c.keyless = pick(r, ownIDs, common, common, common), pick(r, 0, 0, 0, 0, 30, 100)
 		c.records, c.site, c.roams = 1+r.IntN(4), r.IntN(p.keys.sites), p.keys.sites > 1 && r.IntN(2) == 0
 		c.think = pick(r, 0, 5*time.Millisecond, 50*time.Millisecond, c.think)
-		c.noAcks = false
+		c.noAcks, c.variants = false, pick(r, 0, 0, 30)
+		if p.keys.race {
+			c.ids, c.think, c.batches = common, 0, min(c.batches, 4)
+		}
 		if c.content == toggled {
 			c.content = unique
 		}
@@ -110,7 +121,24 @@ func (c *client) record(b *clientBatch, i int) string {
 	case jobIDs: // some applications choose another partition than others
 		id = fmt.Sprintf("j%d.%d", (int(b.part.index)+c.plan.id/2)%c.w.plan.partitions, b.part.records+i)
 	}
-	switch c.w.plan.keys.by {
+	by := c.w.plan.keys.by
+	if draw("variant", 100) < c.plan.variants {
+		switch draw("which", 3) {
+		case 0:
+			id = "again#" + id
+		case 1:
+			if by == records.ByHeader {
+				return id + "#r="
+			}
+			return id + "="
+		case 2:
+			// A long-lived producer with a producer id would need a new epoch after the refusal.
+			if by == records.ByHeader && (c.plan.short || !c.plan.idempotent) {
+				value = invalid
+			}
+		}
+	}
+	switch by {
 	case records.ByHeader:
 		return id + "#" + value
 	case records.ByKey:
@@ -129,8 +157,11 @@ func (b *clientBatch) recordName(i int) string {
 func (p keysPlan) keyOf(content string) (key string, has bool) {
 	switch p.by {
 	case records.ByHeader:
-		key, _, has = strings.Cut(content, "#")
-		return key, has
+		headers := strings.LastIndex(content, "#")
+		if headers < 0 || strings.HasSuffix(content, "=") { // a tombstone is not the message whose id it has
+			return content, headers >= 0
+		}
+		return content[:headers], true
 	case records.ByKey:
 		return content, strings.Contains(content, "=")
 	}
@@ -139,6 +170,9 @@ func (p keysPlan) keyOf(content string) (key string, has bool) {
 
 func (p keysPlan) String() string {
 	s := "keys by " + map[records.By]string{records.ByHeader: "header", records.ByKey: "record key", records.ByContent: "content"}[p.by]
+	if p.race {
+		s = "a race for " + s
+	}
 	if p.place == inMemory {
 		return fmt.Sprintf("%s in memory, IDEMPOTENCY_REBUILD: %v", s, p.rebuild)
 	}

@@ -192,6 +192,13 @@ func (l *link) acknowledge(a *request, resp *kmsg.ProduceResponse) bool {
 		case codeUnknownTopic, codeLeaderNotAvailable, codeNotLeader:
 			c.stale = true
 		case codeTimedOut, codeNotEnoughReplicas, codeNotEnoughAfter:
+		case codeInvalidRecord:
+			if !slices.ContainsFunc(b.values, isInvalid) {
+				w.violate("refused: %s: INVALID_RECORD for %s, although all its records are valid", l.conn.name, b)
+			}
+			b.state = gaveUp
+			c.left--
+			continue
 		case codeOutOfOrder:
 			// Real clients begin a new epoch after this error, and may store the batch again.
 			if c.lowest(b) && w.forgotten(c, b) {

@@ -86,6 +86,9 @@ func (p *partition) append(b []byte) (code int16, offset int64) {
 	if h.RecordCount != h.LastOffsetDelta+1 || h.ProducerID >= 0 && h.BaseSequence < 0 {
 		return codeInvalidRecord, -1
 	}
+	if slices.ContainsFunc(values(b, int(h.RecordCount)), isInvalid) {
+		return codeInvalidRecord, -1
+	}
 	if h.ProducerID >= 0 {
 		if code, offset, known := p.check(&h); known {
 			return code, offset

@@ -42,10 +42,11 @@ type clientPlan struct {
 	think      time.Duration // between batches, at most
 
 	// Only for a topic with keys:
-	ids     ids
-	keyless int  // percentage of the records that have no key
-	site    int  // where it connects first
-	roams   bool // may go to another site when it has lost a connection
+	ids      ids
+	keyless  int  // percentage of the records that have no key
+	variants int  // percentage of those with a key that are tombstones, new deliveries or invalid
+	site     int  // where it connects first
+	roams    bool // may go to another site when it has lost a connection
 }
 
 // content is the kind of records that a client sends.
@@ -289,6 +290,7 @@ func (c clientPlan) String() string {
 		{c.tries > 0, fmt.Sprintf("gives up after %d tries", c.tries)},
 		{c.ids != noIDs, idNames[c.ids]},
 		{c.keyless > 0, fmt.Sprintf("%d%% of its records have no key", c.keyless)},
+		{c.variants > 0, fmt.Sprintf("%d%% are tombstones, new deliveries or invalid", c.variants)},
 		{c.site > 0, fmt.Sprintf("begins at site %d", c.site)},
 		{c.roams, "moves between sites"},
 	} {

@@ -219,6 +219,7 @@ func (p plan) smaller() (all []plan) {
 			func(c *clientPlan) { c.tries = 0 },
 			func(c *clientPlan) { c.think = 0 },
 			func(c *clientPlan) { c.keyless = 0 },
+			func(c *clientPlan) { c.variants = 0 },
 			func(c *clientPlan) { c.roams = false },
 			func(c *clientPlan) { c.site = 0 },
 		} {

@@ -135,7 +135,11 @@ func (w *world) run() {
 				}
 			}
 		}
-		c.pumpLater(time.Millisecond + time.Duration(w.hash("start", c.name)%uint64(50*time.Millisecond)))
+		earliest, spread := time.Millisecond, 50*time.Millisecond
+		if w.plan.keys.race {
+			earliest, spread = 20*time.Millisecond, 3*time.Millisecond // the proxies are ready by then
+		}
+		c.pumpLater(earliest + time.Duration(w.hash("start", c.name)%uint64(spread)))
 	}
 	// Stop at the first violation, since it would cause others.
 	w.until(limit, func() bool { return w.clientsDone() || w.bug == noBug && len(w.found) > 0 })

@@ -1,0 +1,56 @@
+package simulate
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// Two applications send some equal keys through two Oncegates, so a batch is written in turns. One
+// fault strikes, at each step in turn. So these runs don't depend on how many steps the proxy takes.
+//
+// With IDEMPOTENCY_STORE_DOWN=forward, a claim that failed in a later turn made the proxy write the
+// records of the earlier turns again.
+func TestAFaultAtEachStep(t *testing.T) {
+	client := clientPlan{version: 9, times: current, inFlight: 1, partitions: []int32{0}, batches: 2, records: 4, ids: drawnIDs}
+	other := client
+	other.id, other.site, other.idempotent, other.partitions = 1, 1, true, []int32{1}
+	for _, tc := range []struct {
+		name    string
+		fault   fault
+		forward bool
+	}{
+		{"half a claim", fault{moment: claiming, action: cutStore}, false},
+		{"half a claim, forward", fault{moment: claiming, action: cutStore}, true},
+		{"a kill after a claim", fault{moment: claimed, action: killProxy, time: time.Millisecond}, false},
+		{"a kill after a write", fault{moment: appended, action: killProxy, time: time.Millisecond}, false},
+		{"a late write", fault{moment: forwarded, action: slow, time: 300 * time.Millisecond}, false},
+		{"a refusal", fault{moment: taken, action: refuse, code: codeNotEnoughReplicas}, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			p := plan{
+				seed: 1, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
+				keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
+				faults: []fault{tc.fault},
+			}
+			f := &p.faults[0]
+			for f.nth = 1; ; f.nth++ {
+				w := simulate(t, p, options{loud: true})
+				if len(w.found) > 0 {
+					t.Fatalf("%v\n%s\n%s", p, w.report(), strings.Join(w.trace, "\n"))
+				}
+				if len(w.struck) > 0 {
+					continue
+				}
+				// The proxy writes all turns but the last over connections of its own.
+				if own := func(c *conn) bool { return c.of == gateName }; f.nth == 1 || !slices.ContainsFunc(w.net.all, own) {
+					t.Errorf("no batch was written in turns, or no fault struck, so the test has shown nothing:\n%s", strings.Join(w.trace, "\n"))
+				}
+				return
+			}
+		})
+	}
+}
