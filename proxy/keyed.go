@@ -222,14 +222,19 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 		if v.Last && v.Claim.Slot.Partition == part.Index {
 			return s.sendKeyed(p, kb)
 		}
-		switch code, err := s.fillSlot(p, kb, deadline); {
+		switch refusal, err := s.fillSlot(p, kb, deadline); {
 		case err != nil:
 			return nil, err
-		case code != codeNone && v.Claim.Slot.Partition == part.Index, isRefusedEverywhere(code):
-			b.answerLocally(failure(code))
+		case refusal == nil:
+		case v.Claim.Slot.Partition == part.Index:
+			b.answerLocally(*refusal)
 			return nil, nil
-		case code != codeNone:
-			return nil, sarama.KError(code)
+		case isRefusedEverywhere(refusal.ErrorCode):
+			refusal.LogStartOffset = unknownOffset // it is that of another partition
+			b.answerLocally(*refusal)
+			return nil, nil
+		default:
+			return nil, sarama.KError(refusal.ErrorCode)
 		}
 		kb.Looked = k.Store != nil && kb.Continues()
 	}

@@ -46,8 +46,8 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 
 // fillSlot writes records into the slot in which their keys are pending, and finds out what the
 // slot holds. The slot may be in another partition than the client's batch. If the leader of
-// that partition refuses the records, fillSlot returns its error code.
-func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (code int16, err error) {
+// that partition refuses the records, fillSlot returns its answer.
+func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
 	k, v := s.proxy.keys, &kb.Verdict
@@ -57,11 +57,11 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == slot.Partition
 	})
 	if err != nil {
-		return codeNone, err
+		return nil, err
 	}
 	some, err := kb.ToWrite(s.produce.Records(p.request[frame.LengthPrefix:], kb.Index))
 	if err != nil {
-		return codeNone, err
+		return nil, err
 	}
 	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
 	s.flush()
@@ -69,25 +69,25 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
 		case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // the second search reports it
 		case err != nil:
-			return codeNone, err
+			return nil, err
 		case known:
-			return codeNone, nil
+			return nil, nil
 		}
 	}
 	switch open, err := k.Join(ctx, kb); {
 	case err != nil:
-		return codeNone, err
+		return nil, err
 	case !open:
-		return codeNone, s.leaveClosed(ctx, kb)
+		return nil, s.leaveClosed(ctx, kb)
 	}
 	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
 	code, from := told.Code, told.Offset
 	switch {
 	case err != nil:
-		return codeNone, err
+		return nil, err
 	case code == codeNone && v.Sure:
 		k.Acknowledged(kb, from)
-		return codeNone, nil
+		return nil, nil
 	case code == codeNone:
 	case isTaken(code):
 		k.Taken(kb)
@@ -96,7 +96,8 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 		if wire.NeverStored(code) && !told.Resent {
 			k.Refused(kb)
 		}
-		return code, nil
+		a := wire.Refused(*told.Whole, v.Write)
+		return &a, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
 	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
@@ -105,12 +106,12 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (co
 		s.proxy.stats.KeysUnchecked.Add(uint64(len(v.Write)))
 		k.Found(kb, nil, unknownOffset)
 		kb.Blind = true
-		return codeNone, nil
+		return nil, nil
 	}
 	if err == nil && !found {
 		err = outcome.ErrNotFound
 	}
-	return codeNone, err
+	return nil, err
 }
 
 // leaveClosed sets the keys of a closed slot free. It looks into the slot first: an Oncegate of an

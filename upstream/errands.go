@@ -25,9 +25,31 @@ type Errands struct {
 
 type errandConn struct {
 	net.Conn
-	addr  string
-	fetch int16 // as in logReader
-	used  time.Time
+	addr    string
+	fetch   int16 // as in logReader
+	produce int16 // see produceVersion; 0 before the first call
+	used    time.Time
+}
+
+// produceVersion returns the version of Produce for this connection.
+func (c *errandConn) produceVersion(ctx context.Context, ask Ask) (int16, error) {
+	const (
+		withZstd         = 7 // Kafka 2.1
+		withRecordErrors = 8 // Kafka 2.4
+	)
+	if c.produce == 0 {
+		answer, err := ask(ctx, kmsg.NewPtrApiVersionsRequest())
+		if err != nil {
+			return 0, err
+		}
+		c.produce = withZstd
+		for _, k := range answer.(*kmsg.ApiVersionsResponse).ApiKeys {
+			if k.ApiKey == int16(kmsg.Produce) && k.MaxVersion >= withRecordErrors {
+				c.produce = withRecordErrors
+			}
+		}
+	}
+	return c.produce, nil
 }
 
 // errandIdle is how long an unused connection is kept.
@@ -163,18 +185,22 @@ func (e Errand) connect(ctx context.Context) (*errandConn, error) {
 type Appended struct {
 	Code   int16
 	Offset int64
-	Resent bool // an earlier copy got no answer, so an error does not prove that the batch is not stored
+	Resent bool                                // an earlier copy got no answer, so an error does not prove that the batch is not stored
+	Whole  *kmsg.ProduceResponseTopicPartition // with all other fields
 }
 
 // Append does the same as Cluster.Append.
 func (e Errand) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 7, -1, int32(replicasTimeout/time.Millisecond) // the first version with zstd, Kafka 2.1
+	req.Acks, req.TimeoutMillis = -1, int32(replicasTimeout/time.Millisecond)
 	one := kmsg.NewProduceRequestTopicPartition()
 	one.Partition, one.Records = e.index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: e.topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
 	sent := false
 	err = e.run(ctx, func(log *logReader) error {
+		if req.Version, err = log.conn.(*errandConn).produceVersion(ctx, log.ask); err != nil {
+			return err
+		}
 		a.Resent, sent = sent, true
 		answer, err := log.ask(ctx, req)
 		if err != nil {
@@ -184,7 +210,8 @@ func (e Errand) Append(ctx context.Context, batch []byte) (a Appended, err error
 		if len(told) != 1 || len(told[0].Partitions) != 1 {
 			return sarama.ErrIncompleteResponse
 		}
-		a.Code, a.Offset = told[0].Partitions[0].ErrorCode, told[0].Partitions[0].BaseOffset
+		a.Whole = &told[0].Partitions[0]
+		a.Code, a.Offset = a.Whole.ErrorCode, a.Whole.BaseOffset
 		return nil
 	})
 	if err != nil {
