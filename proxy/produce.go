@@ -291,6 +291,10 @@ func (s *requests) enqueueParts(p *pending) error {
 	}
 	s.mu.Lock()
 	if s.out.ended.Load() {
+		// A retry that comes after the next check must wait until p's copies are open.
+		client := s.who.Load().place
+		s.proxy.receipts.Ending(client)
+		defer s.proxy.receipts.Ended(client)
 		if newest, _ := s.begins(p); !newest { // its retry has come since the last check
 			s.mu.Unlock()
 			return errOvertaken
