@@ -108,6 +108,15 @@ func readKeyRules(path string, values map[string]string) (rules KeyRules, faults
 	return rules, rules.faults("IDEMPOTENCY_KEYS_FILE", values)
 }
 
+// RuleFaults returns the faults of IDEMPOTENCY_KEYS and IDEMPOTENCY_DELIVERY_HEADERS that no other
+// setting can repair. values are some of the settings, by name.
+func RuleFaults(values map[string]string) Faults {
+	var rules KeyRules
+	_ = rules.UnmarshalText([]byte(values["IDEMPOTENCY_KEYS"])) // faults has its errors
+	faults := rules.faults("IDEMPOTENCY_KEYS", map[string]string{"IDEMPOTENCY_WINDOW": "may be set elsewhere"})
+	return append(faults, find("IDEMPOTENCY_DELIVERY_HEADERS").parse(new(Config), values)...)
+}
+
 // setDeliveries gives each rule the headers in IDEMPOTENCY_DELIVERY_HEADERS.
 func (all KeyRules) setDeliveries(values map[string]string) {
 	for i := range all {

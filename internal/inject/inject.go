@@ -241,8 +241,8 @@ func warnings(p *pod, w *wishes, settings map[string]string, admin int) (all []s
 	if grace := p.Spec.TerminationGracePeriodSeconds; err == nil && grace != nil && time.Duration(*grace)*time.Second < drain {
 		all = append(all, fmt.Sprintf("terminationGracePeriodSeconds=%d is less than DRAIN_TIMEOUT=%s: the sidecar may be killed before requests in flight are answered", *grace, drain))
 	}
-	// Only the names of settings are checked. Files, and what a ConfigMap holds, are
-	// not known here.
+	// Only the names of settings are checked, and how rules for keys are written. Files,
+	// and what a ConfigMap holds, are not known here.
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(w.settings)) {
 		names = append(names, name+"="+w.settings[name])
@@ -252,6 +252,9 @@ func warnings(p *pod, w *wishes, settings map[string]string, admin int) (all []s
 		if strings.Contains(warning, "is not a setting") {
 			all = append(all, warning)
 		}
+	}
+	for _, fault := range config.RuleFaults(w.settings) {
+		all = append(all, "the sidecar will not start: "+fault)
 	}
 	for i := range all {
 		all[i] = "Oncegate: " + all[i]
