@@ -55,10 +55,11 @@ func (s *session) noticeRule(part *wire.ProducePartition, why notices.Notice) {
 	if why.Topic = string(part.Topic); why.Topic == "" {
 		why.Topic = s.topics.Name(nil, part.TopicID)
 	}
-	if !why.Severe {
-		why.Client = s.name()
+	if why.Severe {
+		s.notice(why)
+	} else {
+		s.noticeClient(why)
 	}
-	s.notice(why)
 }
 
 // skipKeys counts the records of a batch that is stored without a look at its keys, and says why.

@@ -31,7 +31,7 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 		return nil, err
 	}
 	if rule.By != records.ByHeader {
-		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(topic, rule) })
+		compacted, err := s.proxy.keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
 		if err != nil {
 			return nil, err
 		}
@@ -76,9 +76,9 @@ func (s *requests) readKeys(p *pending, i int, topic string, rule *keyed.Rule) (
 	return kb, nil
 }
 
-// askCompacts asks whether a topic is compacted. If the brokers will never tell, a rule by record
-// key can't be used, and a rule by content takes the user's word that equal records are repeats.
-func (s *requests) askCompacts(topic string, rule *keyed.Rule) (compacted bool, err error) {
+// askCompacts asks whether batch i's topic is compacted. If the brokers will never tell, a rule by
+// record key can't be used, and a rule by content is enforced as the user has asked.
+func (s *requests) askCompacts(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
 	s.flush()
 	if rule.By == records.ByKey {
 		if compacted, err = s.proxy.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
@@ -89,14 +89,9 @@ func (s *requests) askCompacts(topic string, rule *keyed.Rule) (compacted bool, 
 		}
 		return compacted, err
 	}
-	version, err := s.newest(kmsg.DescribeConfigs)
-	if err != nil {
-		return false, err
-	}
-	if version >= 1 {
-		if compacted, err = s.proxy.cfg.Cluster.Compacts(topic); err == nil || upstream.IsTemporary(err) {
-			return compacted, err
-		}
+	compacted, told, err := s.viewLog(i).Compacts(s.ctx)
+	if told || err != nil && !upstream.IsFinal(err) {
+		return compacted, err
 	}
 	s.notice(notices.Notice{
 		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be left out",

@@ -51,7 +51,14 @@ func (s *session) noticePassing(how *promised) {
 	default:
 		return
 	}
-	n.Client = s.name()
+	s.noticeClient(n)
+}
+
+// noticeClient is notice, once for each client. A client without an id is named by its host.
+func (s *session) noticeClient(n notices.Notice) {
+	if n.Client = s.name(); n.Client == "" {
+		n.Detail = s.host
+	}
 	s.notice(n)
 }
 
@@ -66,8 +73,8 @@ func (p *Proxy) noticeKernel(lack error) {
 	}
 }
 
-// noticeLosses says so if Oncegate has lost what it needs to recognise repeats. The packages that
-// lose it only count that.
+// noticeLosses says so if Oncegate lacks what it needs to recognise repeats. The packages that
+// find this out know nothing of the status page.
 func (p *Proxy) noticeLosses() {
 	say := func(lost uint64, n notices.Notice) {
 		if lost > 0 {
@@ -86,10 +93,16 @@ func (p *Proxy) noticeLosses() {
 	})
 	say(p.stats.KeysUnchecked.Load(), notices.Notice{
 		What:   "messages were stored although nobody knew whether their keys were stored before",
-		Remedy: "give Oncegate's user READ on the topics with keys; with IDEMPOTENCY_STORE_DOWN=reject, messages wait while the store is down",
+		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for their keys only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
 	})
 	say(unwritten+keys.Errors, notices.Notice{
 		What:   "STATE_DIR lacks some of what Oncegate knows, so a restart can cause duplicates",
 		Remedy: "make sure that STATE_DIR has room and can be written",
 	})
+	if p.cfg.Dialer.Emulates() {
+		p.notices.Say(p.log, notices.Notice{
+			What:   "Kafka's idempotence is not used, so Oncegate recognises retries alone; in rare cases, one is stored twice",
+			Remedy: "use sidecars, or a gateway with one replica; if Kafka has idempotence, remove UPSTREAM_IDEMPOTENCE=none",
+		})
+	}
 }

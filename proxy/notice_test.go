@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // saidOnce returns the one notice that contains a text. The log must have it once, with the remedy.
@@ -67,6 +68,12 @@ func TestUnprotectedClientsAreNamed(t *testing.T) {
 			t.Error("the client is not named")
 		}
 		r.saidOnce(t, "not applied to a client that wants no answer", "acks=all")
+	})
+	t.Run("no idempotence", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Dialer = upstream.NewDialer(upstream.Config{Idempotence: upstream.ByOncegate, Log: c.Log})
+		})
+		r.saidOnce(t, "recognises retries alone", "one replica")
 	})
 	t.Run("STAMP=off", func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Stamp = false })
