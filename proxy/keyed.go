@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -17,7 +18,7 @@ import (
 
 // storeByKey handles the batches of topics that have a keyed.Rule. It leaves out the records whose
 // keys are stored. The others get a producer id of Oncegate's, also if the client has one. So a
-// retry can be written into the same slot later, whoever sends it.
+// retry can be written into the same slot later, whoever sends it. keyloans.go has an exception.
 func (s *requests) storeByKey(p *pending) error {
 	k := s.proxy.keys
 	if k == nil {
@@ -40,11 +41,11 @@ func (s *requests) storeByKey(p *pending) error {
 		}
 		topic := s.topics.Name(part.Topic, part.TopicID)
 		if s.saslSeen.Load() {
-			s.noteKeyless(part, "the clients log in to the brokers themselves, and Oncegate has no login of its own (UPSTREAM_SASL_MECHANISM)")
+			s.skipKeys(part, keysNeedALogin)
 			continue
 		}
 		if part.Batch.Transactional() { // a record of a transaction that is aborted was never stored
-			s.countKeyless(part)
+			s.skipKeys(part, keysInTransaction)
 			continue
 		}
 		if k.IsUnread(topic) {
@@ -64,6 +65,9 @@ func (s *requests) storeByKey(p *pending) error {
 	}
 	if len(all) == 0 {
 		return nil
+	}
+	if p.unheard {
+		p.keyed = all
 	}
 	if err := s.look(p, all...); err != nil {
 		s.log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
@@ -165,6 +169,7 @@ func (s *requests) openBatch(p *pending, i int, topic string, rule *keyed.Rule) 
 	if code != codeNone || err != nil {
 		return nil, err
 	}
+	kb.Borrows, kb.Link = s.borrows(kb), uint64(s.link)
 	return kb, nil
 }
 
@@ -173,11 +178,12 @@ func (s *requests) openBatch(p *pending, i int, topic string, rule *keyed.Rule) 
 func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err error) {
 	k, part, b, st, topic := s.proxy.keys, &s.produce.Partitions[kb.Index], &p.batches[kb.Index], &p.stamps[kb.Index], kb.Topic
 	deadline := time.Now().Add(s.proxy.cfg.GiveUp)
+	written := 0 // records that went into new slots, and were read back
 	for sure := false; ; {
 		if !kb.Looked {
 			err := s.look(p, kb)
 			if err == errUnstampable {
-				s.noteKeyless(part, "the brokers give Oncegate no producer ids")
+				s.skipKeys(part, keysNeedProducerIDs)
 				k.Forget(kb) // the broker checks the client's own sequences
 				return nil, nil
 			}
@@ -207,19 +213,32 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 			}
 		}
 		kb.Verdict = k.Submit(kb, s.isForgotten)
+		switch kb.Lacks {
+		case keys.LacksState:
+			if err := s.recall(kb, deadline); err != nil {
+				return nil, err
+			}
+			continue
+		case keys.LacksSlot:
+			kb.Borrows, kb.Looked = false, false
+			continue
+		}
+		s.noteLoan(kb)
 		v := &kb.Verdict
 		if v.Claim == nil || v.Claim.Slot != kb.Mine || !v.Last {
 			st.leave()
 		}
 		if v.Claim == nil {
 			k.Stored(kb)
-			s.countLeftOut(kb, len(kb.Records))
+			s.countLeftOut(kb, max(0, len(kb.Records)-written))
+			b.written = written > 0
 			a := failure(codeNone)
 			a.BaseOffset = v.Offset(part.Index, unknownOffset)
 			b.answerLocally(a)
 			return nil, nil
 		}
-		if v.Last && v.Claim.Slot.Partition == part.Index {
+		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
+		if v.Last && v.Claim.Slot.Partition == part.Index && (!p.unheard || v.Claim.Slot == kb.Mine) {
 			return s.sendKeyed(p, kb)
 		}
 		switch refusal, err := s.fillSlot(p, kb, deadline); {
@@ -235,6 +254,9 @@ func (s *requests) storeBatch(p *pending, kb *keyed.Batch) (rest []byte, err err
 			return nil, nil
 		default:
 			return nil, sarama.KError(refusal.ErrorCode)
+		}
+		if v.Claim == kb.Made {
+			written += len(v.Write)
 		}
 		kb.Looked = k.Store != nil && kb.Continues()
 	}

@@ -32,13 +32,13 @@ func TestTransactionsHaveNoKeys(t *testing.T) {
 	}
 }
 
-// Messages with acks=0 are stored without a look at their keys. A counter has to show that.
-func TestUnansweredMessagesCountAsKeyless(t *testing.T) {
+// Messages with acks=0 are counted like others.
+func TestUnansweredMessagesAreCounted(t *testing.T) {
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	c.send(produceRequest(9, 0, plain(0, "aa", recent)))
-	expect(t, "log end", c.end(0), 2)
-	expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
+	expect(t, "log end", c.end(0), 1)
+	expect(t, "left out, and without a key", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Keyless.Load()}, []uint64{1, 0})
 }
 
 // The files also hold keys whose window is over. After a restart, they must not count as dropped for

@@ -45,9 +45,9 @@ func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
 }
 
 // The brokers give Oncegate no producer ids. Then keys are not used, and a client's own
-// sequences count.
+// sequences count. Without STATE_DIR, such a client would lend its own id.
 func TestKeysWithoutProducerIDs(t *testing.T) {
-	r := newKeyedRig(t)
+	r := newRig(t, keysIn(t.TempDir()))
 	c := r.dial(t)
 	b := plain(0, "a", recent)
 	b.pid, b.epoch = c.producerID(), 0

@@ -24,7 +24,12 @@ func (s *requests) look(p *pending, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
 		st := &p.stamps[kb.Index]
 		st.leave()
-		if kb.Mine, err = s.reserveSlot(kb, st); err != nil {
+		if kb.Borrows {
+			kb.Mine, err = s.ownSlot(kb)
+		} else {
+			kb.Mine, err = s.reserveSlot(kb, st)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -100,6 +105,13 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (re
 		return &a, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
+	if err == nil && !found && v.Claim.Borrowed() && isTaken(code) {
+		// An earlier process may have filled the slot before its keys were claimed.
+		if found, err = s.readSlot(ctx, kb, unknownOffset, false); err == nil && !found {
+			k.Found(kb, nil, unknownOffset)
+			return codeNone, nil
+		}
+	}
 	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
 		s.log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", slot.Partition), zap.Error(err))
@@ -136,12 +148,12 @@ func (s *requests) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 	return time.Since(time.UnixMilli(min(c.At, kb.Timestamp))) > 12*time.Hour || s.proxy.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
-// readSlot reads what the slot of a claim holds. It searches the log from an offset on. found
-// is false if all in-sync replicas have nothing there yet. If the claim has expired, the
-// records in the slot don't count.
+// readSlot reads what the slot of a claim holds. It searches the log from an offset on, or from
+// the batch's time on if the offset is negative. found is false if all in-sync replicas have nothing
+// there yet. If the claim has expired, the records in the slot don't count.
 func (s *requests) readSlot(ctx context.Context, kb *keyed.Batch, from int64, expired bool) (found bool, err error) {
 	slot := kb.Verdict.Claim.Slot
-	offset, held, err := s.errand(kb.Topic, slot.Partition).FindBatch(ctx, slot.ProducerID, slot.Epoch, slot.First, from, time.Time{})
+	offset, held, err := s.errand(kb.Topic, slot.Partition).FindBatch(ctx, slot.ProducerID, slot.Epoch, slot.First, from, time.UnixMilli(kb.Timestamp))
 	if err != nil || held == nil {
 		return false, err
 	}
@@ -185,8 +197,17 @@ func isRefusedEverywhere(code int16) bool {
 // knows whether the batch is stored, its keys stay pending, and the client's retry goes into the
 // same slot.
 func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponsePartition) {
+	s.recordKeyed(p, i, told.ErrorCode, told.BaseOffset)
+	s.wakeForLane()
+}
+
+// recordKeyed is settleKeyed for either of the session's goroutines.
+func (s *session) recordKeyed(p *pending, i int, code int16, written int64) {
 	k, b, st := s.proxy.keys, &p.batches[i], &p.stamps[i]
-	kb, code := st.keyed, told.ErrorCode
+	kb := st.keyed
+	if code == codeNone && kb.Verdict.Claim.Borrowed() {
+		s.showLoan(kb)
+	}
 	if wire.NeverStored(code) && !p.resent {
 		k.Refused(kb)
 	}
@@ -195,12 +216,12 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	b.fate = fateSettled
 	switch {
 	case code == codeNone:
-		k.Acknowledged(kb, told.BaseOffset)
+		k.Acknowledged(kb, written)
 		k.Stored(kb)
 		s.countOtherValues(kb)
-		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.partition}, told.BaseOffset)
+		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.partition}, written)
 		st.turn.Free(true)
-		if offset := k.Offset(kb, b.partition, told.BaseOffset); offset != told.BaseOffset || len(kb.Verdict.Write) < len(kb.Records) {
+		if offset := k.Offset(kb, b.partition, written); offset != written || len(kb.Verdict.Write) < len(kb.Records) {
 			b.reword(codeNone)
 			b.answer.BaseOffset = offset
 		}
@@ -214,5 +235,4 @@ func (s *answers) settleKeyed(p *pending, i int, told *wire.ProduceResponseParti
 	default:
 		st.turn.Spoil()
 	}
-	s.wakeForLane()
 }

@@ -49,18 +49,7 @@ func (s *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		return &frame.Error{Reason: fmt.Sprintf("a Produce v%d request can't be read: %v", h.Version, err)}
 	}
 	if req.Acks == 0 {
-		// There will be no answer. So Oncegate learns nothing, and promises nothing.
-		s.proxy.stats.Unprotected.Add(uint64(len(req.Partitions)))
-		s.notePassing(notAnswered)
-		for i := range req.Partitions {
-			s.replaceValues(request, i)
-			if part := &req.Partitions[i]; s.proxy.keys != nil && s.keyRule(part.Topic, part.TopicID) != nil {
-				s.countKeyless(part)
-			}
-		}
-		s.forward(nil, request)
-		s.passed(cost)
-		return nil
+		return s.routeUnheard(h, request, cost)
 	}
 	cost, err := s.reserveProduce(len(request), cost)
 	if err != nil {
@@ -334,6 +323,10 @@ func (s *requests) count(b *batch, part *wire.ProducePartition) {
 	if code := b.answer.ErrorCode; code != codeNone {
 		s.proxy.stats.Refused.Add(1)
 		s.proxy.stats.Clients.Failed(s.name(), code)
+		return
+	}
+	if b.written {
+		s.proxy.stats.Stamped.Add(1)
 		return
 	}
 	s.proxy.stats.Duplicates.Add(1)

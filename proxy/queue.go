@@ -30,6 +30,7 @@ type pending struct {
 	resent        bool // a copy was sent over an upstream connection that broke
 	timed         bool // by the session's stopwatch
 	waited        bool // it waited for another batch before it went upstream
+	unheard       bool // its client wants no answer (acks=0); it is never in the queue
 	behindUnheard bool // the request before it gets no answer (acks=0)
 
 	// request is the client's frame with its length prefix. sent is what goes upstream: the
@@ -49,6 +50,9 @@ type pending struct {
 	// empty if there are none.
 	batches []batch
 	stamps  []stamped
+
+	// keyed holds the batches with keys. It is set only if unheard is.
+	keyed []*keyed.Batch
 
 	// asked receives the answer if Oncegate itself sent the request to find something out.
 	asked chan<- []byte
@@ -109,6 +113,7 @@ type batch struct {
 	partition int32 // its number
 	own       bool  // the client gets answer, not the broker's
 	retry     bool  // it is known to be a retry, and goes upstream all the same
+	written   bool  // fateLocal: it is no duplicate; its records were written beside the request
 	notLeader bool  // asked about its producer, the broker said that it does not lead the partition
 	answer    wire.PartitionAnswer
 	tracked   windows.Batch // fateTracked

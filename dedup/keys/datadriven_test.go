@@ -19,6 +19,11 @@ func TestRules(t *testing.T) {
 			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 			return
 		}
+		if strings.Contains(path, "loans") {
+			d := &loanDialogue{table: NewTable(NewWindow(16, 0))}
+			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
+			return
+		}
 		d := &dialogue{table: NewTable(NewWindow(4, 0))}
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 	})

@@ -1,5 +1,7 @@
 package keys
 
+import "cmp"
+
 // Key is a digest of what makes a record unique. It covers the topic. The zero Key stands for a
 // record without a key. Such a record is always new.
 type Key [2]uint64
@@ -36,6 +38,7 @@ type Claim struct {
 	taken   bool     // the slot is full, and nobody knows yet of what
 	mixed   bool     // its records were sent in several orders, so a success does not tell their offsets
 	over    bool     // it is known what the slot holds
+	loan    *loan    // nil unless the slot belongs to a client's producer id
 }
 
 // Records returns the records whose keys were claimed.
@@ -55,6 +58,7 @@ type Place struct {
 type Table struct {
 	pending map[Key]*Claim
 	stored  *Window
+	loans   map[lender]*loan // see Borrow
 }
 
 // NewTable returns a table with no pending keys.
@@ -86,7 +90,9 @@ func (t *Table) Claims() (all []*Claim) {
 func (t *Table) Sweep(before int64) {
 	for key, c := range t.pending {
 		if c.Used < before {
-			c.over = true
+			if !c.over {
+				c.end(unknownSize)
+			}
 			delete(t.pending, key)
 		}
 	}
@@ -243,8 +249,11 @@ func (t *Table) Taken(c *Claim) { c.taken = true }
 // is under way. Once that holds for all who were told to write into the slot, its keys are free
 // again. The slot must not be used again. For a shared store, see Writers.
 func (t *Table) Refused(c *Claim) {
-	if c.writers--; c.writers == 0 {
-		t.Found(c, nil, -1)
+	if c.writers--; c.writers == 0 && !c.over {
+		c.end(0)
+		for _, r := range c.records {
+			delete(t.pending, r.Key)
+		}
 	}
 }
 
@@ -257,7 +266,7 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 	if v.Claim.over {
 		return
 	}
-	v.Claim.over = true
+	v.Claim.end(len(v.Write))
 	if v.Claim.mixed {
 		offset = -1
 	}
@@ -287,7 +296,7 @@ func (t *Table) Found(c *Claim, marks []uint64, offset int64) {
 	if c.over {
 		return
 	}
-	c.over = true
+	c.end(cmp.Or(len(marks), unknownSize))
 	where := make(map[uint64][]int, len(marks)) // equal records may have equal marks
 	for rank, mark := range marks {
 		where[mark] = append(where[mark], rank)

@@ -25,6 +25,11 @@ type Batch struct {
 	Blind     bool // one of its slots could not be read
 	// Unused are the slots for which it has claimed keys in the shared store, and written nothing yet.
 	Unused []keys.Slot
+	// Borrows says that Mine is the client's own stamp (see keys.Table.Borrow).
+	Borrows bool
+	Link    uint64      // the client's connection
+	Made    *keys.Claim // the last new claim of its verdicts
+	Lacks   keys.Lack   // what was missing for the last verdict
 	// The client's own stamp. Producer.ID is −1 if it has none.
 	Producer    keys.Producer
 	Epoch       int16

@@ -63,6 +63,8 @@ type Keys struct {
 	// endsBefore is what ends was at the last sweep. Older offsets are asked for again. Others may
 	// have written more since than a search reads.
 	endsBefore map[topics.Partition]int64
+	paused     map[Partition]time.Time // see Pause
+	ending     time.Time               // see IsLate
 }
 
 // New loads the keys that the journal holds. It returns nil if no topic ever has keys.
@@ -191,11 +193,17 @@ func (k *Keys) SearchedInVain(c *keys.Claim) bool {
 	return c.Searches >= outcome.MostSearches
 }
 
-// Submit decides on a batch. It notes a new claim in the journal.
+// Submit decides on a batch. It notes a new claim in the journal. The verdict counts only if
+// Batch.Lacks says that nothing is missing.
 func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	v := kb.Table.Submit(kb.Records, kb.Mine)
+	var v keys.Verdict
+	if kb.Lacks = keys.LacksNothing; kb.Borrows {
+		v, kb.Lacks = kb.Table.Borrow(kb.Records, kb.Mine, kb.Link, kb.At)
+	} else {
+		v = kb.Table.Submit(kb.Records, kb.Mine)
+	}
 	c := v.Claim
 	if c == nil {
 		return v
@@ -203,6 +211,7 @@ func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) key
 	c.Used = kb.At
 	switch {
 	case c.At == 0: // the claim is new
+		kb.Made = c
 		if c.At = kb.At; k.notes() && len(c.Records()) > 0 {
 			k.log.Claimed(c)
 		}
@@ -367,6 +376,7 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	}
 	if now > idle {
 		k.order.Sweep(now - idle)
+		k.table.SweepLoans(at.Add(-time.Duration(idle) * time.Second).UnixMilli())
 	}
 }
 

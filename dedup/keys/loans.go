@@ -1,0 +1,237 @@
+package keys
+
+// If keys are only in memory, a kill loses them all, and nobody knows the slots of the batches in
+// flight. An idempotent producer's retry would be stored twice, though Kafka alone recognises it.
+// So such a producer lends its own id: its records go into the next slot of that id. A new process
+// finds this slot by asking the broker, and a late copy can't land anywhere else.
+//
+// Until one of its records is left out, the producer's batches keep their own sequences. They are
+// in step, and the broker recognises their retries by itself. After that the broker's sequences
+// lag behind the producer's. They are never ahead. So if the broker has a sequence, the producer's
+// record with that sequence is stored.
+
+// Lack is what is missing before the table can decide on a batch.
+type Lack uint8
+
+const (
+	LacksNothing Lack = iota
+	LacksState        // the caller must ask the broker about the producer, and call Told or NotTold
+	LacksSlot         // the producer's id can't be used; the caller must call Submit with a slot of its own
+)
+
+type lender struct {
+	topic      [16]byte
+	partition  int32
+	producerID int64
+}
+
+func lenderOf(s Slot) lender { return lender{s.Topic, s.Partition, s.ProducerID} }
+
+// loan is what is known of a producer's own id in a partition.
+type loan struct {
+	epoch int16
+	next  int32 // the first sequence of its next slot
+	basis basis
+	busy  bool   // keys are pending in that slot
+	doubt int    // how many of the next slots another process may still fill
+	from  int64  // if so, not before this offset
+	link  uint64 // the connection over which the last batch came
+	used  int64  // on the caller's clock
+}
+
+// mostInFlight is how many batches of an idempotent producer another process may still have.
+const mostInFlight = 5
+
+// basis says how the next slot of a loan is known.
+type basis uint8
+
+const (
+	assumed basis = iota // from what this process has written; the broker may have more
+	blind                // the same, and the broker does not tell
+	told                 // from the broker
+	refuted              // what was assumed is wrong, so the broker must be asked
+	ended                // it is not known, and the id is not used again in this epoch
+)
+
+// loanOf returns the loan for a batch with the producer's own stamp. It returns nil if the producer
+// has begun a new epoch since.
+func (t *Table) loanOf(own Slot) *loan {
+	l := t.loans[lenderOf(own)]
+	switch {
+	case l == nil || own.Epoch > l.epoch:
+		if t.loans == nil {
+			t.loans = make(map[lender]*loan)
+		}
+		l = &loan{epoch: own.Epoch, doubt: mostInFlight}
+		t.loans[lenderOf(own)] = l
+	case own.Epoch < l.epoch:
+		return nil
+	}
+	return l
+}
+
+// Borrow is Submit for a batch of an idempotent producer. own is the batch's own stamp. The earlier
+// batches of the producer must be stored. link names the client's connection, and now is the time
+// on the caller's clock.
+func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdict, Lack) {
+	fresh := t.countFresh(batch)
+	if fresh == 0 {
+		return t.Submit(batch, own), LacksNothing
+	}
+	l := t.loanOf(own)
+	if l == nil {
+		return Verdict{}, LacksSlot
+	}
+	if l.link != link { // the producer may have written through another process meanwhile
+		if l.link, l.doubt = link, mostInFlight; l.basis == told {
+			l.basis = assumed
+		}
+	}
+	l.used = now
+	inStep := fresh == len(batch) && own.First == l.next
+	switch {
+	case l.busy, l.basis == ended:
+		return Verdict{}, LacksSlot
+	case l.basis == refuted, l.basis == assumed && !inStep:
+		return Verdict{}, LacksState
+	case inStep:
+	case l.basis == blind, ahead(l.next, own.First):
+		return Verdict{}, LacksSlot
+	}
+	slot := own
+	if slot.First = l.next; l.doubt > 0 && l.basis == told {
+		slot.From = l.from
+	}
+	v := t.Submit(batch, slot)
+	v.Claim.loan, l.busy = l, len(v.Claim.records) > 0
+	if l.doubt > 0 && !inStep && l.busy { // a batch of the other process may have as many records, but other ones
+		v.Claim.taken, v.Sure, v.Last = true, false, false
+	}
+	return v, LacksNothing
+}
+
+// countFresh returns how many records Submit would write into a new slot.
+func (t *Table) countFresh(batch []Record) (n int) {
+	seen := make(map[Key]struct{}, len(batch))
+	for _, r := range batch {
+		if r.Key == (Key{}) {
+			n++
+			continue
+		}
+		if t.pending[r.Key] != nil {
+			return 0
+		}
+		if _, stored := t.stored.Find(r.Key); !stored {
+			seen[r.Key] = struct{}{}
+		}
+	}
+	return n + len(seen)
+}
+
+// ProducerState is what a partition has of a producer.
+type ProducerState struct {
+	Known bool // it has a batch
+	Epoch int16
+	Next  int32 // the sequence behind its last batch
+	From  int64 // its next batch can't lie before this offset
+	// Batches are its last ones, oldest first. They were read from the log after the rest was asked.
+	Batches []Logged
+}
+
+// Logged is a batch in the log.
+type Logged struct {
+	Epoch   int16
+	Next    int32    // the sequence behind it
+	Offset  int64    // −1 if compaction has removed some of its records
+	Records []Record // keys of sequences are made from the stamp in the log
+}
+
+// Told records what the broker has of the producer of a batch for which Borrow lacks the state.
+// The keys of its last batches count as stored.
+func (t *Table) Told(own Slot, state ProducerState) {
+	for _, b := range state.Batches {
+		for rank, r := range b.Records {
+			if _, stored := t.stored.Find(r.Key); !stored && r.Key != (Key{}) && t.pending[r.Key] == nil {
+				t.stored.Add(r.Key, Place{own.Partition, behind(b.Offset, rank), r.Sum})
+			}
+		}
+		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && ahead(b.Next, state.Next) { // it has landed meanwhile
+			state.Known, state.Epoch, state.Next = true, b.Epoch, b.Next
+		}
+	}
+	l := t.loanOf(own)
+	if l == nil || l.basis != assumed && l.basis != refuted {
+		return
+	}
+	was := l.next
+	if l.basis == refuted {
+		was = 0
+	}
+	l.basis, l.from = told, state.From
+	switch {
+	case !state.Known: // a broker then accepts any sequence
+		l.next = own.First
+	case state.Epoch == own.Epoch:
+		l.next = state.Next
+	case state.Epoch > own.Epoch || own.First != 0 || l.next != 0:
+		l.basis = ended
+	}
+	if l.busy || was != 0 && ahead(was, l.next) { // another batch of the producer was decided on meanwhile
+		l.basis = ended
+	}
+}
+
+// NotTold records that the broker will never tell what Borrow lacks. Batches that are in step
+// still keep their stamps.
+func (t *Table) NotTold(own Slot) {
+	switch l := t.loanOf(own); {
+	case l == nil:
+	case l.basis == refuted:
+		l.basis = ended
+	case l.basis == assumed:
+		if l.basis = blind; l.next == 0 && !l.busy {
+			l.next = own.First
+		}
+	}
+}
+
+// Borrowed reports whether the claim's slot belongs to a client's producer id. If a broker refuses
+// the sequence or epoch of such a slot, and the log has nothing there, it can never be filled.
+func (c *Claim) Borrowed() bool { return c.loan != nil }
+
+// unknownSize is given to Claim.end if nobody knows how many records the slot holds.
+const unknownSize = -1
+
+// end records that a claim is over, and how many records its slot holds.
+func (c *Claim) end(size int) {
+	c.over = true
+	l := c.loan
+	if l == nil || c.Slot.First != l.next {
+		return
+	}
+	if len(c.records) > 0 {
+		l.busy = false
+	}
+	switch {
+	case size == unknownSize && l.basis == assumed:
+		l.basis, l.doubt = refuted, mostInFlight
+	case size == unknownSize:
+		l.basis = ended
+	case size > 0:
+		l.next, l.doubt = int32((uint32(l.next)+uint32(size))&(1<<31-1)), max(0, l.doubt-1)
+	}
+}
+
+// SweepLoans forgets the producers that were last used before a time. If keys are pending in a
+// producer's next slot, it is remembered that the slot is in use.
+func (t *Table) SweepLoans(before int64) {
+	for by, l := range t.loans {
+		switch {
+		case l.used >= before:
+		case !l.busy:
+			delete(t.loans, by)
+		case l.basis == told:
+			l.basis = assumed
+		}
+	}
+}

@@ -1,0 +1,274 @@
+package keys
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
+)
+
+// loanCase describes a world with one idempotent producer. Its Oncegate keeps keys only in memory,
+// and is killed. Each letter is a record; capitals have no key.
+type loanCase struct {
+	batches []string
+	others  string // keys that somebody else stores, at any time
+	kills   int
+	lives   bool // a process that was given up goes on with the batches that it has
+	bug     loanBug
+}
+
+type loanBug int
+
+const (
+	noLoanBug   loanBug = iota
+	ownProducer         // Oncegate writes with a producer id of its own
+	notRecalled         // the keys of the producer's last batches are not read
+	staleNext           // a batch that lands between the question and the read is overlooked
+	noDoubt             // a success counts for a batch that is out of step
+)
+
+type loanWorld struct {
+	loanCase
+	partition world // only its log and what was sent
+	processes []*process
+	told      int // batches for which the producer has its success
+	ids       int64
+}
+
+// process is an Oncegate. The last one has the producer's connection.
+type process struct {
+	table   *Table
+	batch   int // the one that it works on; it has answered those before
+	asked   *ProducerState
+	verdict *Verdict
+}
+
+const lent = 1 // the producer's id
+
+func (c loanCase) start() *loanWorld {
+	return &loanWorld{loanCase: c, processes: []*process{{table: NewTable(NewWindow(16, 0))}}, ids: lent}
+}
+
+func (w *loanWorld) own(p *process) Slot {
+	return Slot{ProducerID: lent, First: int32(len(strings.Join(w.batches[:p.batch], "")))}
+}
+
+func (w *loanWorld) records(p *process) []Record { return stamped(w.batches[p.batch], w.own(p).First) }
+
+func (w *loanWorld) actions() (all []model.Action) {
+	add := func(help bool, a model.Action, do func()) {
+		a.Harmful, a.Do = !help, do
+		all = append(all, a)
+	}
+	for _, a := range w.partition.sent {
+		if w.partition.arriveOnly(a) == len(w.partition.log) {
+			add(true, say("%s arrives at sequence %d", a.words, a.slot.First), func() { w.partition.arrive(a) })
+		}
+	}
+	for i, p := range w.processes {
+		if p.batch < len(w.batches) {
+			add(true, say("process %d takes a step with %s", i, w.batches[p.batch]), func() { w.step(p) })
+		}
+	}
+	last := w.processes[len(w.processes)-1]
+	if w.told < last.batch {
+		add(true, say("the producer gets its success for %s", w.batches[w.told]), func() { w.told++ })
+	}
+	if w.others != "" {
+		add(true, say("somebody else sends %s", w.others[:1]), func() { w.storeForOther(last) })
+	}
+	if w.kills > 0 && w.told < len(w.batches) {
+		add(false, say("the producer goes on through another process"), func() {
+			if w.kills--; !w.lives {
+				w.processes = nil
+			}
+			w.processes = append(w.processes, &process{table: NewTable(NewWindow(16, 0)), batch: w.told})
+		})
+	}
+	return all
+}
+
+// storeForOther stores a record of another client, unless its key is known.
+func (w *loanWorld) storeForOther(p *process) {
+	record := stamped(w.others[:1], 0)
+	if p.table.countFresh(record) > 0 {
+		v := p.table.Submit(record, Slot{})
+		w.partition.log = append(w.partition.log, entryOf{words: w.others[:1]})
+		p.table.Acknowledged(&v, record, -1)
+	}
+	w.others = w.others[1:]
+}
+
+// state returns what the log has of the producer.
+func (w *loanWorld) state() (state ProducerState) {
+	for _, e := range w.partition.log {
+		if e.slot.ProducerID == lent {
+			state.Known, state.Next = true, e.last()+1
+			state.Batches = append(state.Batches, Logged{Next: state.Next, Records: stamped(e.words, e.slot.First)})
+		}
+	}
+	return state
+}
+
+// step does what the proxy does between two waits for the broker.
+func (w *loanWorld) step(p *process) {
+	switch {
+	case p.asked != nil:
+		state := *p.asked
+		if state.Batches = nil; state.Known && w.bug != notRecalled {
+			state.Batches = w.state().Batches
+		}
+		p.table.Told(w.own(p), state)
+		if l := p.table.loanOf(w.own(p)); w.bug == staleNext && state.Known {
+			l.next = state.Next
+		} else if w.bug == noDoubt {
+			l.doubt = 0
+		}
+		p.asked = nil
+	case p.verdict != nil:
+		w.answer(p)
+	default:
+		w.decide(p)
+	}
+}
+
+func (w *loanWorld) decide(p *process) {
+	v, lacks := Verdict{}, LacksSlot
+	if w.bug != ownProducer {
+		v, lacks = p.table.Borrow(w.records(p), w.own(p), 0, 0)
+	}
+	switch lacks {
+	case LacksState:
+		p.asked = new(w.state())
+		return
+	case LacksSlot:
+		w.ids++
+		v = p.table.Submit(w.records(p), Slot{ProducerID: w.ids})
+	}
+	if v.Claim == nil {
+		p.batch++
+		return
+	}
+	p.verdict = &v
+	w.partition.send(attempt{v.Claim.Slot, written(w.batches[p.batch], &v)})
+}
+
+func (w *loanWorld) answer(p *process) {
+	v := p.verdict
+	p.verdict = nil
+	if w.partition.arrive(attempt{v.Claim.Slot, written(w.batches[p.batch], v)}) >= 0 && v.Sure {
+		p.table.Acknowledged(v, w.records(p), -1)
+		return
+	}
+	var marks []uint64
+	if i := slices.IndexFunc(w.partition.log, func(e entryOf) bool { return e.slot == v.Claim.Slot }); i >= 0 {
+		marks = marksOf(w.partition.log[i].words)
+	}
+	p.table.Found(v.Claim, marks, -1)
+}
+
+// fault compares the log with what Kafka alone would have of the producer. mayRepeat are the letters
+// for which less is promised.
+func (w *loanWorld) fault(mayRepeat string) string {
+	all, own := "", ""
+	for _, e := range w.partition.log {
+		if all += e.words; e.slot.ProducerID != 0 {
+			own += e.words
+		}
+	}
+	meant, told := strings.Join(w.batches, ""), strings.Join(w.batches[:w.told], "")
+	for _, r := range strings.Split(meant, "") {
+		owed := strings.Count(told, r)
+		if r >= "a" {
+			owed = min(owed, 1)
+		}
+		if strings.Count(all, r) < owed {
+			return r + " was answered as stored, and is lost"
+		}
+		if n := strings.Count(own, r); n > strings.Count(meant, r) && !strings.Contains(mayRepeat, r) {
+			return fmt.Sprintf("%s is stored %d times", r, n)
+		}
+	}
+	return ""
+}
+
+func (w *loanWorld) key() string {
+	var underWay []string
+	for _, a := range w.partition.sent {
+		underWay = append(underWay, fmt.Sprint(a.slot.ProducerID, a.slot.First, a.words))
+	}
+	slices.Sort(underWay)
+	text := fmt.Append(nil, w.others, w.kills, w.told, underWay)
+	for _, e := range w.partition.log {
+		text = fmt.Append(text, e.slot.ProducerID, e.slot.First, e.words, ";")
+	}
+	for _, p := range w.processes {
+		known := make(map[Key]bool)
+		p.table.stored.Each(0, func(key Key, _ Place) { known[key] = true })
+		text = fmt.Append(text, "|", p.batch, known)
+		for l := range maps.Values(p.table.loans) { // there is only one
+			text = fmt.Append(text, *l)
+		}
+		if p.asked != nil {
+			text = fmt.Append(text, "asked", p.asked.Next)
+		}
+		if p.verdict != nil {
+			text = fmt.Append(text, p.verdict.Write, p.verdict.Sure, p.verdict.Claim.Slot.ProducerID)
+		}
+	}
+	return string(text)
+}
+
+func (c loanCase) check(mayRepeat string) model.Result {
+	return model.Check[*loanWorld]{
+		Start: c.start, Actions: (*loanWorld).actions, Key: (*loanWorld).key, Most: 200_000,
+		Fault: func(w *loanWorld) string { return w.fault(mayRepeat) },
+		Done:  func(w *loanWorld) bool { return w.told == len(w.batches) },
+	}.Run()
+}
+
+// Kills lose no record of an idempotent producer, and store none twice. Less is promised for records
+// without a key once a record was left out, and while two processes write.
+func TestModelCheckOfLoans(t *testing.T) {
+	t.Parallel()
+	kills := 1
+	if *full {
+		kills = 2
+	}
+	for name, c := range map[string]struct {
+		loanCase
+		mayRepeat string
+	}{
+		"nothing is left out":                    {loanCase{batches: []string{"aX", "X", "X"}, kills: 2}, ""},
+		"the producer repeats a key":             {loanCase{batches: []string{"a", "ab", "c"}, kills: 2}, ""},
+		"somebody else has a key":                {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: kills}, ""},
+		"equal records behind one that is known": {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: kills}, "X"},
+		"two processes write":                    {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true}, "abc"},
+	} {
+		r := c.check(c.mayRepeat)
+		if t.Logf("%s: %v", name, r); !r.All {
+			t.Fail()
+		}
+	}
+}
+
+func TestModelCheckOfLoansFindsPlantedBugs(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		loanCase
+		mayRepeat string
+	}{
+		"a producer id of Oncegate's":     {loanCase{batches: []string{"a"}, kills: 1, bug: ownProducer}, ""},
+		"the last batches are not read":   {loanCase{batches: []string{"a", "ab"}, kills: 1, bug: notRecalled}, ""},
+		"a late batch is overlooked":      {loanCase{batches: []string{"a", "X", "X"}, kills: 1, bug: staleNext}, "X"},
+		"a success out of step is enough": {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: noDoubt}, "abc"},
+	} {
+		r := c.check(c.mayRepeat)
+		if t.Logf("%s: %v", name, r); r.Fault == "" {
+			t.Errorf("%s: not found", name)
+		}
+	}
+}
