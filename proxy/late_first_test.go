@@ -23,15 +23,17 @@ func (c *testClient) pipeline(first int32) (codes []int16) {
 // the connection. An error for the second batch would make the others a gap.
 func TestFirstBatchIsAnsweredLate(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = 50 * time.Millisecond })
-	release := make(chan struct{})
-	held := r.holdProduce(release)
-	go func() {
-		<-held
-		time.Sleep(100 * time.Millisecond)
-		close(release)
-	}()
-	expect(t, "codes", r.dial(t).pipeline(0), []int16{0, 0, 0, 0, 0})
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 50 * time.Millisecond })
+		release := make(chan struct{})
+		held := r.holdProduce(release)
+		go func() {
+			<-held
+			time.Sleep(100 * time.Millisecond)
+			close(release)
+		}()
+		expect(t, "codes", r.dial(t).pipeline(0), []int16{0, 0, 0, 0, 0})
+	})
 }
 
 // Oncegate does not know a producer, as after a restart, and the producer writes to a former leader.

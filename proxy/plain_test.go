@@ -282,17 +282,21 @@ func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
 	for name, stored := range map[string]bool{"stored all the same": true, "not stored": false} {
 		for _, code := range []int16{6, 7, 20} {
 			t.Run(fmt.Sprint(name, " ", code), func(t *testing.T) {
-				r, before := errorRig(t, code, stored), int64(0)
-				c := r.dial(t)
-				if stored {
-					before = 2
-				}
-				expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, code, -1}})
-				time.Sleep(100 * time.Millisecond)
-				expect(t, "log end", c.end(0), before)
-				expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 0}})
-				expect(t, "log end", c.end(0), 2)
-				expect(t, "equal ones", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 2}})
+				inBubble(t, func(t *testing.T, b *bubble) {
+					r, l := b.newLyingRig(withCode(code))
+					r.failNext(l, code, stored)
+					before := int64(0)
+					c := r.dial(t)
+					if stored {
+						before = 2
+					}
+					expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, code, -1}})
+					time.Sleep(10 * time.Second)
+					expect(t, "log end", c.end(0), before)
+					expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 0}})
+					expect(t, "log end", c.end(0), 2)
+					expect(t, "equal ones", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 2}})
+				})
 			})
 		}
 	}
@@ -301,13 +305,23 @@ func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
 // errorRig has a broker that answers the next batch with an error. stored sets whether it
 // stores the batch first.
 func errorRig(t *testing.T, code int16, stored bool) *rig {
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, code), false })
+	r, l := newLyingRig(t, withCode(code))
+	r.failNext(l, code, stored)
+	return r
+}
+
+// withCode is the lie that a batch has failed with an error code.
+func withCode(code int16) lie {
+	return func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, code), false }
+}
+
+// failNext lets l lie about the next batch if that shall be stored. Otherwise the broker refuses it.
+func (r *rig) failNext(l *lyingRig, code int16, stored bool) {
 	if stored {
 		l.once()
-		return r
+		return
 	}
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, code), nil, true })
-	return r
 }
 
 // errorInstead returns an answer to Produce version 9 with an error for partition 0. It takes
@@ -397,18 +411,20 @@ func TestRefusedCopy(t *testing.T) {
 // original's offset.
 func TestGivenUpBatch(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-	c := r.dial(t)
-	release := make(chan struct{})
-	r.holdProduce(release)
-	req := produceRequest(9, 1, plain(0, "ab", 7))
-	id := c.send(req)
-	r.needMemory(t)
-	expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 7, -1}})
-	close(release)
-	retry := r.dial(t)
-	expect(t, "retry", retry.produce(produceRequest(9, 1, plain(0, "ab", 9))), []answerOf{{0, 0, 0}})
-	expect(t, "log end", retry.end(0), 2)
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.dial(t)
+		release := make(chan struct{})
+		r.holdProduce(release)
+		req := produceRequest(9, 1, plain(0, "ab", 7))
+		id := c.send(req)
+		r.needMemory(t)
+		expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 7, -1}})
+		close(release)
+		retry := r.dial(t)
+		expect(t, "retry", retry.produce(produceRequest(9, 1, plain(0, "ab", 9))), []answerOf{{0, 0, 0}})
+		expect(t, "log end", retry.end(0), 2)
+	})
 }
 
 // After a failover, the addresses lead to another cluster. Nothing that is known of the

@@ -330,87 +330,95 @@ func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 // TestLeaderDiesBeforeItAnswers says why.
 func TestSilentUpstreamIsGivenUp(t *testing.T) {
 	t.Parallel()
-	release := make(chan struct{})
-	t.Cleanup(func() { close(release) }) // once the broker is closed
-	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-	c := r.dial(t)
-	pid := c.producerID()
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		r.broker.SleepControl(func() { <-release })
-		return nil, nil, false
+	inBubble(t, func(t *testing.T, b *bubble) {
+		release := make(chan struct{})
+		t.Cleanup(func() { close(release) }) // once the broker is closed
+		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.dial(t)
+		pid := c.producerID()
+		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			r.broker.SleepControl(func() { <-release })
+			return nil, nil, false
+		})
+		c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
+		c.sendQuietly(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})) // it waits for the first
+		r.needMemory(t)
+		c.mustBeClosed()
 	})
-	c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
-	c.sendQuietly(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})) // it waits for the first
-	r.needMemory(t)
-	c.mustBeClosed()
 }
 
 // A slow broker does not count as silent, however long its queue is.
 func TestSlowBrokerIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = 400 * time.Millisecond })
-	c := r.dial(t)
-	pid := c.producerID()
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		time.Sleep(150 * time.Millisecond)
-		return nil, nil, false
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 400 * time.Millisecond })
+		c := r.dial(t)
+		pid := c.producerID()
+		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			time.Sleep(150 * time.Millisecond)
+			return nil, nil, false
+		})
+		var ids []int32
+		for i := range int32(8) {
+			ids = append(ids, c.send(produceRequest(9, -1, testBatch{partition: i % 2, pid: pid, first: i / 2, count: 1})))
+		}
+		for i, id := range ids {
+			expect(t, fmt.Sprint("answer ", i), answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{int32(i % 2), 0, int64(i / 2)}})
+		}
 	})
-	var ids []int32
-	for i := range int32(8) {
-		ids = append(ids, c.send(produceRequest(9, -1, testBatch{partition: i % 2, pid: pid, first: i / 2, count: 1})))
-	}
-	for i, id := range ids {
-		expect(t, fmt.Sprint("answer ", i), answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{int32(i % 2), 0, int64(i / 2)}})
-	}
 }
 
 // A producer's first batch is far back in a slow broker's queue. The batches behind it wait for
 // its answer, and get no error.
 func TestFirstBatchInASlowQueue(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = 700 * time.Millisecond })
-	c := r.dial(t)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		time.Sleep(50 * time.Millisecond)
-		return nil, nil, false
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 700 * time.Millisecond })
+		c := r.dial(t)
+		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			time.Sleep(50 * time.Millisecond)
+			return nil, nil, false
+		})
+		const others = 16
+		for pid := range int64(others) {
+			c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1}))
+		}
+		for first := range int32(3) {
+			c.send(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))
+		}
+		var got []answerOf
+		for id := range c.next {
+			got = append(got, answersOf(c.receive(produceRequest(9, -1), id+1))...)
+		}
+		expect(t, "answers", got[others:], []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
 	})
-	const others = 16
-	for pid := range int64(others) {
-		c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1}))
-	}
-	for first := range int32(3) {
-		c.send(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))
-	}
-	var got []answerOf
-	for id := range c.next {
-		got = append(got, answersOf(c.receive(produceRequest(9, -1), id+1))...)
-	}
-	expect(t, "answers", got[others:], []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
 }
 
 // A batch must not keep its memory from others behind a request that a silent broker does not answer.
 func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 	t.Parallel()
-	release := make(chan struct{})
-	t.Cleanup(func() { close(release) }) // once the broker is closed
-	r := newRig(t, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-	c := r.dial(t)
-	pid := c.producerID()
-	r.broker.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		r.broker.SleepControl(func() { <-release })
-		return nil, nil, false
+	inBubble(t, func(t *testing.T, b *bubble) {
+		release := make(chan struct{})
+		t.Cleanup(func() { close(release) }) // once the broker is closed
+		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.dial(t)
+		pid := c.producerID()
+		r.broker.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			r.broker.SleepControl(func() { <-release })
+			return nil, nil, false
+		})
+		question := kmsg.NewPtrListOffsetsRequest()
+		question.Version = 4
+		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
+		c.send(question)
+		c.send(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1}))
+		r.needMemory(t)
+		c.mustBeClosed()
 	})
-	question := kmsg.NewPtrListOffsetsRequest()
-	question.Version = 4
-	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
-	c.send(question)
-	c.send(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1}))
-	r.needMemory(t)
-	c.mustBeClosed()
 }
 
 // If a batch has the sequences of a stored one but other content, it is answered as a broker

@@ -20,17 +20,19 @@ import (
 // for the success: the next equal message must be stored.
 func TestSuccessBesideAnError(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = 500 * time.Millisecond })
-	r.hangUp(t, r.dial(t), plain(0, "a", 7))
-	c := r.dial(t)
-	release := make(chan struct{})
-	r.holdProduce(release)
-	req := produceRequest(9, 1, plain(0, "a", 7), plain(1, "b", 7))
-	id := c.send(req)
-	r.needMemory(t)
-	expect(t, "retry beside another batch", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}, {1, 7, -1}})
-	close(release)
-	expect(t, "another equal message", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", 8))), []answerOf{{0, 0, 1}})
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig(func(c *Config) { c.GiveUp = 500 * time.Millisecond })
+		r.hangUp(t, r.dial(t), plain(0, "a", 7))
+		c := r.dial(t)
+		release := make(chan struct{})
+		r.holdProduce(release)
+		req := produceRequest(9, 1, plain(0, "a", 7), plain(1, "b", 7))
+		id := c.send(req)
+		r.needMemory(t)
+		expect(t, "retry beside another batch", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}, {1, 7, -1}})
+		close(release)
+		expect(t, "another equal message", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", 8))), []answerOf{{0, 0, 1}})
+	})
 }
 
 // newHoldingRig has a broker of the given version. On connections to the bootstrap address,

@@ -58,33 +58,35 @@ func (s *session) endsInFlight(t *testing.T, d time.Duration) (up net.Conn) {
 // Requests in flight are answered first, new ones wait, and nothing is sent twice.
 func TestUpstreamConnectionIsRenewed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	release := make(chan struct{})
-	held := r.holdProduce(release)
-	s := r.theSession(t)
-	first := produceRequest(9, -1, testBatch{pid: pid, count: 1})
-	firstID := c.send(first)
-	<-held
-	old := s.endsInFlight(t, 100*time.Millisecond)
-	second := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
-	secondID := c.send(second)
-	local := c.send(first) // a retry: Oncegate itself answers, in the order of the requests
-	time.Sleep(50 * time.Millisecond)
-	if s.upstream() != old {
-		t.Error("the connection was replaced with a request in flight")
-	}
-	close(release)
-	expect(t, "first", answersOf(c.receive(first, firstID)), []answerOf{{0, 0, 0}})
-	expect(t, "second", answersOf(c.receive(second, secondID)), []answerOf{{0, 0, 1}})
-	expect(t, "the retry", answersOf(c.receive(first, local)), []answerOf{{0, 0, 0}})
-	if s.upstream() == old {
-		t.Error("the connection was not replaced")
-	}
-	expect(t, "sent again", r.Stats().Resent.Load(), 0)
-	expect(t, "broken connections", r.Stats().Reconnects.Load(), 0)
-	expect(t, "log end", c.end(0), 2)
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig()
+		c := r.dial(t)
+		pid := c.producerID()
+		release := make(chan struct{})
+		held := r.holdProduce(release)
+		s := r.theSession(t)
+		first := produceRequest(9, -1, testBatch{pid: pid, count: 1})
+		firstID := c.send(first)
+		<-held
+		old := s.endsInFlight(t, 100*time.Millisecond)
+		second := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
+		secondID := c.send(second)
+		local := c.send(first) // a retry: Oncegate itself answers, in the order of the requests
+		time.Sleep(time.Second)
+		if s.upstream() != old {
+			t.Error("the connection was replaced with a request in flight")
+		}
+		close(release)
+		expect(t, "first", answersOf(c.receive(first, firstID)), []answerOf{{0, 0, 0}})
+		expect(t, "second", answersOf(c.receive(second, secondID)), []answerOf{{0, 0, 1}})
+		expect(t, "the retry", answersOf(c.receive(first, local)), []answerOf{{0, 0, 0}})
+		if s.upstream() == old {
+			t.Error("the connection was not replaced")
+		}
+		expect(t, "sent again", r.Stats().Resent.Load(), 0)
+		expect(t, "broken connections", r.Stats().Reconnects.Load(), 0)
+		expect(t, "log end", c.end(0), 2)
+	})
 }
 
 // A connection that breaks while its renewal waits for answers is repaired as usual.

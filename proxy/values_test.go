@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -69,16 +70,18 @@ func TestValueWithoutAnOffset(t *testing.T) {
 // Until then, nothing that could replace them is forwarded.
 func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c, direct := r.dial(t), r.direct(t)
-	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{}})
-	client := r.theSession(t).who.Load().place
-	r.receipts.Ending(client)
-	c.send(produceValue(0, "2", -1, 0))
-	time.Sleep(100 * time.Millisecond)
-	expect(t, "log end", direct.end(0), 1)
-	r.receipts.Ended(client)
-	eventually(t, "k=2 is stored", func() bool { return direct.end(0) == 2 })
+	inBubble(t, func(t *testing.T, b *bubble) {
+		r := b.newRig()
+		c, direct := r.dial(t), r.direct(t)
+		expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{}})
+		client := r.theSession(t).who.Load().place
+		r.receipts.Ending(client)
+		c.send(produceValue(0, "2", -1, 0))
+		synctest.Wait()
+		expect(t, "log end", direct.end(0), 1)
+		r.receipts.Ended(client)
+		eventually(t, "k=2 is stored", func() bool { return direct.end(0) == 2 })
+	})
 }
 
 // produceValue returns a request to write k=value. If padding is not 0, the batch has a second
