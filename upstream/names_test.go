@@ -65,7 +65,6 @@ func (s *nameServer) answer(question []byte) []byte {
 // Dial resolves the broker's name each time. So it finds a broker that comes back with another
 // IP address, as pods do.
 func TestNamesAreResolvedByEachDial(t *testing.T) {
-	t.Parallel()
 	first, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
