@@ -95,6 +95,10 @@ func (p *Proxy) noticeLosses() {
 		What:   "messages were stored although nobody knew whether their keys were stored before",
 		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for their keys only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
 	})
+	say(p.receipts.Lapses(), notices.Notice{
+		What:   "Oncegate has lost track of some batches without a producer id, so their retries may be stored twice",
+		Remedy: "the log says why: the user lacks READ on the topic, a batch is above 32 MiB before compression, or MEMORY_BUDGET_BYTES is too small",
+	})
 	say(unwritten+keys.Errors, notices.Notice{
 		What:   "STATE_DIR lacks some of what Oncegate knows, so a restart can cause duplicates",
 		Remedy: "make sure that STATE_DIR has room and can be written",

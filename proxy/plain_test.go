@@ -506,6 +506,7 @@ func TestLogThatCannotBeRead(t *testing.T) {
 	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 2}})
 	expect(t, "something else", c.produce(produceRequest(9, 1, plain(0, "c", 2))), []answerOf{{0, 0, 3}})
 	r.logged(t, "needs READ on the topic")
+	r.saidOnce(t, "lost track of some batches", "READ")
 }
 
 // failNextSearch makes the broker close the connection at both attempts of the next search.

@@ -37,7 +37,8 @@ type Receipts struct {
 	cfg  Config
 	seed uint64 // for the digests of records
 
-	busy atomic.Int64 // number of open copies, plus connections whose end is being recorded
+	busy   atomic.Int64  // number of open copies, plus connections whose end is being recorded
+	lapses atomic.Uint64 // see Lapses
 
 	mu      sync.Mutex
 	table   *stamp.Table
@@ -66,6 +67,9 @@ func New(cfg Config) *Receipts {
 	}
 	return r
 }
+
+// Lapses returns how often copies were given up although their clients may still send them again.
+func (r *Receipts) Lapses() uint64 { return r.lapses.Load() }
 
 // Open returns the number of open copies.
 func (r *Receipts) Open() int {
@@ -196,6 +200,7 @@ func (r *Receipts) Read(u Unread, batch []byte) {
 	if u.records == nil {
 		var err error
 		if u.records, err = r.Digest(batch); err != nil {
+			r.lapses.Add(1)
 			r.cfg.Log.Warn("can't decode a batch that its client may send again; it would then be stored twice", zap.Error(err))
 		}
 	}
@@ -269,6 +274,7 @@ const recordBytes = 200
 func (r *Receipts) Sweep(now time.Time) {
 	r.change(func(t *stamp.Table) {
 		if early := t.Sweep(now.Add(-r.cfg.TTL).UnixMilli(), int(r.cfg.Memory/recordBytes)); early > 0 {
+			r.lapses.Add(1)
 			r.cfg.Log.Warn("forgot batches that clients may still send again, because there are too many; such a retry is stored twice; raise MEMORY_BUDGET_BYTES", zap.Int("forgotten", early))
 		}
 	})

@@ -108,6 +108,7 @@ func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find
 		if ctx.Err() != nil || upstream.IsTemporary(err) || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !r.searchedInVain(c) {
 			return err
 		}
+		r.lapses.Add(1)
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(err))
 	}
