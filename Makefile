@@ -68,7 +68,7 @@ SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
 WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs
 # The slowest come first. These tests mostly wait, so three packages run at a time.
 UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/... | grep -vE '/dedup(/stamp|/keys|/emulate)?$$')
-SUITES = $$($(GO) list ./packaging ./test/... | grep -vE '/test/(e2e|compat|defaults)(/|$$)')
+SUITES = $$($(GO) list ./packaging ./test/... | grep -vE '/test/(e2e|compat|defaults|simulate)(/|$$)')
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
@@ -85,7 +85,7 @@ unit:
 	@rm -f $(NOT_RUN_FILE)
 	@$(TEST) -skip $(call named,$(LISTED) $(CONCURRENT_LOGINS)) $(CORES) ./internal/credentials
 	@$(TEST) -run $(call named,$(WITHOUT_RACE)) ./proxy
-	@$(TEST) -run $(call named,TestSeeds) ./test/simulate -seeds 20
+	@$(TEST) -short ./test/simulate
 	@$(BUILD_FIRST) -race ./cmd/oncegate
 	@$(RACE) -p 3 -skip $(call named,$(LISTED) $(WITHOUT_RACE) $(SERIAL_LOGINS)) $(UNITS)
 	@$(NOT_RUN)
@@ -94,6 +94,8 @@ suites: more-tools ## the simulation, attacks, logins, the documentation, the st
 	@rm -f $(NOT_RUN_FILE)
 	@$(BUILD_FIRST) ./cmd/oncegate
 	@$(RACE) -skip $(call named,$(LISTED)) $(SUITES)
+	$(TEST) -timeout 25m ./test/simulate
+	$(RACE) -short ./test/simulate
 	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./proxy/frame # without the race detector, they use other system calls
 	@$(NOT_RUN)
 
