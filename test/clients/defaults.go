@@ -19,7 +19,7 @@ var Java39 = Library{Name: "java-3.9", About: Java.About, folder: Java.folder, t
 //	defaults BOOTSTRAP TOPIC
 //	group BOOTSTRAP TOPIC
 //
-// The first reads lines "KEY VALUE", and hands each record to the library at once. It prints the
+// The first reads lines "KEY VALUE", and hands the records to the library as they come. It prints the
 // library's answer, "ack KEY" or "error KEY MESSAGE", and never sends a record again by itself.
 // The second is a member of the consumer group TOPIC, and prints "read PARTITION OFFSET KEY".
 // Both end when their input has ended.

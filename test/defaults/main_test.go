@@ -47,7 +47,6 @@ func allLibraries() []library {
 		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
 		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
 		{Library: clients.FranzGo, backlog: 8000},
-		// It sends all requests at once, and each may take 30 s.
 		{Library: clients.KafkaJS, backlog: 3500, habits: habits{impatient: true}},
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -69,12 +71,21 @@ func (st *stage) holdRebalance(t *testing.T, group string, pairs []*pair) {
 	direct := connect(t, st.cluster.Bootstrap())
 	eventually(t, "joining "+group, func(ctx context.Context) error { return join(ctx, direct, group) })
 	for _, p := range pairs {
-		go join(t.Context(), connect(t, p.through.bootstrap, kgo.RequestRetries(0)), group)
+		member := connect(t, p.through.bootstrap, kgo.ClientID(p.Name))
+		go func() { // it joins again after an error, as a consumer would
+			for t.Context().Err() == nil && join(t.Context(), member, group) != nil {
+				time.Sleep(time.Second)
+			}
+		}()
 	}
 	eventually(t, "a rebalance of "+group, func(ctx context.Context) error {
 		described, err := st.cluster.Admin().DescribeGroups(ctx, group)
-		if g := described[group]; g.State != "PreparingRebalance" || len(g.Members) <= len(pairs) {
-			return errors.Join(err, fmt.Errorf("it is %s with %d members", g.State, len(g.Members)))
+		g := described[group]
+		for _, p := range pairs {
+			joined := slices.ContainsFunc(g.Members, func(m kadm.DescribedGroupMember) bool { return m.ClientID == p.Name })
+			if !joined || g.State != "PreparingRebalance" {
+				return errors.Join(err, fmt.Errorf("its state is %q, and no member behind the Oncegate of %s waits", g.State, p.Name))
+			}
 		}
 		return nil
 	})

@@ -1,6 +1,7 @@
 package defaults
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -111,16 +112,20 @@ func (st *stage) readLogs(t *testing.T) {
 
 const small = 100 // bytes in an everyday message
 
-// feed gives each pair 20 messages a second until the test ends. It skips pairs that are far behind.
+// feed gives each pair 20 messages a second until the test ends. It slows down for producers that
+// are behind, or a slow machine would never catch up. But a twin goes on if the other is stuck.
 func (st *stage) feed(t *testing.T) {
-	for tick := time.Tick(200 * time.Millisecond); t.Context().Err() == nil; <-tick {
+	const behind = 48 // messages without an answer
+	tick := time.Tick(200 * time.Millisecond)
+	for n := 0; t.Context().Err() == nil; n++ {
 		for _, p := range st.playing() {
 			through, _, _ := p.through.state()
 			twin, _, _ := p.twin.state()
-			if max(through, twin) < 500 {
+			if twin < behind && (through < behind || n%5 == 0) {
 				st.hand(p, 4, small)
 			}
 		}
+		<-tick
 	}
 }
 
@@ -159,7 +164,8 @@ func (st *stage) awaitSides(t *testing.T, what string, yes func(*side) bool) {
 	deadline := time.Now().Add(longest)
 	for _, p := range st.playing() {
 		if err := reaches(p.twin, deadline); err != nil {
-			t.Fatalf("no verdict: %s with Kafka alone: it is not true that %s: %v", p.Name, what, err)
+			unanswered, lastError, _ := p.twin.state()
+			t.Fatalf("no verdict: %s with Kafka alone: it is not true that %s: %v (%d messages without an answer, last error: %v)", p.Name, what, err, unanswered, lastError)
 		}
 	}
 	deadline = time.Now().Add(grace)
@@ -179,7 +185,7 @@ func until(deadline time.Time, ask func() (bool, error)) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("the time is up")
+			return errors.New("the time is up")
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -194,45 +200,59 @@ type situation struct {
 	strike func(t *testing.T, pairs []*pair)
 }
 
-// play repeats a situation until the referee has a verdict on each pair.
+// play repeats a situation until the referee has a verdict on each pair. A pair that has passed
+// can still fail in the further rounds of others.
 func (st *stage) play(t *testing.T, s situation) {
-	rounds := make(map[*pair][]round)
+	rounds, failed := make(map[*pair][]round), make(map[*pair]bool)
 	open := st.playing()
 	for n := 1; len(open) > 0; n++ {
-		before := make(map[*side]int32)
-		for _, side := range st.sides() {
-			before[side] = side.leaderships()
-		}
-		struck := st.nextPhase()
-		s.strike(t, open)
-		recovery := st.settle(t)
-		calm := st.settle(t)
-		st.settle(t) // behind these messages, none of the round is on its way
-
-		open = slices.DeleteFunc(open, func(p *pair) bool {
-			if p.stuck.Load() {
-				return true
-			}
-			if s.movesLeaders && slices.ContainsFunc(p.sides(), func(s *side) bool { return s.leaderships() == before[s] }) {
-				t.Fatalf("no verdict: the fault has missed %s: no new leader has stored its messages", p.Name)
-			}
-			var r round
-			var sent int
-			r.twin, sent = p.twin.count(struck, calm)
-			r.through, _ = p.through.count(struck, calm)
-			if s.gateDown {
-				r.down, _ = p.through.count(struck, recovery)
-				r.through, _ = p.through.count(calm, calm)
-			}
-			p.report(t, n, sent, r)
+		for p, r := range st.round(t, s, n, open) {
 			rounds[p] = append(rounds[p], r)
+		}
+		passed := make(map[*pair]bool)
+		for _, p := range st.playing() {
+			if failed[p] {
+				continue
+			}
 			v := judge(p.habits, rounds[p])
 			for _, fault := range v.faults {
 				t.Errorf("%s: %s", p.Name, fault)
 			}
-			return len(v.faults) > 0 || n >= s.rounds && !v.again
-		})
+			failed[p], passed[p] = len(v.faults) > 0, n >= s.rounds && !v.again
+		}
+		open = slices.DeleteFunc(open, func(p *pair) bool { return passed[p] || failed[p] || p.stuck.Load() })
 	}
+}
+
+// round strikes once, and returns what that has done to each pair that is not stuck.
+func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair]round {
+	before := make(map[*side]int32)
+	for _, side := range st.sides() {
+		before[side] = side.leaderships()
+	}
+	struck := st.nextPhase()
+	s.strike(t, open)
+	recovery := st.settle(t)
+	calm := st.settle(t)
+	st.settle(t) // behind these messages, none of the round is on its way
+
+	all := make(map[*pair]round)
+	for _, p := range st.playing() {
+		if s.movesLeaders && slices.ContainsFunc(p.sides(), func(s *side) bool { return s.leaderships() == before[s] }) {
+			t.Fatalf("no verdict: the fault has missed %s: no new leader has stored its messages", p.Name)
+		}
+		var r round
+		var sent int
+		r.twin, sent = p.twin.count(struck, calm)
+		r.through, _ = p.through.count(struck, calm)
+		if s.gateDown && slices.Contains(open, p) {
+			r.down, _ = p.through.count(struck, recovery)
+			r.through, _ = p.through.count(calm, calm)
+		}
+		p.report(t, n, sent, r)
+		all[p] = r
+	}
+	return all
 }
 
 func (p *pair) report(t *testing.T, n, sent int, r round) {

@@ -78,13 +78,17 @@ async function produce(bootstrap, topic, client, idempotent, codec) {
 async function defaults(bootstrap, topic) {
   const producer = new Kafka({ brokers: bootstrap.split(',') }).producer()
   await producer.connect()
-  const answers = []
-  for await (const line of readline.createInterface({ input: process.stdin })) {
-    const [key, value] = line.split(' ')
-    const sent = producer.send({ topic, messages: [{ key, value }] })
-    answers.push(sent.then(() => console.log('ack', key), e => console.log('error', key, e.message)))
+  // kafkajs has no queue: each send is a request, and its 30 s run at once. With thousands at a
+  // time, they time out and are sent again faster than a broker takes them.
+  const workers = 32
+  const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]()
+  const work = async () => {
+    for (let line = await lines.next(); !line.done; line = await lines.next()) {
+      const [key, value] = line.value.split(' ')
+      await producer.send({ topic, messages: [{ key, value }] }).then(() => console.log('ack', key), e => console.log('error', key, e.message))
+    }
   }
-  await Promise.all(answers)
+  await Promise.all(Array.from({ length: workers }, work))
   await producer.disconnect()
 }
 

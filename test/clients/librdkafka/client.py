@@ -5,7 +5,15 @@ import sys
 import threading
 from functools import partial
 
-from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition, libversion, version
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    Message,
+    Producer,
+    TopicPartition,
+    libversion,
+    version,
+)
 
 
 def connection(bootstrap):
@@ -52,7 +60,7 @@ def produce(bootstrap, topic, client, idempotent, codec):
 
     server = threading.Thread(target=serve)
     server.start()
-    timestamp = int(os.environ.get("TIMESTAMP", 0))  # 0 means now
+    timestamp = int(os.environ.get("TIMESTAMP", "0"))  # 0 means now
     for line in sys.stdin:
         partition, value = line.split()
         producer.produce(topic, value=value, partition=int(partition), timestamp=timestamp, on_delivery=report(value.split(":")[1]))
