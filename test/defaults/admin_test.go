@@ -15,20 +15,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // eventually repeats a step of Kafka's operator until it returns no error.
 func eventually(t *testing.T, what string, step func(context.Context) error) {
 	t.Helper()
 	var last error
-	err := until(time.Now().Add(longest), func() (bool, error) {
+	done := wait.For(longest, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		last = step(ctx)
-		return last == nil, nil
+		return last == nil
 	})
-	if err != nil {
-		t.Fatalf("no verdict: %s: %v: %v", what, err, last)
+	if !done {
+		t.Fatalf("no verdict: %s fails for %v: %v", what, longest, last)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 const (
@@ -42,7 +43,7 @@ func (st *stage) backlog(t *testing.T, pairs []*pair) {
 	behind := st.nextPhase()
 	took := make(map[*side]time.Duration)
 	// A timeout in the middle of a backlog can make it last much longer. That is for the referee to see.
-	until(began.Add(longest), func() (bool, error) {
+	wait.For(longest, func() bool {
 		for _, p := range pairs {
 			for _, s := range p.sides() {
 				if took[s] == 0 && s.recovered(behind, st.partitions) {
@@ -50,7 +51,7 @@ func (st *stage) backlog(t *testing.T, pairs []*pair) {
 				}
 			}
 		}
-		return len(took) == 2*len(pairs), nil
+		return len(took) == 2*len(pairs)
 	})
 	for _, p := range pairs {
 		t.Logf("%-10s Oncegate: %.0f s; Kafka alone: %.0f s", p.Name, took[p.through].Seconds(), took[p.twin].Seconds())

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // drainTimeout is the default of DRAIN_TIMEOUT.
@@ -49,11 +51,10 @@ func (st *stage) restartGates(t *testing.T) {
 func (st *stage) shutDown(t *testing.T, p *pair) {
 	const burst = 400
 	st.hand(p, burst, small)
-	for deadline := time.Now().Add(grace); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		if unanswered, _, _ := p.through.state(); unanswered < burst {
-			break
-		}
-	}
+	wait.For(grace, func() bool { // if the producer is stuck, the round will tell
+		unanswered, _, _ := p.through.state()
+		return unanswered < burst
+	})
 	began := time.Now()
 	if !p.gate.Terminate(longest) {
 		p.gate.Kill()

@@ -7,10 +7,12 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/test/clients"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // message is a content and its fate. The key decides the value, so equal messages have one message.
@@ -198,4 +200,17 @@ func (s *side) state() (unanswered int, lastError, ended error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.unanswered, s.lastError, s.ended
+}
+
+// await returns nil as soon as yes reports true. It gives up at the deadline, or if a program ends.
+func (s *side) await(deadline time.Time, yes func(*side) bool) error {
+	reached := wait.For(time.Until(deadline), func() bool {
+		_, _, ended := s.state()
+		return ended != nil || yes(s)
+	})
+	unanswered, lastError, ended := s.state()
+	if reached {
+		return ended
+	}
+	return fmt.Errorf("the time is up; %d messages have no answer, and the last error was %v", unanswered, lastError)
 }

@@ -1,7 +1,6 @@
 package defaults
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -155,39 +154,18 @@ func (st *stage) settle(t *testing.T) int {
 // awaitSides waits until something is true for all sides. A pair fails if only its twin gets there.
 func (st *stage) awaitSides(t *testing.T, what string, yes func(*side) bool) {
 	t.Helper()
-	reaches := func(s *side, deadline time.Time) error {
-		return until(deadline, func() (bool, error) {
-			_, _, ended := s.state()
-			return ended == nil && yes(s), ended
-		})
-	}
 	deadline := time.Now().Add(longest)
 	for _, p := range st.playing() {
-		if err := reaches(p.twin, deadline); err != nil {
-			unanswered, lastError, _ := p.twin.state()
-			t.Fatalf("no verdict: %s with Kafka alone: it is not true that %s: %v (%d messages without an answer, last error: %v)", p.Name, what, err, unanswered, lastError)
+		if err := p.twin.await(deadline, yes); err != nil {
+			t.Fatalf("no verdict: %s with Kafka alone: it is not true that %s: %v", p.Name, what, err)
 		}
 	}
 	deadline = time.Now().Add(grace)
 	for _, p := range st.playing() {
-		if err := reaches(p.through, deadline); err != nil {
-			unanswered, lastError, _ := p.through.state()
-			t.Errorf("%s is stuck behind Oncegate: only for its twin is it true that %s: %v (%d messages without an answer, last error: %v)", p.Name, what, err, unanswered, lastError)
+		if err := p.through.await(deadline, yes); err != nil {
+			t.Errorf("%s is stuck behind Oncegate: only for its twin is it true that %s: %v", p.Name, what, err)
 			p.stuck.Store(true)
 		}
-	}
-}
-
-// until asks again and again until the answer is yes or an error, or the deadline has passed.
-func until(deadline time.Time, ask func() (bool, error)) error {
-	for {
-		if yes, err := ask(); yes || err != nil {
-			return err
-		}
-		if time.Now().After(deadline) {
-			return errors.New("the time is up")
-		}
-		time.Sleep(100 * time.Millisecond)
 	}
 }
 
