@@ -117,7 +117,7 @@ func TestTopicSelection(t *testing.T) {
 func TestRangeInsideBatch(t *testing.T) {
 	cluster, client := fakeCluster(t)
 	createTopic(t, client, "t", 1, nil)
-	writer := newClient(t, cluster, kgo.ProducerLinger(20*time.Millisecond))
+	writer := newClient(t, cluster, kgo.ManualFlushing()) // all in one batch
 	for i := range 10 {
 		writer.Produce(testContext(t), &kgo.Record{Topic: "t", Value: []byte{byte(i)}}, nil)
 	}
