@@ -45,6 +45,11 @@ func TestStored(t *testing.T) {
 					st.record(t, original(t, revision), path)
 				}
 				s := st.replay(t, path, true)
+				for name, want := range st.gauges {
+					if got := s.Metric(t, name); got != want {
+						t.Errorf("%s is %d, want %d", name, got, want)
+					}
+				}
 				for _, r := range st.retries {
 					if !s.recognises(t, r) {
 						t.Errorf("not recognised: %+v", r)

@@ -15,6 +15,8 @@ type story struct {
 	// write brings the release into the state that is kept. The release is killed afterwards, unless
 	// write has stopped it.
 	write func(*testing.T, *stage)
+	// gauges have these values as soon as the fixture is opened.
+	gauges map[string]int
 	// retries are stored already. Each must get its offset, without a second copy.
 	retries []retry
 	// check looks at the rest, after the retries.
@@ -57,7 +59,10 @@ var stories = []story{
 			s.storesAgain(t, delivered, missed, unanswered, unsent) // each copy has paid for a success
 		},
 	},
-	{name: "keys", releases: []string{"fbfb38f"}, env: rules, write: writeKeys, retries: keyRetries, check: checkKeys},
+	{
+		name: "keys", releases: []string{"fbfb38f"}, env: rules, write: writeKeys, retries: keyRetries, check: checkKeys,
+		gauges: map[string]int{"oncegate_keys": len(withKeys), "oncegate_keys_pending": 1},
+	},
 	{name: "redis", releases: []string{"fbfb38f"}, env: rules, redis: true, write: writeKeys, retries: keyRetries, check: checkKeys},
 	{
 		name: "marks", releases: []string{"fbfb38f"}, env: []string{"UPSTREAM_IDEMPOTENCE=none"},
