@@ -109,7 +109,7 @@ func (s *requests) fillSlot(p *pending, kb *keyed.Batch, deadline time.Time) (re
 		// An earlier process may have filled the slot before its keys were claimed.
 		if found, err = s.readSlot(ctx, kb, unknownOffset, false); err == nil && !found {
 			k.Found(kb, nil, unknownOffset)
-			return codeNone, nil
+			return nil, nil
 		}
 	}
 	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
