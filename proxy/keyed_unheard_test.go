@@ -113,16 +113,16 @@ func TestTroubleWithoutAnswers(t *testing.T) {
 		trouble func(*rig)
 		want    string
 	}{
-		"a timeout":          {func(r *rig) { r.refuseNext(codeRequestTimedOut) }, "ab"},
-		"too few replicas":   {func(r *rig) { r.refuseAll(codeNotEnoughReplicas) }, "aab"},
-		"no right to stamps": {func(r *rig) { r.refuseAll(codeClusterAuthorization) }, "aab"},
+		"a timeout":          {func(r *rig) { r.refuseNext(codeRequestTimedOut) }, "acb"},
+		"too few replicas":   {func(r *rig) { r.refuseAll(codeNotEnoughReplicas) }, "acab"},
+		"no right to stamps": {func(r *rig) { r.refuseAll(codeClusterAuthorization) }, "acab"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, byHeader, func(c *Config) { c.GiveUp = time.Minute })
 			client := r.dial(t)
 			c.trouble(r)
-			client.tell("a", "ab")
+			client.tell("ac", "ab")
 			client.caughtUp()
 			expect(t, "log", r.values(t), c.want)
 		})

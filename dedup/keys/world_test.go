@@ -76,31 +76,6 @@ type client struct {
 	joins  bool // it is yet to be counted as a writer of its verdict's slot
 }
 
-// bug is a planted fault that the check has to find.
-type bug int
-
-const (
-	noBug         bug = iota
-	notRead           // a part is written into an old slot, and the broker's success is believed
-	takenIsStored     // "out of order" is taken for "stored"
-	readsAhead        // the log is read beyond what all replicas have
-	release           // a refused batch sets its keys free
-	newSlot           // a batch whose fate is unknown is written into a new slot
-	slotAgain         // a slot is used for other records after a refusal
-	storedEarly       // keys count as stored once their batch was sent
-	twoInLane         // two batches of one producer id are in flight
-	halfSent          // a batch is sent without some of the records whose keys it has claimed
-	halfHeard         // the same, since the shared store's answer for a key was lost
-	claimedTwice      // a claim is sent to the shared store again, since the answer was lost
-	eachRecord        // a mark that comes twice in a batch is claimed twice
-	overwrite         // what is known of a slot replaces whatever the shared store holds
-	firstRefusal      // the keys of a slot are free after one refusal, though it has other writers
-	notCounted        // a batch is written into the slot of another one without being counted
-	intoClosed        // a batch is written into a slot that is closed
-	neverClosed       // a record for another partition goes into a slot that has no writers
-	behindOwn         // a lane goes on behind what its owner has written, and not behind what the slot holds
-)
-
 func newWorld(clients ...string) *world {
 	w := &world{table: NewTable(NewWindow(8, 0))}
 	for _, c := range clients {
