@@ -84,22 +84,3 @@ func (s *session) noticeCounter(topic, header string) {
 		Topic:  topic, Detail: header,
 	})
 }
-
-// noteKeyless is skipKeys for a rule that Oncegate lacks the means for: its own login, or else
-// producer ids.
-func (s *requests) noteKeyless(part *wire.ProducePartition, _ string) {
-	if s.saslSeen.Load() {
-		s.skipKeys(part, keysNeedALogin)
-	} else {
-		s.skipKeys(part, keysNeedProducerIDs)
-	}
-}
-
-// countKeyless is skipKeys for a batch of a transaction, or else one with acks=0.
-func (s *requests) countKeyless(part *wire.ProducePartition) {
-	if part.Batch.Transactional() {
-		s.skipKeys(part, keysInTransaction)
-	} else {
-		s.skipKeys(part, keysUnanswered)
-	}
-}
