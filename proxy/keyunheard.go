@@ -41,7 +41,7 @@ const (
 // unheard is one batch of a request with acks=0.
 type unheard struct {
 	next     unheardStep
-	appended bool   // the leader has it, though not all replicas may. That is all that acks=0 gets
+	appended bool   // the leader has it, or it was on a connection that broke. That is all that acks=0 gets
 	lags     bool   // the partition has too few replicas, or slow ones
 	stored   []bool // for each record: an attempt has found it stored; nil if none is
 }
@@ -157,7 +157,7 @@ func (s *requests) storeUnheard(h *wire.RequestHeader, request []byte) error {
 			if u.next == stepGiveUp && (u.lags || took > shortestPause) {
 				k.Pause(placeOf(i), time.Now().Add(min(max(shortestPause, pauseFactor*took), longestPause)))
 			}
-			if u.next == stepGiveUp && u.appended {
+			if u.next == stepGiveUp && (u.appended || u.stored != nil && !slices.Contains(u.stored, false)) {
 				u.next = stepNone
 			}
 		}
@@ -186,7 +186,7 @@ func (s *requests) withoutStored(request []byte, storedOf func(i int) []bool) []
 	shorter := make(map[int][]byte)
 	for i := range s.produce.Partitions {
 		stored := storedOf(i)
-		if stored == nil || !slices.Contains(stored, false) {
+		if stored == nil {
 			continue
 		}
 		if decoded, err := records.Decode(s.produce.Records(request[frame.LengthPrefix:], i)); err == nil {
@@ -278,10 +278,15 @@ func (s *requests) writeUnheard(p *pending, of func(i int) *unheard) error {
 	s.proxy.stats.AcksRaised.Add(1)
 	up := s.upstream()
 	resp, err := s.askBroker(req)
+	p.resent = s.upstream() != up
+	for i := range p.batches {
+		if p.batches[i].fate == fateKeyed && (err != nil || p.resent) {
+			of(i).appended = true // from now on, only a copy in the same slot is safe
+		}
+	}
 	if err != nil {
 		return err
 	}
-	p.resent = s.upstream() != up
 	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {
 		for _, told := range topic.Partitions {
 			i := s.produce.Find([]byte(topic.Topic), topic.TopicID, told.Partition)
