@@ -34,6 +34,11 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 		"left out": {nil, func(t *testing.T, r *rig) { r.giveUpOn(t, r.dial(t), writeWords(9, "a c", recent), false) }},
 		"old slot": {nil, func(t *testing.T, r *rig) { r.giveUpOn(t, r.dial(t), writeWords(9, "b d", recent), true) }},
 		"keys":     {[]func(*Config){byContent}, func(t *testing.T, r *rig) { r.insist(t, plain(0, "ac", recent)) }},
+		"old slot of keys": {[]func(*Config){byContent}, func(t *testing.T, r *rig) {
+			r.insist(t, plain(0, "x", recent))
+			r.answerNext(codeRequestTimedOut, func(*kmsg.ProduceResponse) {})
+			r.dial(t).produce(writeWords(9, "b d", recent))
+		}},
 	} {
 		for _, version := range []int16{8, 9, 12} {
 			t.Run(fmt.Sprint(name, version), func(t *testing.T) {
@@ -53,8 +58,10 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 				}
 				expect(t, "answer", []any{got.ErrorCode, got.LogStartOffset, *got.ErrorMessage}, []any{87, 5, "[RecordError(batchIndex=3, message='x')]"})
 				expect(t, "record", []any{got.ErrorRecords[0].RelativeOffset, *got.ErrorRecords[0].ErrorMessage}, []any{3, "of message with offset 3"})
-				expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
-				expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
+				if name != "old slot of keys" { // that is written over another connection, in version 8
+					expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
+					expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
+				}
 			})
 		}
 	}
