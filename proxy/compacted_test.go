@@ -8,30 +8,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // writeWords returns a request with a record for each word: "key=value", "key=" for a tombstone, or
 // a value without a key.
 func writeWords(version int16, words string, timestamp int64) *kmsg.ProduceRequest {
-	b := kmsg.RecordBatch{Magic: 2, FirstTimestamp: timestamp, MaxTimestamp: timestamp}
-	for i, word := range strings.Fields(words) {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: []byte(word)}
+	var all []kmsg.Record
+	for _, word := range strings.Fields(words) {
+		r := kmsg.Record{Value: []byte(word)}
 		if key, value, ok := strings.Cut(word, "="); ok {
 			if r.Key, r.Value = []byte(key), []byte(value); value == "" {
 				r.Value = nil
 			}
 		}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		b.Records, b.LastOffsetDelta, b.NumRecords = r.AppendTo(b.Records), int32(i), int32(i)+1
+		all = append(all, r)
 	}
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
-	encoded := b.AppendTo(nil)
-	wire.StampBatch(encoded, -1, -1, -1)
-	wire.SealBatch(encoded)
+	header := batches.Plain()
+	header.FirstTimestamp, header.MaxTimestamp = timestamp, timestamp
 	req := produceRequest(version, 1, testBatch{})
-	req.Topics[0].Partitions[0].Records = encoded
+	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
 	return req
 }
 

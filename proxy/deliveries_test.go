@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -107,16 +107,10 @@ func TestDeliveriesAreFoundInTheirSlot(t *testing.T) {
 type testBatchOf []kmsg.Record
 
 func (all testBatchOf) request() *kmsg.ProduceRequest {
-	b := kmsg.RecordBatch{Magic: 2, LastOffsetDelta: int32(len(all) - 1), NumRecords: int32(len(all)), FirstTimestamp: recent, MaxTimestamp: recent, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
-	for i, r := range all {
-		r.OffsetDelta = int32(i)
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		b.Records = r.AppendTo(b.Records)
-	}
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
+	header := batches.Plain()
+	header.FirstTimestamp, header.MaxTimestamp = recent, recent
 	req := produceRequest(9, 1, plain(0, "a", recent))
-	req.Topics[0].Partitions[0].Records = b.AppendTo(nil)
-	wire.SealBatch(req.Topics[0].Partitions[0].Records)
+	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
 	return req
 }
 

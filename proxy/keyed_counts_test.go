@@ -12,6 +12,7 @@ import (
 // A record of an aborted transaction was never stored, so it must be stored when it comes again.
 // Therefore enforce stores all records of transactions, and observe must not count them as repeated.
 func TestTransactionsHaveNoKeys(t *testing.T) {
+	t.Parallel()
 	for _, observe := range []bool{false, true} {
 		r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = observe })
 		client := r.client(t, kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -34,6 +35,7 @@ func TestTransactionsHaveNoKeys(t *testing.T) {
 
 // Messages with acks=0 are counted like others.
 func TestUnansweredMessagesAreCounted(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	c.send(produceRequest(9, 0, plain(0, "aa", recent)))
@@ -44,6 +46,7 @@ func TestUnansweredMessagesAreCounted(t *testing.T) {
 // The files also hold keys whose window is over. After a restart, they must not count as dropped for
 // want of room: that raises an alert.
 func TestOldKeysAreNotDroppedAtARestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	small := func(c *Config) {
 		keysIn(dir)(c)

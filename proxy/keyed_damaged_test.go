@@ -5,6 +5,7 @@ import "testing"
 // A batch is damaged on its way. Its new records must not get a new checksum, and must not be taken
 // for stored ones.
 func TestDamagedKeyedBatch(t *testing.T) {
+	t.Parallel()
 	c := newKeyedRig(t).dial(t)
 	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, 0)
 	for _, damage := range []byte("ax") {

@@ -8,6 +8,7 @@ import (
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The
 // application sends its messages again a minute later, with new timestamps.
 func TestKeysAfterAKillWithoutIdempotence(t *testing.T) {
+	t.Parallel()
 	// "ac" fits into the slot of "ab". Written there, it must store nothing.
 	for again, ifStored := range map[string]string{"ab": "ab", "abc": "abc", "ac": "abc"} {
 		for stored, want := range map[bool]string{true: ifStored, false: again} {

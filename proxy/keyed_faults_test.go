@@ -15,6 +15,7 @@ import (
 // A request has records with keys, and others that Oncegate does not follow. All in-sync
 // replicas must have those with keys before they count as stored.
 func TestKeysAreOnAllReplicas(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader, func(c *Config) { c.Stamp, c.RaiseAcks = false, false })
 	var acks int16
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -29,6 +30,7 @@ func TestKeysAreOnAllReplicas(t *testing.T) {
 
 // Oncegate can't decide on a producer's first batch. Those behind it must fail as well.
 func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].By = records.ByKey })
 	r.broker.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("closed by the test"), true })
 	c := r.dial(t)
@@ -47,6 +49,7 @@ func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
 // The brokers give Oncegate no producer ids. Then keys are not used, and a client's own
 // sequences count. Without STATE_DIR, such a client would lend its own id.
 func TestKeysWithoutProducerIDs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, keysIn(t.TempDir()))
 	c := r.dial(t)
 	b := plain(0, "a", recent)
@@ -66,6 +69,7 @@ func TestKeysWithoutProducerIDs(t *testing.T) {
 
 // Clients log in to Kafka themselves, and Oncegate can't. They can write all the same.
 func TestKeysBeforeGuardedBrokers(t *testing.T) {
+	t.Parallel()
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
 	r := newRigBefore(t, broker, broker.ListenAddrs(), byContent)
 	r.addr = r.Addr().String()
@@ -85,6 +89,7 @@ func TestKeysBeforeGuardedBrokers(t *testing.T) {
 // A client names its topic only by the id, and Oncegate does not know that yet. The client
 // notices nothing, whether the topic has a rule or not.
 func TestKeysByTopicID(t *testing.T) {
+	t.Parallel()
 	for _, rule := range []string{testTopic, "another"} {
 		r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Topics = rule })
 		ask, name := kmsg.NewPtrMetadataRequest(), testTopic
@@ -101,6 +106,7 @@ func TestKeysByTopicID(t *testing.T) {
 
 // Messages that a broker refuses leave nothing behind. Some clients send refused ones for days.
 func TestRefusedKeysAreForgotten(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 29), nil, true })
 	c := r.dial(t)
@@ -112,6 +118,7 @@ func TestRefusedKeysAreForgotten(t *testing.T) {
 // A client gives up on messages, and nobody knows whether they are stored. Their keys are
 // forgotten after the window, like those of stored ones.
 func TestPendingKeysAreForgotten(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
 	expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 7)
@@ -125,6 +132,7 @@ func TestPendingKeysAreForgotten(t *testing.T) {
 
 // A client writes to a partition that does not exist. It gets the same error as from a broker.
 func TestKeysInNoPartition(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	expect(t, "answers", r.dial(t).produce(produceRequest(9, 1, plain(99, "a", recent), plain(0, "b", recent))), []answerOf{{99, 3, -1}, {0, 0, 0}})
 }
@@ -132,6 +140,7 @@ func TestKeysInNoPartition(t *testing.T) {
 // A topic is so new that the broker does not know it yet when Oncegate asks. The client has to try
 // again, and then the message is stored once.
 func TestKeysOfANewTopic(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	asked := false
 	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -158,6 +167,7 @@ func TestKeysOfANewTopic(t *testing.T) {
 // Oncegate can't learn the name of a topic for a producer's first batch. The batch behind it must
 // fail as well.
 func TestKeyedBatchesFailBehindAnUnknownID(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	ask, name := kmsg.NewPtrMetadataRequest(), testTopic
 	ask.Version, ask.Topics = 12, []kmsg.MetadataRequestTopic{{Topic: &name}}
@@ -184,6 +194,7 @@ func TestKeyedBatchesFailBehindAnUnknownID(t *testing.T) {
 // Oncegate's user may not ask whether a topic is compacted. Its producers have to wait, and the log
 // must say why.
 func TestRecordKeysWithoutDescribeConfigs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].By = records.ByKey })
 	r.broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()

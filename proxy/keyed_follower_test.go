@@ -29,6 +29,7 @@ func (r *rig) lagsWhile(lags *atomic.Bool) {
 // The leader has a batch, but a follower hangs. Meanwhile its records come again in other batches,
 // many times. No search finds them. They must not be stored again for that.
 func TestKeysWhileAFollowerLags(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.GiveUp = time.Minute })
 	sent := make(chan *kmsg.ProduceRequest, 1)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {

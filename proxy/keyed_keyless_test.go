@@ -9,6 +9,7 @@ import (
 // A batch has two values for a record key, and no idempotency key. Its retry is recognised as on
 // any other topic. The older value must not be stored behind the newer one.
 func TestKeylessRetryOfTwoValues(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader)
 	b := plain(0, "12", recent)
 	b.keyed = true
@@ -19,6 +20,7 @@ func TestKeylessRetryOfTwoValues(t *testing.T) {
 
 // A message with an idempotency key brings a newer value. After that, the older value is a new message.
 func TestKeyedValueEndsAKeylessOne(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader)
 	older, newer := plain(0, "1", recent), plain(0, "2", recent)
 	older.keyed, newer.keyed, newer.ids = true, true, "a"
@@ -31,6 +33,7 @@ func TestKeyedValueEndsAKeylessOne(t *testing.T) {
 // Its messages have no key, and equal the earlier ones. It gets a broker's error, and no success
 // without a copy. Then it begins a new epoch.
 func TestKeylessSequencesBeginAgain(t *testing.T) {
+	t.Parallel()
 	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
 		r := newRig(t, store)
 		pid := r.dial(t).producerID()

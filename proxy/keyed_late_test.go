@@ -30,6 +30,7 @@ func newDoubtingRig(t *testing.T) (*rig, func(testBatch)) {
 
 // A retry has its records in another order. Nobody knows which order the log has.
 func TestKeysInAnotherOrder(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	doubt(plain(0, "ab", recent))
 	expect(t, "retry", r.insist(t, plain(0, "ba", recent)), answerOf{0, 0, -1})
@@ -39,6 +40,7 @@ func TestKeysInAnotherOrder(t *testing.T) {
 // Brokers forget a producer by the timestamps of its records. If these are old, the brokers may
 // fill the slot again at any time. So the log is read first.
 func TestKeysWithOldTimestamps(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	doubt(plain(0, "ab", 1000))
 	produced := r.countProduces()
@@ -48,6 +50,7 @@ func TestKeysWithOldTimestamps(t *testing.T) {
 
 // The same holds if the old record comes again beside a new one.
 func TestOldKeyBesideANewOne(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	doubt(plain(0, "a", 1000))
 	retry := plain(0, "ba", recent)
@@ -60,6 +63,7 @@ func TestOldKeyBesideANewOne(t *testing.T) {
 
 // Kafka has deleted the records at which the search for a slot begins. The slot is still there.
 func TestKeysBehindDeletedRecords(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	r.insist(t, plain(0, "x", recent))
 	doubt(plain(0, "ab", recent))
@@ -73,6 +77,7 @@ func TestKeysBehindDeletedRecords(t *testing.T) {
 // Others may write much while Oncegate writes nothing. A search would end before it reaches the
 // next slot, so that slot must not name the old end of the log.
 func TestKeysAfterAPause(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	r.insist(t, plain(0, "x", recent))
 	r.direct(t).produce(produceRequest(9, 1, plain(0, "others", recent)))
@@ -85,6 +90,7 @@ func TestKeysAfterAPause(t *testing.T) {
 
 // Compaction has removed the first record of a slot. The other one counts as stored.
 func TestKeysInACompactedSlot(t *testing.T) {
+	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	doubt(plain(0, "ab", recent))
 	b, slot := plain(0, "b", recent), r.claimOf(t).Slot
@@ -104,6 +110,7 @@ func TestKeysInACompactedSlot(t *testing.T) {
 // An Oncegate stored a message, and was killed before it told the shared store. After the window,
 // an equal message is a new one all the same.
 func TestKeysOfContentEndWithTheWindow(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	for age, want := range map[time.Duration]int64{time.Minute: 1, 2 * time.Hour: 2} {
 		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Rules[0].By = records.ByContent })
@@ -125,6 +132,7 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 // Older versions of sarama leave the newest timestamp of a batch at −1. Its records are not old, so
 // a retry needs no search, which takes half a second for each partition.
 func TestKeysWithoutANewestTimestamp(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c, req := r.dial(t), produceRequest(9, 1, plain(0, "a", recent))
 	const maxTimestampAt = 35
@@ -143,6 +151,7 @@ func TestKeysWithoutANewestTimestamp(t *testing.T) {
 // Oncegate's user may not read the topic. A retry may then be stored twice, but it must not fail for
 // ever, whatever its timestamps are.
 func TestKeysWithoutRead(t *testing.T) {
+	t.Parallel()
 	for _, timestamp := range []int64{recent, 1000} {
 		r, doubt := newDoubtingRig(t)
 		doubt(plain(0, "ab", timestamp))

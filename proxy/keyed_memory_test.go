@@ -10,7 +10,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // The memory budget counts requests as they came. So their records must not stay decompressed
@@ -39,11 +39,8 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 	before := heap()
 	for i := range producers {
 		record := kmsg.Record{Value: value, Headers: []kmsg.Header{{Key: "id", Value: fmt.Append(nil, i)}}}
-		record.Length = int32(len(record.AppendTo(nil)) - 1)
-		batch := kmsg.RecordBatch{Magic: 2, Attributes: 2, ProducerID: -1, NumRecords: 1, Records: s2.EncodeSnappy(nil, record.AppendTo(nil))}
-		batch.Length = int32(len(batch.AppendTo(nil)) - 12)
-		req, b := produceRequest(9, 1, plain(0, "a", recent)), batch.AppendTo(nil)
-		wire.SealBatch(b)
+		b := batches.Encode(kmsg.RecordBatch{Attributes: 2, ProducerID: -1}, 1, s2.EncodeSnappy(nil, batches.Records(record)))
+		req := produceRequest(9, 1, plain(0, "a", recent))
 		req.Topics[0].Partitions[0].Records = b
 		r.dial(t).send(req)
 		<-arrived
@@ -57,6 +54,7 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 
 // Records with keys count against the memory budget, however small their request is.
 func TestKeyedRecordsTakeMemory(t *testing.T) {
+	t.Parallel()
 	const count = 1000
 	r := newKeyedRig(t, func(c *Config) { c.MemoryBudget = 3 * count * keyedRecordBytes / 2 })
 	c, many := r.dial(t), strings.Repeat("a", count)
@@ -77,6 +75,7 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 // A request has arrived, and waits for more memory for its keys. Meanwhile it still counts. Otherwise
 // each connection could hold one more request than there is memory for.
 func TestWaitingRequestKeepsItsMemory(t *testing.T) {
+	t.Parallel()
 	const count, size, free = 10_000, 800_000, 1 << 20
 	r := newKeyedRig(t, func(c *Config) { c.FrameTimeout = time.Minute })
 	others := r.budget.Size() - free

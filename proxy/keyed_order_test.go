@@ -13,6 +13,7 @@ import (
 // A client without a producer id has several batches in flight, and repeats a message. Kafka is
 // healthy, and takes the requests one by one. So the client gets no error, and keeps its order.
 func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
+	t.Parallel()
 	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
 		for _, batches := range [][]string{{"a", "bc", "cd"}, {"a", "bc", "bcd"}} {
 			r := newRig(t, store, func(c *Config) { c.GiveUp = time.Minute })

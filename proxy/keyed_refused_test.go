@@ -12,6 +12,7 @@ import (
 // A broker refuses a message, and the application sends it again, to another partition. If no
 // partition would take it, the client must learn that. Otherwise it would try for ever.
 func TestRefusedKeyInAnotherPartition(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 6: 7, 19: 19} {
 		r := newRig(t, sharing(t, server))
@@ -28,6 +29,7 @@ func TestRefusedKeyInAnotherPartition(t *testing.T) {
 // A known message comes again after its topic was deleted. Only the broker's error makes a client
 // ask for the topic, which may create it again.
 func TestKeysOfADeletedTopic(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c, req := r.dial(t), produceRequest(9, 1, plain(0, "a", recent))
 	expect(t, "first", c.produce(req)[0].code, 0)
@@ -38,6 +40,7 @@ func TestKeysOfADeletedTopic(t *testing.T) {
 // A key is pending in one partition, and its message comes again for another one. The retry has to
 // wait until the first partition has a leader again, and is stored there.
 func TestRetryWaitsForThePartitionOfItsFirstTry(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	var code atomic.Int32
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -30,6 +30,7 @@ func killed(t *testing.T, broker *kfake.Cluster, dir string, change ...func(*Con
 
 // Oncegate is killed several times. It still knows which keys are stored, and which may be.
 func TestKeysSurviveKills(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)

@@ -35,6 +35,7 @@ func withIDs(partition int32, ids string) testBatch {
 // A message that was sent through one Oncegate is known to the other, also if nobody knows yet
 // whether it is stored.
 func TestSharedKeys(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	a := newRig(t, sharing(t, server))
 	b := newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
@@ -53,6 +54,7 @@ func TestSharedKeys(t *testing.T) {
 // stores one of the records, with a new one. The late batch is refused, and then the first
 // Oncegate stores only what is missing.
 func TestLateBatchOfAnOldClaim(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	a := newRig(t, sharing(t, server))
 	b := newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
@@ -78,6 +80,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 // The shared store is down. Clients get a retriable error, or their records are stored without
 // looking for the keys.
 func TestSharedStoreIsDown(t *testing.T) {
+	t.Parallel()
 	for forward, want := range map[bool]int16{false: codeRequestTimedOut, true: codeNone} {
 		server := redis.Start(t)
 		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Forward = forward })
@@ -101,6 +104,7 @@ func TestSharedStoreIsDown(t *testing.T) {
 // Two replicas share one address. An idempotent producer goes on through the other one, and comes
 // back. The first replica has missed some sequences. Error 45 would end the producer.
 func TestKeyedProducerComesBack(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	a := newRig(t, sharing(t, server))
 	one, other := a.dial(t), newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server)).dial(t)
@@ -126,6 +130,7 @@ func TestKeyedProducerComesBack(t *testing.T) {
 // side by side, and the first batch fails on both. The second batch then comes twice in a row, but
 // must not overtake the first.
 func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sharing(t, redis.Start(t)))
 	old, next := r.dial(t), r.dial(t)
 	pid := old.producerID()
@@ -145,6 +150,7 @@ func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
 // A batch of equal messages without a key is too large. The Java client then splits it, and keeps
 // the sequences. The second half must not be taken for the first one.
 func TestSplitBatchOfEqualMessages(t *testing.T) {
+	t.Parallel()
 	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
 		r := newRig(t, store)
 		pid := r.dial(t).producerID()
@@ -164,6 +170,7 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 // The messages keep their order. The number of writes does not grow with the batch, even if Oncegate
 // may not read what the slots hold.
 func TestBatchInTwoSlots(t *testing.T) {
+	t.Parallel()
 	for _, mayRead := range []bool{true, false} {
 		r := newRig(t, sharing(t, redis.Start(t)))
 		var writes atomic.Int32

@@ -28,6 +28,7 @@ func byHeader(c *Config) {
 // Connections break on both sides. Each id is stored exactly once, though all messages are
 // equal.
 func TestEachKeyIsStoredOnce(t *testing.T) {
+	t.Parallel()
 	for id, n := range crashes(t, 1, byHeader) {
 		if n != 1 {
 			t.Errorf("%s is stored %d times", id, n)
@@ -37,6 +38,7 @@ func TestEachKeyIsStoredOnce(t *testing.T) {
 
 // The same with three Oncegates that share their keys. Each program connects to any of them.
 func TestEachSharedKeyIsStoredOnce(t *testing.T) {
+	t.Parallel()
 	server := redis.Start(t)
 	for id, n := range crashes(t, 3, sharing(t, server)) {
 		if n != 1 {
@@ -47,6 +49,7 @@ func TestEachSharedKeyIsStoredOnce(t *testing.T) {
 
 // The control: without keys, the same programs store most messages several times.
 func TestWithoutKeysCrashesCauseDuplicates(t *testing.T) {
+	t.Parallel()
 	twice := 0
 	for _, n := range crashes(t, 1, nil) {
 		if n > 1 {

@@ -40,6 +40,7 @@ func (c *testClient) ends(partitions int32) (all []int64) {
 // A record whose key is stored is left out, whoever sends it, to whatever partition. The others
 // in its batch are stored.
 func TestStoredOnceByKey(t *testing.T) {
+	t.Parallel()
 	for _, pid := range []bool{false, true} {
 		r := newKeyedRig(t)
 		send := func(partition int32, values string) answerOf {
@@ -76,6 +77,7 @@ func (r *rig) insist(t *testing.T, b testBatch) (got answerOf) {
 // The broker answers with an error. Perhaps it has stored the batch all the same. However the
 // records are sent again, each one is stored once.
 func TestKeysOfAFailedBatch(t *testing.T) {
+	t.Parallel()
 	for name, retries := range map[string][]testBatch{
 		"whole":                      {plain(0, "abc", recent)},
 		"in parts":                   {plain(0, "b", recent), plain(0, "ac", recent)},
@@ -114,6 +116,7 @@ func TestKeysOfAFailedBatch(t *testing.T) {
 // A batch of a client with a producer id is refused. Those behind it must fail as well: some
 // clients take a success for a later batch as one for the earlier ones, too.
 func TestKeyedBatchesFailInOrder(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	pid := c.producerID()
@@ -143,6 +146,7 @@ func TestKeyedBatchesFailInOrder(t *testing.T) {
 
 // A client uses a key again for another message. The message is left out, and counted.
 func TestOtherContentUnderAKey(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader)
 	for i, value := range []string{"a", "a", "b", "b"} {
 		b := plain(0, value, recent)
@@ -156,6 +160,7 @@ func TestOtherContentUnderAKey(t *testing.T) {
 // Records without a key: those of a client with a producer id are recognised by their
 // sequences, and those of others as on any topic. Equal messages are all stored.
 func TestRecordsWithoutAKey(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader)
 	c := r.dial(t)
 	b := plain(0, "aa", recent)
@@ -175,6 +180,7 @@ func TestRecordsWithoutAKey(t *testing.T) {
 // A topic is deleted and created again. Its keys are new, though no batch with known keys
 // reaches a broker.
 func TestKeysOfARecreatedTopic(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	for range 2 {
@@ -188,6 +194,7 @@ func TestKeysOfARecreatedTopic(t *testing.T) {
 // On a compacted topic, an older value may be meant to replace a newer one. So record keys are
 // not used there.
 func TestRecordKeysOfACompactedTopic(t *testing.T) {
+	t.Parallel()
 	for policy, want := range map[string]int64{"compact": 6, "compact,delete": 6, "delete": 5} {
 		broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 		if err != nil {
@@ -231,6 +238,7 @@ func (r *rig) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 
 // A key counts only in its own topic.
 func TestKeyInTwoTopics(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	client, topics := r.client(t), []string{testTopic, testTopic + "2"}
 	admin := kadm.NewClient(client)
@@ -251,6 +259,7 @@ func TestKeyInTwoTopics(t *testing.T) {
 
 // A topic that is only observed stores everything. Oncegate counts what came again.
 func TestKeysAreObserved(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = true })
 	c := r.dial(t)
 	send := func(partition int32, ids string) {
@@ -270,6 +279,7 @@ func TestKeysAreObserved(t *testing.T) {
 // whole batch comes again, and the broker says that the slot is taken. The client tries again,
 // and Oncegate reads what the slot holds.
 func TestTakenSlotIsRead(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
@@ -294,6 +304,7 @@ func (r *rig) claimOf(t *testing.T) *keys.Claim {
 // A retry comes after a day. By then, the brokers may have forgotten the producer id of the
 // first attempt, and would store the batch again. So the log is read first.
 func TestRetryAfterADay(t *testing.T) {
+	t.Parallel()
 	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, byContent)
 	l.once()
 	expect(t, "first", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 7, -1}})
@@ -306,6 +317,7 @@ func TestRetryAfterADay(t *testing.T) {
 // A slot can never be filled, since its leader has lost the batch before it. After many tries,
 // the records get another slot.
 func TestSlotThatCanNotBeFilled(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t)
 	c := r.dial(t)
 	lost := int64(-1)
@@ -327,6 +339,7 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 // An idempotent producer sends a message without a key to every partition. Each partition has its
 // own sequences, so equal ones don't make it a retry.
 func TestKeylessMessageToEveryPartition(t *testing.T) {
+	t.Parallel()
 	c := newRig(t, byHeader).dial(t)
 	pid := c.producerID()
 	for _, partition := range []int32{0, 1, 2, 1} { // the last one is a retry
@@ -340,6 +353,7 @@ func TestKeylessMessageToEveryPartition(t *testing.T) {
 // One request of a web service makes several messages, and all get its key. They come in one batch.
 // Those that are left out must be counted.
 func TestOtherContentInOneBatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, byHeader)
 	var all []*kgo.Record
 	for _, value := range []string{"a", "a", "b", "c"} {

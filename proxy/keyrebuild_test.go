@@ -14,6 +14,7 @@ import (
 // STATE_DIR is lost. Oncegate reads the keys from the topic. Until it has reached the end, it
 // accepts no records there. After that it needs the topic no more, though it is killed.
 func TestKeysAreReadFromTheirTopic(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
 	if err != nil {
 		t.Fatal(err)
@@ -56,6 +57,7 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 // A partition has no leader, or its followers lag. Only the producers of its topic have to wait until
 // their keys are read. Then all keys are known, and outlive a kill.
 func TestKeysOfATopicThatCanNotBeRead(t *testing.T) {
+	t.Parallel()
 	t.Run("no leader", func(t *testing.T) {
 		oneTopicIsUnread(t, kmsg.ListOffsets, func(req kmsg.Request) (kmsg.Response, string) {
 			asked := req.(*kmsg.ListOffsetsRequest).Topics[0]
@@ -116,6 +118,7 @@ func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (km
 // If nothing is enforced yet, or Oncegate may not ask, no keys are read. The window must not say
 // otherwise.
 func TestNoKeysToRead(t *testing.T) {
+	t.Parallel()
 	rebuild := func(c *Config) { c.Keys.Rebuild = true }
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
 	for name, r := range map[string]*rig{
@@ -151,6 +154,7 @@ func aborted(t *testing.T, broker *kfake.Cluster, value string) {
 // One producer's clock is ahead. The messages behind its own must not count as stored just now, or
 // equal new ones would be left out.
 func TestRebuildBehindAFutureTimestamp(t *testing.T) {
+	t.Parallel()
 	before, now := newRig(t), time.Now()
 	before.insist(t, plain(0, "a", now.Add(time.Hour).UnixMilli()))
 	before.insist(t, plain(0, "b", now.Add(-2*time.Hour).UnixMilli()))
@@ -162,6 +166,7 @@ func TestRebuildBehindAFutureTimestamp(t *testing.T) {
 
 // A broker does not know a partition for a moment. The topic is still there, so its keys must be read.
 func TestRebuildAfterAnUnknownPartition(t *testing.T) {
+	t.Parallel()
 	before := newRig(t)
 	before.insist(t, plain(0, "a", recent))
 	before.broker.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {

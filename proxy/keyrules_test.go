@@ -12,6 +12,7 @@ import (
 // The rules change while producers write. Those with a producer id keep to the rule under which
 // they began. So the broker never refuses their sequences, and it knows their retries.
 func TestKeyRulesChange(t *testing.T) {
+	t.Parallel()
 	none, content := []keyed.Rule{}, []keyed.Rule{{Topics: testTopic, By: records.ByContent}}
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = none })
 	stored := int64(0)
@@ -66,6 +67,7 @@ func TestKeyRulesChange(t *testing.T) {
 // forgets the client's batches. The client must not follow the new rule all the same: the batch
 // behind would be stored without the one that failed.
 func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []keyed.Rule{} })
 	c := r.dial(t)
 	b := plain(0, "a", recent)
@@ -86,6 +88,7 @@ func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 
 // Observe sees a key whose message is refused. Enforce must not take it for stored.
 func TestObservedKeysAreNotEnforced(t *testing.T) {
+	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = true })
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
 	expect(t, "observed", r.insist(t, plain(0, "a", recent)).code, 10)

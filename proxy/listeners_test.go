@@ -14,6 +14,7 @@ import (
 // A broker's listener keeps its port when the broker gets another address, when it goes away,
 // and when others are added. New sessions go to the new address.
 func TestListenersAreSticky(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.BrokerCount = 4 })
 	expect(t, "without a listener", r.Unbound(), error(nil))
 	base := r.cfg.BrokerBase
@@ -33,6 +34,7 @@ func TestListenersAreSticky(t *testing.T) {
 
 // If the range of ports is too small or a port is taken, the log names the variable to change.
 func TestPortProblemsAreLogged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.BrokerCount = 2 })
 	// If this fails, another process has the port, which is just as good.
 	if taken, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cfg.BrokerBase+1))); err == nil {

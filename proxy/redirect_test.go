@@ -9,6 +9,7 @@ import (
 
 // A redirected connection goes to the broker that has its destination now, and to nobody else.
 func TestRoutes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.Bootstrap = []string{"localhost:1", "localhost:2"} })
 	route := func(to, want string) {
 		t.Helper()
@@ -35,6 +36,7 @@ func TestRoutes(t *testing.T) {
 
 // A client that has chosen one bootstrap address is not connected to another one.
 func TestRouteKeepsItsBootstrapAddress(t *testing.T) {
+	t.Parallel()
 	const dead = "127.0.0.1:1"
 	r := newRig(t, func(c *Config) { c.Bootstrap = append([]string{dead}, c.Bootstrap...) })
 	e, err := r.listeners.route(t.Context(), netip.MustParseAddrPort(dead))

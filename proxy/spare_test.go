@@ -10,6 +10,7 @@ import (
 // Clients log in themselves, and Oncegate has just been started. A client that knows only a broker's
 // port gets in, without asking the bootstrap address again.
 func TestBrokersPortBeforeAnyBootstrap(t *testing.T) {
+	t.Parallel()
 	broker := guarded(t, users()...)
 	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.BrokerCount = 2 })
 	c := r.as(t, "alice", "apple")
@@ -26,6 +27,7 @@ func TestBrokersPortBeforeAnyBootstrap(t *testing.T) {
 
 // Kafka names its brokers in any order. Those with high ids get the same ports in each Oncegate.
 func TestPortsDontDependOnTheOrderOfBrokers(t *testing.T) {
+	t.Parallel()
 	for _, ids := range [][]int32{{1001, 1002}, {1002, 1001}} {
 		r, _ := passingRig(t, func(c *Config) { c.BrokerCount = 2 })
 		c := r.dial(t).as("alice", "apple")

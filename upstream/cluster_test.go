@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // run runs a cluster until the test ends.
@@ -36,20 +37,12 @@ func ready(t *testing.T, c *Cluster) {
 	t.Helper()
 	select {
 	case <-c.Ready():
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatalf("not ready: %v", c.Err())
 	}
 }
 
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(5 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var eventually = wait.Until
 
 func warnings(logs *observer.ObservedLogs, about string) (n int) {
 	for _, e := range logs.All() {

@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A shutdown takes no longer than DRAIN_TIMEOUT, even if the broker hangs while a
@@ -42,13 +43,13 @@ func TestDrainEndsWhileTheBrokerHangs(t *testing.T) {
 	defer terminate()
 	served := make(chan error, 1)
 	go func() { served <- serve(ctx, &cfg, zap.NewNop()) }()
-	for range 100 {
-		if c, err := net.Dial("tcp", listen); err == nil {
+	wait.Until(t, "it listens", func() bool {
+		c, err := net.Dial("tcp", listen)
+		if err == nil {
 			c.Close()
-			break
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return err == nil
+	})
 	c, err := raw.Dial(listen, 10*time.Second)
 	if err != nil {
 		t.Fatal(err)

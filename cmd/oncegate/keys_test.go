@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The rules for keys follow their file. A file with faults changes nothing, and the log has all
@@ -46,9 +47,7 @@ func TestWatchKeyRules(t *testing.T) {
 
 	write("a key on\nb/c key observe")
 	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
-	for logs.Len() == 0 && ctx.Err() == nil {
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.Until(t, "the faults are logged", func() bool { return logs.Len() > 0 })
 	if all := logs.All(); len(all) != 1 || all[0].ContextMap()["error"] != faults {
 		t.Fatalf("the log has %v", all)
 	}

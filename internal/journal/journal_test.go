@@ -16,8 +16,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 func configOf(dir string, log *zap.Logger) Config {
@@ -82,9 +82,7 @@ func (m *model) differs() bool {
 
 // sealed returns a batch with the right checksum, which is filled with so many bytes.
 func sealed(fill byte, size int) []byte {
-	b := (&kmsg.RecordBatch{Length: int32(49 + size), Magic: 2, NumRecords: 1, Records: bytes.Repeat([]byte{fill}, size)}).AppendTo(nil)
-	wire.SealBatch(b)
-	return b
+	return batches.Encode(kmsg.RecordBatch{}, 1, bytes.Repeat([]byte{fill}, size))
 }
 
 // readInto returns a chunk that holds a batch between other bytes.

@@ -8,6 +8,8 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -84,7 +86,7 @@ func TestWatch(t *testing.T) {
 func TestReceived(t *testing.T) {
 	c, s := pair(t)
 	s.Write(make([]byte, 1000))
-	eventually(t, func() bool { return Received(s, 1000) == 1000 })
+	wait.Until(t, "all is received", func() bool { return Received(s, 1000) == 1000 })
 	c.SetReadBuffer(4096)
 	s.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	written := int64(1000)
@@ -119,7 +121,7 @@ func TestReceived(t *testing.T) {
 
 func awaitReset(t *testing.T, conn *net.TCPConn) {
 	t.Helper()
-	eventually(t, func() (is bool) {
+	wait.Until(t, "the reset has arrived", func() (is bool) {
 		err := control(conn, func(fd int) error {
 			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 			is = info.State == tcpClose
@@ -129,17 +131,6 @@ func awaitReset(t *testing.T, conn *net.TCPConn) {
 	})
 }
 
-func eventually(t *testing.T, is func() bool) {
-	t.Helper()
-	for range 1000 {
-		if is() {
-			return
-		}
-		time.Sleep(time.Millisecond)
-	}
-	t.Fatal("the condition was not met within 1 s")
-}
-
 // The client has closed the connection, but the server writes two answers. The client's
 // machine refuses the first with a reset, and writing the second fails. The client has
 // neither.
@@ -147,11 +138,11 @@ func TestLastAfterAFailedWrite(t *testing.T) {
 	for _, fails := range []bool{false, true} {
 		client, server := pair(t)
 		client.Close()
-		time.Sleep(10 * time.Millisecond)
+		server.Read(make([]byte, 1)) // until the end has arrived
 		if _, err := server.Write(make([]byte, 100)); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Millisecond)
+		awaitReset(t, server)
 		if fails {
 			if _, err := server.Write(make([]byte, 100)); err == nil {
 				t.Fatal("writing the second answer succeeded")

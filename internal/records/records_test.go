@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // kmsgRecord returns an encoded record for a batch.
@@ -35,15 +36,9 @@ func encode(t interface{ Fatal(...any) }, codec kgo.CompressionCodecType, timest
 			t.Fatal(err)
 		}
 	}
-	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, Attributes: int16(codec), LastOffsetDelta: int32(len(records) - 1),
-		FirstTimestamp: timestamp, MaxTimestamp: timestamp, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-		NumRecords: int32(len(records)), Records: raw,
-	}
-	out := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))
-	wire.SealBatch(out)
-	return out
+	header := batches.Plain()
+	header.PartitionLeaderEpoch, header.Attributes, header.FirstTimestamp, header.MaxTimestamp = -1, int16(codec), timestamp, timestamp
+	return batches.Encode(header, len(records), raw)
 }
 
 var allCodecs = []kgo.CompressionCodecType{kgo.CodecNone, kgo.CodecGzip, kgo.CodecSnappy, kgo.CodecLz4, kgo.CodecZstd}

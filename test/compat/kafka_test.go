@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // topics have one partition each.
@@ -140,14 +141,7 @@ func send(t *testing.T, addr string, m message) (offset int64) {
 	return offset
 }
 
-func await(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !is(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
+var await = wait.Until
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
