@@ -153,6 +153,7 @@ func (b *broker) describeProducers(req *kmsg.DescribeProducersRequest) kmsg.Resp
 				for _, id := range p.order {
 					known := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 					known.ProducerID, known.ProducerEpoch, known.LastSequence = id, int32(p.producers[id].epoch), p.producers[id].last
+					known.LastTimestamp = p.producers[id].time
 					one.ActiveProducers = append(one.ActiveProducers, known)
 				}
 			}
@@ -355,7 +356,8 @@ func (b *broker) start(forgetful bool) {
 	}
 }
 
-// listOffsets returns the end of the log or, for any time, its start, which is always 0.
+// listOffsets returns the end of the log, its start, or the offset of a time. In a plan without keys,
+// the records' timestamps have nothing to do with the clock, so each time is at the start.
 func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, t := range req.Topics {
@@ -364,8 +366,12 @@ func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 		for _, asked := range t.Partitions {
 			part := kmsg.NewListOffsetsResponseTopicPartition()
 			part.Partition, part.Offset, part.ErrorCode = asked.Partition, 0, b.leads(t.Topic, asked.Partition)
-			if part.ErrorCode == 0 && asked.Timestamp == -1 {
-				part.Offset = int64(len(b.w.log.partitions[asked.Partition].log))
+			switch p := b.w.log.partition(t.Topic, [16]byte{}, asked.Partition); {
+			case part.ErrorCode != 0:
+			case asked.Timestamp == -1:
+				part.Offset = int64(len(p.log))
+			case asked.Timestamp >= 0 && b.w.ledger != nil:
+				part.Offset = p.offsetAt(asked.Timestamp)
 			}
 			topic.Partitions = append(topic.Partitions, part)
 		}

@@ -41,9 +41,11 @@
 // producers, sessions and partitions. All records with one key are one message, and the referee counts
 // messages (ledger_test.go):
 //
-//   - lost, early: when a message is acknowledged, it is in the log.
-//   - twice: it is there once, unless the keys were lost or the store was down and
-//     IDEMPOTENCY_STORE_DOWN is forward.
+//   - lost, early: when a message is acknowledged, it is in the log. So is one with acks=0, unless a
+//     fault has struck.
+//   - twice: it is there once. It may be there once for each send if the keys were lost, if the store
+//     was down and IDEMPOTENCY_STORE_DOWN is forward, or if it has acks=0 and a fault has struck. A
+//     restart without STATE_DIR is no excuse for a retry that Kafka alone would have recognised.
 //   - astray: it is in a partition to which it was sent.
 //   - order: a client gets no success for a batch while an earlier one is missing, and the records
 //     whose keys only it has are stored in its order.

@@ -140,7 +140,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 			w.violate("opening the shared store: %v", err)
 		}
 	case again && !w.plan.journal:
-		w.keysLost()
+		w.memoryLost()
 	}
 	return cfg
 }

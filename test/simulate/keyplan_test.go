@@ -77,7 +77,7 @@ func (place keyPlace) plan(seed uint64) plan {
 		c.ids, c.keyless = pick(r, ownIDs, common, common, common), pick(r, 0, 0, 0, 0, 30, 100)
 		c.records, c.site, c.roams = 1+r.IntN(4), r.IntN(p.keys.sites), p.keys.sites > 1 && r.IntN(2) == 0
 		c.think = pick(r, 0, 5*time.Millisecond, 50*time.Millisecond, c.think)
-		c.noAcks, c.variants = false, pick(r, 0, 0, 30)
+		c.variants = pick(r, 0, 0, 30)
 		if p.keys.race {
 			c.ids, c.think, c.batches = common, 0, min(c.batches, 4)
 		}
@@ -132,8 +132,9 @@ func (c *client) record(b *clientBatch, i int) string {
 			}
 			return id + "="
 		case 2:
-			// A long-lived producer with a producer id would need a new epoch after the refusal.
-			if by == records.ByHeader && (c.plan.short || !c.plan.idempotent) {
+			// After the refusal, a long-lived producer with a producer id would need a new epoch, and
+			// one with acks=0 would lose its connection.
+			if by == records.ByHeader && (c.plan.short || !c.plan.idempotent) && !c.plan.noAcks {
 				value = invalid
 			}
 		}

@@ -14,9 +14,12 @@ type ledger map[string]*entry
 type entry struct {
 	account    string // see accountOf
 	keyless    bool
-	records    int // of the applications
-	arrivals   int // how often it has reached a proxy
-	successes  int
+	records    int     // of the applications
+	arrivals   int     // how often it has reached a proxy
+	alone      int     // how many copies Kafka alone could have stored
+	unasked    int     // arrivals with acks=0
+	owed       bool    // it must be in the log
+	restarts   int     // how often a process has lost its key
 	excused    int     // further copies that the promise allows, if it has arrived often enough
 	partitions []int32 // to which it was sent
 }
@@ -65,6 +68,14 @@ func (w *world) keysArrived(b *clientBatch) {
 		if b.reached == 0 {
 			e.records++
 		}
+		// If a producer repeats keys, Kafka no longer has its sequences. They are all that tells
+		// the retry of a record without a key.
+		if p := b.c.plan; b.reached == 0 || !p.idempotent || e.keyless && p.ids != ownIDs {
+			e.alone++
+		}
+		if b.c.plan.noAcks {
+			e.unasked++
+		}
 		// Nothing tells the retry of a record without a key or a producer id from a new record.
 		if unchecked || e.keyless && !b.c.plan.idempotent {
 			e.excused++
@@ -73,15 +84,33 @@ func (w *world) keysArrived(b *clientBatch) {
 	b.reached = w.now()
 }
 
-// keysLost notes that the keys are gone: the store has started empty, or a process without STATE_DIR.
-// Each message that came before may be stored once more, unless its key is rebuilt from the log.
-func (w *world) keysLost() {
+// storeLost notes that the store has lost its keys. Each message that came before may be stored once
+// more.
+func (w *world) storeLost() {
+	for _, e := range w.ledger {
+		e.excused++
+	}
+}
+
+// memoryLost notes that a process begins without the keys of the previous one. Each message that came
+// before may be stored once more, unless its key is rebuilt from the log.
+func (w *world) memoryLost() {
 	copies := w.copies()
 	for _, e := range w.ledger {
 		if rebuilt := w.plan.keys.rebuild && !e.keyless && copies[e.account] > 0; !rebuilt {
-			e.excused++
+			e.restarts++
 		}
 	}
+}
+
+// allowed returns how many duplicates of a message the promise allows.
+func (w *world) allowed(e *entry) int {
+	// A restart is no excuse for a retry that Kafka alone would have recognised.
+	n := e.excused + min(e.restarts, max(0, e.alone-1))
+	if w.lossy > 0 { // after a fault, a batch with acks=0 may be forwarded as it came
+		n += e.unasked
+	}
+	return min(n, max(0, e.arrivals-1))
 }
 
 // keysUnchecked notes that requests which have arrived may be forwarded without a look at their keys.
@@ -96,7 +125,7 @@ func (w *world) keysAcknowledged(b *clientBatch) {
 	copies := w.copies()
 	for i, content := range b.values {
 		e := w.entryOf(b, i)
-		e.successes++
+		e.owed = true
 		if copies[e.account] == 0 {
 			w.violate("early: %s is acknowledged, but %s is not in the log", b, content)
 			return
@@ -150,15 +179,18 @@ func (w *world) verifyKeys() {
 		owed, meant, allowed int
 		partitions           []int32
 	}
+	w.oweUnasked()
 	accounts, copies := make(map[string]sums), w.copies()
 	for name := range copies {
 		accounts[name] = sums{}
 	}
 	for _, e := range w.ledger {
 		a := accounts[e.account]
-		a.owed += min(1, e.successes)
+		if e.owed {
+			a.owed++
+		}
 		a.meant += min(1, e.arrivals)
-		a.allowed += min(e.excused, max(0, e.arrivals-1))
+		a.allowed += w.allowed(e)
 		a.partitions = append(a.partitions, e.partitions...)
 		accounts[e.account] = a
 		if !e.keyless && e.records > 0 {
@@ -173,7 +205,7 @@ func (w *world) verifyKeys() {
 		switch {
 		case n < a.owed:
 			w.sum.lost += a.owed - n
-			w.violate("lost: %s was acknowledged for %d messages, but the log has only %d copies", name, a.owed, n)
+			w.violate("lost: %s is owed for %d messages, but the log has only %d copies", name, a.owed, n)
 		case !w.dedup:
 		case more > a.allowed:
 			w.sum.forbidden += more - a.allowed
@@ -200,6 +232,23 @@ func (w *world) verifyKeys() {
 		}
 	}
 	w.sum.pipelines = w.counted[claimed]
+}
+
+// oweUnasked notes that the messages with acks=0 must be in the log, if no fault was in their way.
+func (w *world) oweUnasked() {
+	for _, c := range w.clients {
+		if !c.plan.noAcks || c.plan.resets || w.lossy > 0 {
+			continue
+		}
+		for _, part := range c.parts {
+			for _, b := range part.batches {
+				for i := range b.values {
+					e := w.entryOf(b, i)
+					e.owed = e.owed || b.reached > 0
+				}
+			}
+		}
+	}
 }
 
 // keyOrder checks that the log has a client's records in their order. Nobody else has their keys.

@@ -52,6 +52,7 @@ type partition struct {
 type producer struct {
 	epoch   int16
 	last    int32
+	time    int64 // the latest timestamp of its last batch
 	batches []stored
 }
 
@@ -109,7 +110,7 @@ func (p *partition) append(b []byte) (code int16, offset int64) {
 			s = &producer{epoch: h.ProducerEpoch}
 			p.producers[h.ProducerID] = s
 		}
-		s.last = h.LastSequence()
+		s.last, s.time = h.LastSequence(), h.MaxTimestamp
 		s.batches = append(s.batches, stored{h.BaseSequence, s.last, offset})
 		if len(s.batches) > 5 {
 			s.batches = s.batches[1:]
@@ -140,6 +141,16 @@ func (p *partition) check(h *wire.BatchHeader) (code int16, offset int64, known 
 	}
 	next := int32((uint32(s.last) + 1) & (1<<31 - 1))
 	return codeOutOfOrder, -1, h.BaseSequence != next
+}
+
+// offsetAt returns the offset of the first batch with a timestamp not before at, −1 if there is none.
+func (p *partition) offsetAt(at int64) int64 {
+	for _, batch := range p.batches {
+		if h, _ := wire.PeekBatch(batch); h.MaxTimestamp >= at {
+			return h.BaseOffset
+		}
+	}
+	return -1
 }
 
 // forget removes everything but the last batch of each producer.

@@ -115,7 +115,7 @@ func (p *page) keys(line func(format string, args ...any)) {
 	for a, name := range actionNames {
 		row("fault: "+name, func(t *tally) int { return t.struck[a] })
 	}
-	line("\nThe controls have no rule, no store, no producer ids and no stamping. (3) The keys were lost with the store, or with an Oncegate without `STATE_DIR`. Or the store was down, and `IDEMPOTENCY_STORE_DOWN` is `forward`. Or the record has neither a key nor a producer id.")
+	line("\nThe controls have no rule, no store, no producer ids and no stamping. (3) The keys were lost with the store, or with an Oncegate without `STATE_DIR`. Or the store was down, and `IDEMPOTENCY_STORE_DOWN` is `forward`. Or the record has acks=0, and a fault has struck. Or it has neither a key nor a producer id. No excuse allows more copies than the record was sent.")
 }
 
 // size returns the numbers of clients, batches and faults of a plan.

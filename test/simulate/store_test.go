@@ -265,7 +265,7 @@ func (s *store) strike(f fault, on *conn) {
 	}
 	if f.action == emptyStore {
 		s.data.FlushAll()
-		w.keysLost()
+		w.storeLost()
 	}
 	w.after(f.time, func() {
 		w.tracef("the store is back")

@@ -13,7 +13,7 @@ import (
 // fault strikes, at each step in turn. So these runs don't depend on how many steps the proxy takes.
 //
 // With IDEMPOTENCY_STORE_DOWN=forward, a claim that failed in a later turn made the proxy write the
-// records of the earlier turns again.
+// records of the earlier turns again. So it did with acks=0.
 func TestAFaultAtEachStep(t *testing.T) {
 	client := clientPlan{version: 9, times: current, inFlight: 1, partitions: []int32{0}, batches: 2, records: 4, ids: drawnIDs}
 	other := client
@@ -22,15 +22,19 @@ func TestAFaultAtEachStep(t *testing.T) {
 		name    string
 		fault   fault
 		forward bool
+		noAcks  bool // of the first application
 	}{
-		{"half a claim", fault{moment: claiming, action: cutStore}, false},
-		{"half a claim, forward", fault{moment: claiming, action: cutStore}, true},
-		{"a kill after a claim", fault{moment: claimed, action: killProxy, time: time.Millisecond}, false},
-		{"a kill after a write", fault{moment: appended, action: killProxy, time: time.Millisecond}, false},
-		{"a late write", fault{moment: forwarded, action: slow, time: 300 * time.Millisecond}, false},
-		{"a refusal", fault{moment: taken, action: refuse, code: codeNotEnoughReplicas}, false},
+		{"half a claim", fault{moment: claiming, action: cutStore}, false, false},
+		{"half a claim, forward", fault{moment: claiming, action: cutStore}, true, false},
+		{"half a claim, acks=0", fault{moment: claiming, action: cutStore}, false, true},
+		{"a kill after a claim", fault{moment: claimed, action: killProxy, time: time.Millisecond}, false, false},
+		{"a kill after a write", fault{moment: appended, action: killProxy, time: time.Millisecond}, false, false},
+		{"a late write", fault{moment: forwarded, action: slow, time: 300 * time.Millisecond}, false, false},
+		{"a refusal", fault{moment: taken, action: refuse, code: codeNotEnoughReplicas}, false, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			client := client
+			client.noAcks = tc.noAcks
 			p := plan{
 				seed: 1, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
 				keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
