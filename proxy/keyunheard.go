@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -282,6 +283,7 @@ func (s *requests) writeUnheard(p *pending, of func(i int) *unheard) error {
 	for i := range p.batches {
 		if p.batches[i].fate == fateKeyed && (err != nil || p.resent) {
 			of(i).appended = true // from now on, only a copy in the same slot is safe
+			of(i).endIfKeyless(p.stamps[i].keyed)
 		}
 	}
 	if err != nil {
@@ -293,11 +295,23 @@ func (s *requests) writeUnheard(p *pending, of func(i int) *unheard) error {
 			if i < 0 || p.batches[i].fate != fateKeyed {
 				continue
 			}
+			kb := p.stamps[i].keyed
 			s.recordKeyed(p, i, told.ErrorCode, told.BaseOffset)
 			s.decideUnheard(of(i), told.ErrorCode)
+			if !isTaken(told.ErrorCode) {
+				of(i).endIfKeyless(kb)
+			}
 		}
 	}
 	return nil
+}
+
+// endIfKeyless is called after an attempt that may have stored the batch. It ends the attempts if a
+// record has no key, since the next one would store that record again.
+func (u *unheard) endIfKeyless(kb *keyed.Batch) {
+	if u.next == stepWrite && slices.ContainsFunc(kb.Records, func(r keys.Record) bool { return r.Key == keys.Key{} }) {
+		u.next, u.appended = stepGiveUp, true
+	}
 }
 
 // decideUnheard decides what follows from the broker's answer to a batch.
