@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
 )
 
 // Bugs that the simulation has found in the proxy. The plans are the smallest ones that showed them.
@@ -100,6 +102,19 @@ var regressions = []struct {
 				{id: 1, version: 9, times: level, shared: true, inFlight: 1, partitions: []int32{0}, batches: 1, records: 1, timeout: 4 * time.Second},
 				{id: 2, version: 11, times: level, shared: true, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 2, records: 1, timeout: time.Second},
 			},
+		},
+	},
+	{
+		// A batch with acks=0 had records with and without a key. The broker stored it, but returned
+		// an error. The proxy's next attempt stored the records without a key again.
+		"acks=0 stores a record without a key once",
+		plan{
+			seed: 1209, brokers: 1, partitions: 1, giveUp: 5 * time.Second, idle: time.Minute,
+			keys: keysPlan{place: inMemory, by: records.ByHeader},
+			clients: []clientPlan{
+				{version: 9, times: current, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 3, records: 20, think: 2 * time.Second, ids: ownIDs, keyless: 50},
+			},
+			faults: []fault{{moment: appended, nth: 1, action: failAfter, code: codeTimedOut}},
 		},
 	},
 }
