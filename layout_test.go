@@ -114,8 +114,8 @@ func TestCoresArePure(t *testing.T) {
 func checkPure(t *testing.T, folder string) {
 	for path, f := range files(t, folder) {
 		for _, i := range f.Imports {
-			if i.Path.Value != `"slices"` {
-				t.Errorf("%s imports %s; a core needs nothing but slices", path, i.Path.Value)
+			if i.Path.Value != `"slices"` && i.Path.Value != `"cmp"` {
+				t.Errorf("%s imports %s; a core needs nothing but slices and cmp", path, i.Path.Value)
 			}
 		}
 		ast.Inspect(f, func(n ast.Node) bool {

@@ -192,7 +192,6 @@ func TestSilentBrokerOfAClientWithABacklog(t *testing.T) {
 	eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
 }
 
-
 // needMemory makes another client wait for all the memory, as soon as a batch is unanswered. Then a
 // silent broker is waited for only for GiveUp.
 func (r *rig) needMemory(t *testing.T) {
