@@ -20,7 +20,7 @@ tests:
           - exp_labels: {severity: critical, namespace: pay, pod: a}
             exp_annotations:
               summary: pay/a gets no answer from Kafka
-              description: Producers wait. After UPSTREAM_GIVE_UP they have to send again. /readyz of the pod shows the reason.
+              description: Producers wait, and have to send again after their timeout. /readyz of the pod shows the reason.
 
   - name: a client gets errors
     interval: 1m

@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} gets no answer from Kafka"
-          description: Producers wait. After UPSTREAM_GIVE_UP they have to send again. /readyz of the pod shows the reason.
+          description: Producers wait, and have to send again after their timeout. /readyz of the pod shows the reason.
       - alert: OncegateProducerErrors
         expr: |
           sum by (namespace, client_id, code) (rate(oncegate_errors_total[5m])) > 0.1
