@@ -6,7 +6,7 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more ci-stages tools more-tools lint unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
@@ -34,6 +34,13 @@ lint:
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 
+# These folders are modules of their own, with large dependencies. The flags are those of
+# test/chart/tools.sh, so that both use the same compiled libraries.
+MODULES := test/chart/tools test/kube test/clients/confluent-kafka-go
+lint-modules: export GOFLAGS += -trimpath -tags=remove_all_sd
+lint-modules:
+	staticcheck=$$(GOFLAGS= $(GO) tool -n staticcheck) && for m in $(MODULES); do (cd $$m && $(GO) vet ./... && $$staticcheck ./...) || exit 1; done
+
 .PHONY: docs-test
 docs-test: more-tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
 	$(GO) test ./test/docs -count=1 -v
@@ -43,10 +50,11 @@ docs-test: more-tools ## the documentation: runs its commands and examples, and 
 #
 # `make clusters`: tests that start a Kafka of their own, or install client libraries.
 CLUSTER_TESTS := TestKafkaIsMadeAnew TestKafkaIsMadeAnewWhileAConnectionHangs TestStampsOfAFormerKafka \
-	TestRetryAfterTheBrokerStartedAgain TestTransactionsV1 TestUncleanElection TestEqualMessages \
+	TestRetryAfterTheBrokerStartedAgain TestTransactionsV1 TestUncleanElection TestAnswersAreKafkas TestEqualMessages \
 	TestCheckRealKafka TestAuditOfRealKafka TestRealKafkaAuthenticates TestRealKafkaAnswers TestRealKerberos TestRealKafka
-# `make faults`: the short forms of `make chaos`, `make clients`, `make stamp` and `make keys`.
-FAULT_TESTS := TestMatrix TestRedirect TestKilledWithFramesInFlight TestKeysAtEachStep
+# `make faults`: the short forms of `make chaos`, `make clients`, `make stamp`, `make keys` and `make moving`.
+FAULT_TESTS := TestMatrix TestRedirect TestKilledWithFramesInFlight TestKeysAtEachStep TestKilledClientsSendAgain \
+	TestLeadersMoveWhileProducing TestFranzTransactions
 # `make long`: tests that take long, and find what others rarely miss. CI does not run them.
 LONG_TESTS := TestWithoutIdempotence TestKafkaWithoutIdempotence TestClientsOwnLogins TestFrozenBroker TestScenarios TestTroubles \
 	TestLeadersKeepMoving TestPlainProducersSurviveKills TestKilledAtEveryMoment TestKeysOutliveKills TestProduceAndConsume TestRestart \
@@ -104,7 +112,7 @@ clusters: more-tools ## the cases that start a Kafka of their own
 	@$(RACE) -p 2 -run $(call named,$(CLUSTER_TESTS)) $(call with,$(CLUSTER_TESTS))
 	@$(NOT_RUN)
 
-faults: more-tools ## a few cells of the matrices of chaos and clients, and kills of Oncegate with and without keys; needs root
+faults: more-tools ## a few cells of the matrices of chaos and clients, kills with and without keys, and leaders that move; needs root
 	@rm -f $(NOT_RUN_FILE)
 	@$(RACE) -p 1 -run $(call named,$(FAULT_TESTS)) $(call with,$(FAULT_TESTS))
 	@$(NOT_RUN)
