@@ -18,6 +18,9 @@ import (
 const (
 	quota = 200_000 // bytes a second, for each client id on each broker
 	large = 1000    // bytes in a message of a backlog
+	// rdkafkaQuota is for librdkafka. The 5 MB that it has on their way to a broker then take less
+	// than the 60 s that it gives a request. With a few more in Oncegate, they take longer.
+	rdkafkaQuota = 120_000
 )
 
 // Producers get far more messages at once than their quota lets through.
@@ -69,11 +72,14 @@ func (st *stage) setQuota(t *testing.T) {
 		answers, err := st.cluster.Admin().AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 			Entity: kadm.ClientQuotaEntity{{Type: "client-id"}},
 			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: quota}},
+		}, {
+			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("rdkafka")}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: rdkafkaQuota}},
 		}})
 		if err != nil {
 			return err
 		}
-		return answers[0].Err
+		return errors.Join(answers[0].Err, answers[1].Err)
 	})
 	for _, b := range st.cluster.Brokers() {
 		topic := fmt.Sprint("probe-", b.ID)

@@ -41,9 +41,8 @@ func allLibraries() []library {
 		// Both have the same client id, so they share a quota. A message may wait for 120 s.
 		{Library: clients.Java39, short: true, backlog: 5000},
 		{Library: clients.Java, backlog: 5000},
-		// A request may take 60 s, and the backlog lasts longer. So requests time out if Oncegate queues
-		// too much. With -full, the client then still has megabytes that it has not sent.
-		{Library: clients.Librdkafka, short: true, backlog: 20000 * times(2)},
+		// A request may take 60 s, and the backlog lasts longer; see rdkafkaQuota.
+		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2)},
 		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
 		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
 		{Library: clients.FranzGo, backlog: 8000},
