@@ -1,11 +1,10 @@
 package proxy
 
 import (
-	"slices"
-
 	"github.com/cespare/xxhash/v2"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
@@ -15,15 +14,37 @@ import (
 // countLeftOut counts the records of a batch that are left out.
 func (s *requests) countLeftOut(kb *keyed.Batch, n int) {
 	s.proxy.stats.KeysLeftOut.Add(uint64(n))
-	for _, c := range kb.Counters {
-		if _, written := slices.BinarySearch(kb.Verdict.Write, c.Record); !written {
-			s.noticeCounter(kb.Topic, c.Header)
+	if n > 0 && len(kb.Counters) > 0 {
+		written := writtenOf(kb)
+		for _, c := range kb.Counters {
+			if !written[c.Record] {
+				s.noticeCounter(kb.Topic, c.Header)
+			}
 		}
 	}
 	changed := kb.Verdict.Changed
 	if s.proxy.stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.proxy.changedLogged.first(int64(xxhash.Sum64String(s.name()))) {
 		s.log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
 	}
+}
+
+// writtenOf reports for each record of a batch whether it is written for this batch: now, or in an
+// earlier turn, into the slot of the batch's own claim.
+func writtenOf(kb *keyed.Batch) []bool {
+	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
+	if kb.Made != nil {
+		for _, r := range kb.Made.Records() {
+			claimed[r.Key] = true
+		}
+	}
+	for i, r := range kb.Records {
+		written[i] = claimed[r.Key] || r.Key == keys.Key{}
+		delete(claimed, r.Key) // a second record with this key is left out
+	}
+	for _, i := range kb.Verdict.Write {
+		written[i] = true
+	}
+	return written
 }
 
 // countRepeats counts the records that keyed.Rule.Observe is about: those whose keys were stored
