@@ -57,6 +57,8 @@ func (d *loanDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "told": // the producer's last batch in the log has these records, and begins at this sequence
 		last := Logged{Next: args["seq"] + int32(len(letters)), Records: stamped(letters, args["seq"])}
 		d.table.Told(d.own, ProducerState{Known: true, Next: last.Next, Batches: []Logged{last}})
+	case "unnamed": // the broker does not name the producer
+		d.table.Told(d.own, ProducerState{})
 	case "untold": // the broker will never tell
 		d.table.NotTold(d.own)
 	default:

@@ -169,6 +169,7 @@ func (t *Table) Told(own Slot, state ProducerState) {
 	}
 	l.basis, l.from = told, state.From
 	switch {
+	case !state.Known && was != 0: // a broker may check the sequences of a producer that it does not name
 	case !state.Known: // a broker then accepts any sequence
 		l.next = own.First
 	case state.Epoch == own.Epoch:
