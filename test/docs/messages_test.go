@@ -196,7 +196,7 @@ func (f *file) message(n ast.Node) string {
 			return f.text(n.Args[0])
 		}
 	case *ast.KeyValueExpr:
-		if key, ok := n.Key.(*ast.Ident); ok && key.Name == "Reason" {
+		if key, ok := n.Key.(*ast.Ident); ok && (key.Name == "Reason" || key.Name == "What") {
 			return f.text(n.Value)
 		}
 	}
