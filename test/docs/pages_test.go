@@ -135,6 +135,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	results = append(results, root+"dedup/test-index.md", root+"cmd/oncegate/testdata/check.md", root+"cmd/oncegate/testdata/protocol.md")
 	for _, path := range results {
 		all = append(all, readPage(t, strings.TrimPrefix(path, root)))
 	}
