@@ -24,7 +24,6 @@ func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 	var sending sync.WaitGroup
 	for range clients {
 		c := r.dial(t)
-		c.conn.SetDeadline(time.Now().Add(time.Minute))
 		pid := c.producerID()
 		req := produceRequest(9, -1, testBatch{pid: pid, count: 1})
 		req.Topics[0].Partitions[0].Records = bigBatch(pid, size)
@@ -80,7 +79,6 @@ func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
 	const others = size * 3 / 2
 	r.budget.TryAcquire(others, nil)
 	c, req := r.dial(t), produceRequest(9, 0, plain(0, "a", 1))
-	c.conn.SetDeadline(time.Now().Add(time.Minute))
 	req.Topics[0].Partitions[0].Records = bigBatch(-1, size)
 	c.send(req)
 	<-hangs

@@ -294,9 +294,10 @@ func TestBootstrapThatHangs(t *testing.T) {
 	})
 	r.addr = r.Addr().String()
 	for range 3 {
-		c := r.dial(t)
+		c, req := r.dial(t), kmsg.NewPtrInitProducerIDRequest()
+		id := c.send(req)
 		c.conn.SetDeadline(time.Now().Add(5 * time.Second))
-		c.producerID()
+		expect(t, "error", c.receive(req, id).(*kmsg.InitProducerIDResponse).ErrorCode, 0)
 	}
 }
 

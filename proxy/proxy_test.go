@@ -199,9 +199,7 @@ func (r *rig) dial(t *testing.T) *testClient {
 // direct returns a client that is connected to the broker itself.
 func (r *rig) direct(t *testing.T) *testClient {
 	t.Helper()
-	c := r.dialAs(t, r.broker.ListenAddrs()[0], "direct")
-	c.conn.SetDeadline(time.Time{})
-	return c
+	return r.dialAs(t, r.broker.ListenAddrs()[0], "direct")
 }
 
 func (r *rig) dialAs(t *testing.T, addr, name string) *testClient {
@@ -219,8 +217,10 @@ func (r *rig) dialAs(t *testing.T, addr, name string) *testClient {
 	return &testClient{t: t, conn: conn, name: name}
 }
 
+// send starts the connection's time limit anew, so that a test may send any number of requests.
 func (c *testClient) send(req kmsg.Request) (correlationID int32) {
 	c.t.Helper()
+	c.conn.SetDeadline(time.Now().Add(wait.Limit))
 	if err := c.sendQuietly(req); err != nil {
 		c.t.Fatal(err)
 	}

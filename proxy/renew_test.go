@@ -124,7 +124,10 @@ func TestRenewedOverAndOver(t *testing.T) {
 	answer := func(i int32) {
 		expect(t, "answer", answersOf(c.receive(request(i), before+1+i)), []answerOf{{0, 0, int64(i)}})
 	}
-	for renewals, up := 0, s.endsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ { // or until the client's deadline
+	for renewals, up := 0, s.endsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ {
+		if sent == 100_000 {
+			t.Fatalf("%d renewals, want at least 5", renewals)
+		}
 		c.send(request(sent))
 		if sent >= flight {
 			answer(sent - flight)

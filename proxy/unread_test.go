@@ -4,7 +4,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -45,7 +44,6 @@ func TestUnreadAnswers(t *testing.T) {
 		silent = append(silent, c)
 	}
 	other := r.dial(t)
-	other.conn.SetDeadline(time.Now().Add(time.Minute))
 	other.ask(req)
 	eventually(t, "a client that reads nothing is disconnected", func() bool { return r.Stats().Connections.Load() < clients+1 })
 	for _, c := range silent {

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,7 +28,6 @@ func TestOtherBatchesReplaceValues(t *testing.T) {
 			r := newRig(t)
 			r.abandon(t, produceValue(1, "1", -1, 0), func() {})
 			c := r.dial(t)
-			c.conn.SetDeadline(time.Now().Add(time.Minute)) // compressing takes a while
 			if req := newer(c); req.Acks == 0 {
 				c.send(req)
 			} else {
