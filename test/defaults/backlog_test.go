@@ -70,16 +70,19 @@ func (st *stage) setQuota(t *testing.T) {
 	t.Helper()
 	eventually(t, "setting the quota", func(ctx context.Context) error {
 		answers, err := st.cluster.Admin().AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
-			Entity: kadm.ClientQuotaEntity{{Type: "client-id"}},
+			Entity: kadm.ClientQuotaEntity{{Type: "user"}}, // for kafka-go, which has no client id
 			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: quota}},
 		}, {
-			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("rdkafka")}},
+			Entity: kadm.ClientQuotaEntity{{Type: "user"}, {Type: "client-id"}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: quota}},
+		}, {
+			Entity: kadm.ClientQuotaEntity{{Type: "user"}, {Type: "client-id", Name: new("rdkafka")}},
 			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: rdkafkaQuota}},
 		}})
 		if err != nil {
 			return err
 		}
-		return errors.Join(answers[0].Err, answers[1].Err)
+		return errors.Join(answers[0].Err, answers[1].Err, answers[2].Err)
 	})
 	for _, b := range st.cluster.Brokers() {
 		topic := fmt.Sprint("probe-", b.ID)
