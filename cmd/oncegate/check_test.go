@@ -25,9 +25,9 @@ import (
 	"github.com/oncegate/oncegate/test/secured"
 )
 
-const checkPage = "../../docs/check.md"
+const checkPage = "testdata/check.md"
 
-// checked runs 'oncegate check kafka' and compares what it prints with docs/check.md. named says
+// checked runs 'oncegate check kafka' and compares what it prints with checkPage. named says
 // how the page names the addresses.
 func checked(t *testing.T, example string, code int, named ...string) string {
 	t.Helper()

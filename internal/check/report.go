@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// Report is what `oncegate check kafka --json` prints. docs/check.md lists its fields.
+// Report is what `oncegate check kafka --json` prints. docs/commands.md lists its fields.
 type Report struct {
 	Ready    bool    `json:"ready"`
 	Problems []Fault `json:"problems"`

@@ -27,7 +27,7 @@ func fields(t reflect.Type, path string) (all []string) {
 
 // The page lists every field, in the order in which it is printed.
 func TestFieldsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/check.md")
+	page, err := os.ReadFile("../../docs/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,6 +37,6 @@ func TestFieldsAreDocumented(t *testing.T) {
 		documented = append(documented, m[1])
 	}
 	if want := fields(reflect.TypeFor[Report](), ""); !slices.Equal(documented, want) {
-		t.Errorf("docs/check.md has the fields\n%q, want\n%q", documented, want)
+		t.Errorf("docs/commands.md has the fields\n%q, want\n%q", documented, want)
 	}
 }

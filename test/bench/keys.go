@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -195,15 +194,12 @@ func (m *measurement) keyLoad() keyLoad { return keyLoad{m.Keys, m.Connections, 
 
 func writeKeys(out io.Writer, all map[string]*lines) error {
 	l, rate := all["keys"], (*measurement).requestsPerSecond
-	goals := "\n| | goal | measured |\n|---|---|---|\n"
 	for _, k := range values(l, (*measurement).keyLoad) {
 		closed := l.table(func(m *measurement) bool { return m.keyLoad() == k && m.Loop == "closed" })
 		open := l.table(func(m *measurement) bool { return m.keyLoad() == k && m.Loop == "open" })
 		who := "One idempotent producer"
 		if k.plain {
 			who = fmt.Sprint(k.connections, " producers without idempotence")
-			g := goal{subject: "memory", base: "no keys", of: rate, limit: 0.9, least: true}
-			goals += fmt.Sprintf("| throughput of `memory` vs no keys, batches of %d | %s | %s |\n", k.keys, g.asked(), g.met(closed, 0))
 		}
 		fmt.Fprintf(out, "\n%s, %d batches in flight, %d messages in a batch. Latency at %.0f batches/s:\n\n", who, k.inFlight, k.keys, open.rows[0][0].Rate)
 		fmt.Fprint(out, "| | messages/s | vs no keys | CPU µs per message | p50 µs | added | p99 µs | added |\n|---|---|---|---|---|---|---|---|\n")
@@ -218,13 +214,10 @@ func writeKeys(out io.Writer, all map[string]*lines) error {
 	fmt.Fprint(out, "\n| process | keys | MB before | MB at the peak | bytes per key |\n|---|---|---|---|---|\n")
 	for _, m := range l.memory {
 		fmt.Fprintf(out, "| %s | %d | %d | %d | %.0f |\n", m.Subject, m.Count, m.Before/1e6, m.After/1e6, m.each())
-		if m.Count == 1e7 && m.Subject == "Oncegate" {
-			goals += fmt.Sprintf("| MB for ten million keys | ≤ 500 | %d, %s |\n", m.After/1e6, verdict(m.After <= 500e6))
-		}
 	}
+	fmt.Fprint(out, "\n| messages in a batch | round trips to the shared store |\n|---|---|\n")
 	for _, t := range l.trips {
-		goals += fmt.Sprintf("| round trips to the shared store for a batch of %d | 1 | %.1f, %s |\n", t.Keys, t.Trips, verdict(math.Round(t.Trips) == 1))
+		fmt.Fprintf(out, "| %d | %.1f |\n", t.Keys, t.Trips)
 	}
-	_, err := fmt.Fprint(out, goals)
-	return err
+	return nil
 }

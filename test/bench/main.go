@@ -13,7 +13,7 @@
 //	go run ./test/bench keys         topics with and without idempotency keys
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into docs/results, and then:
-//	go run ./test/bench report       tables and plots of docs/performance.md and benchmarks.md
+//	go run ./test/bench report       tables and plots of docs/performance.md and results/benchmarks.md
 //	go run ./test/bench compare      this tree with -revision, by benchstat
 //
 // To pin processes to CPUs, run it under taskset, and name the subjects' CPUs with

@@ -115,7 +115,7 @@ const inFlight = 5
 // Kubernetes. These are twice the CPU time, for peaks, and one and a half times the memory,
 // for garbage that is not collected yet.
 func (m *model) sizing(out io.Writer) {
-	fmt.Fprintln(out, "| requests/s | request size | connections | producers × partitions | CPU | memory | `requests.cpu` | `requests.memory`, `limits.memory` |\n|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(out, "| requests/s | request size | connections | producers × partitions | CPU | memory | `requests.cpu` | `requests.memory` |\n|---|---|---|---|---|---|---|---|")
 	for _, s := range services {
 		cpu := s.requests * m.half.at(float64(s.bytes)) / 1e3 // in thousandths of a core
 		memory := m.rest + float64(s.pairs)*(m.pair+inFlight*float64(s.bytes)) + float64(s.partitions)*m.producer

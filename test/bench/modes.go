@@ -51,14 +51,14 @@ func writeModes(out io.Writer, all map[string]*lines) error {
 	shapeOf := func(m *measurement) shape { return shape{m.BatchBytes, m.Connections} }
 	head, rule := "| batch | connections |", "|---|---|"
 	for _, g := range modeGoals {
-		head, rule = fmt.Sprintf("%s %s %s |", head, g.what, g.asked()), rule+"---|"
+		head, rule = fmt.Sprintf("%s %s |", head, g.what), rule+"---|"
 	}
 	fmt.Fprintf(out, "%s MiB at the peak, *track* / *stamp* / with a journal |\n%s---|\n", head, rule)
 	for _, s := range values(all["modes"], shapeOf) {
 		t := all["modes"].table(func(m *measurement) bool { return shapeOf(m) == s })
 		fmt.Fprintf(out, "| %s | %d |", sizeName(s.bytes), s.connections)
 		for _, g := range modeGoals {
-			fmt.Fprintf(out, " %s |", g.met(t, s.bytes))
+			fmt.Fprintf(out, " %s |", g.ratio(t))
 		}
 		peak := func(name string) float64 {
 			return t.median(t.index(name), func(m *measurement) float64 { return float64(m.PeakRSS) / (1 << 20) })

@@ -58,7 +58,7 @@ type blocks map[string]func(io.Writer, map[string]*lines) error
 // pages are the documents that show results.
 var pages = map[string]blocks{
 	"performance.md": {"sizing": writeSizing, "none": writeNone, "cost": writeCost},
-	"benchmarks.md": {
+	"results/benchmarks.md": {
 		"modes": writeModes, "keys": writeKeys, "goals": writeGoals, "connections": writeConnections, "producers": writeProducers,
 		"partitions": writePartitions, "edges": writeEdges, "retries": writeRetries, "runs": writeRuns,
 	},
@@ -108,43 +108,28 @@ var goals = []goal{
 	{what: "kafka-proxy vs *track*: CPU time", subject: "kafka-proxy", base: "track", of: (*measurement).cpuPerGB, limit: 0, least: true},
 }
 
-// writeGoals compares the measured figures with the goals.
+// writeGoals writes the ratios that have goals. Only the output of a run judges them.
 func writeGoals(out io.Writer, all map[string]*lines) error {
 	sizes := all["sizes"]
-	fmt.Fprint(out, "| ratio | goal |")
+	fmt.Fprint(out, "| ratio |")
 	for _, size := range sizes.sizes() {
 		fmt.Fprintf(out, " %s |", sizeName(size))
 	}
-	fmt.Fprintf(out, "\n|---|---|%s\n", strings.Repeat("---|", len(sizes.sizes())))
+	fmt.Fprintf(out, "\n|---|%s\n", strings.Repeat("---|", len(sizes.sizes())))
 	measured := values(sizes, func(m *measurement) string { return m.Subject })
 	for _, g := range goals {
 		if !slices.Contains(measured, g.subject) || !slices.Contains(measured, g.base) {
 			continue
 		}
-		fmt.Fprintf(out, "| %s | %s |", g.what, g.asked())
+		fmt.Fprintf(out, "| %s |", g.what)
 		for _, size := range sizes.sizes() {
 			t := sizes.closed(size)
 			if g.open {
 				t = sizes.open(size)
 			}
-			fmt.Fprintf(out, " %s |", g.met(t, size))
+			fmt.Fprintf(out, " %s |", g.ratio(t))
 		}
 		fmt.Fprintln(out)
-	}
-	one, err := modelOf("track", all)
-	if err != nil {
-		return err
-	}
-	fmt.Fprint(out, "\n| memory | goal | measured |\n|---|---|---|\n")
-	for _, m := range []struct {
-		what, unit string
-		got, limit float64
-	}{
-		{"without any load", "MiB", one.rest / (1 << 20), 30},
-		{"each idle connection and its upstream connection", "KiB", one.pair / (1 << 10), 20},
-		{"each producer and partition", "bytes", one.producer, 200},
-	} {
-		fmt.Fprintf(out, "| %s | ≤ %.0f %s | %.1f, %s |\n", m.what, m.limit, m.unit, m.got, verdict(m.got <= m.limit))
 	}
 	return nil
 }
@@ -164,6 +149,15 @@ func (g *goal) asked() string {
 		return fmt.Sprintf("≥ %.2f", g.limit)
 	}
 	return fmt.Sprintf("≤ %.2f", g.limit)
+}
+
+// ratio returns the median of the ratios within rounds, and the lowest and highest ratio.
+func (g *goal) ratio(t *table) string {
+	i, base := t.index(g.subject), t.index(g.base)
+	if i < 0 || base < 0 {
+		return "not measured"
+	}
+	return t.ratio(i, base, g.of)
 }
 
 // met returns the median of the ratios within rounds, the lowest and highest ratio, and

@@ -37,8 +37,9 @@ func TestPerformanceIsCurrent(t *testing.T) {
 		if _, err := blocks.renew(bytes.Replace(text, []byte(":end -->"), nil, 1), all); err == nil {
 			t.Error("a document without its marks is accepted")
 		}
-		for _, file := range bytes.Split(text, []byte("results/"))[1:] {
+		for _, file := range bytes.Split(text, []byte("]("))[1:] {
 			name, _, svg := strings.Cut(string(file[:min(len(file), 40)]), ".svg)")
+			name = strings.TrimPrefix(name, "results/")
 			if drawn, err := os.ReadFile(filepath.Join(dir, name+".svg")); svg && (err != nil || !bytes.Contains(drawn, []byte("<path"))) {
 				t.Errorf("results/%s.svg is shown, but not drawn: %v", name, err)
 			}
