@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,7 +120,8 @@ func TestARetryCounterIsNamed(t *testing.T) {
 	for _, observe := range []bool{false, true} {
 		r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = observe })
 		r.deliver(t, "a x-attempt=1", "a traceparent=1")
-		expect(t, "notices about a record that is stored", len(r.Notices()), 0)
+		aboutTheProducer := func(n Notice) bool { return n.What == keysBindProducer.What }
+		expect(t, "notices about a record that is stored", len(slices.DeleteFunc(r.Notices(), aboutTheProducer)), 0)
 		r.deliver(t, "a x-attempt=1 oncegate-again=1", "a traceparent=2 retryCount=2")
 		r.deliver(t, "a retryCount=3")
 		n := r.saidOnce(t, "looks like a retry counter", "IDEMPOTENCY_DELIVERY_HEADERS")

@@ -172,4 +172,5 @@ func TestProducerOutOfStepIsNamed(t *testing.T) {
 	}
 	expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
 	r.logged(t, "a retry of its messages without a key can be stored twice")
+	r.saidOnce(t, "if enforce is taken back", "STATE_DIR")
 }

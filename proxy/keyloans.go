@@ -27,6 +27,10 @@ var (
 		What:   "a repeat of an idempotent producer was left out, so Kafka no longer has its sequences; if Oncegate is killed, a retry of its messages without a key can be stored twice",
 		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or give each message a key",
 	}
+	keysBindProducer = notices.Notice{
+		What:   "a repeat of an idempotent producer was left out; if enforce is taken back, Kafka refuses its batches until the producer is restarted",
+		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or restart the producers together with Oncegate",
+	}
 	keysNotRecalled = notices.Notice{
 		What:   "can't read what an idempotent producer has stored before Oncegate started; a retry can be stored twice if one of its messages was ever left out",
 		Remedy: "give Oncegate's user READ on the topic, or set STATE_DIR or IDEMPOTENCY_STORE",
@@ -139,12 +143,13 @@ func (s *requests) noteNotRecalled(kb *keyed.Batch, err error) {
 	s.noticeRule(&s.produce.Partitions[kb.Index], keysNotRecalled)
 }
 
-// noteLoan says if the verdict on a batch leaves messages without a key unprotected against a kill.
+// noteLoan says if the verdict on a batch makes the broker's sequences lag behind the producer's.
 func (s *requests) noteLoan(kb *keyed.Batch) {
 	v := &kb.Verdict
 	if v.Claim == nil || !s.borrows(kb) || v.Claim.Slot.ProducerID == kb.Producer.ID && v.Claim.Slot.First == kb.First && len(v.Write) == len(kb.Records) {
 		return
 	}
+	s.noticeRule(&s.produce.Partitions[kb.Index], keysBindProducer)
 	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Mark != kb.Records[i].Key[0] }) {
 		s.noticeRule(&s.produce.Partitions[kb.Index], keysOutOfStep)
 	}
