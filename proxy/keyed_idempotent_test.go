@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -173,4 +175,32 @@ func TestProducerOutOfStepIsNamed(t *testing.T) {
 	expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
 	r.logged(t, "a retry of its messages without a key can be stored twice")
 	r.saidOnce(t, "if enforce is taken back", "STATE_DIR")
+}
+
+// A producer's records have old timestamps, as in a backfill. To find its batches, Oncegate reads only
+// the end of the partition.
+func TestLittleIsReadForOldTimestamps(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, byHeader)
+	direct := r.direct(t)
+	for range 20 {
+		direct.produce(produceRequest(9, 1, plain(0, strings.Repeat("z", 1000), recent)))
+	}
+	p := idempotent{pid: r.dial(t).producerID()}
+	send := func(r *rig, first int32, letters string) {
+		b := p.batch(first, letters)
+		b.timestamp -= time.Hour.Milliseconds()
+		expect(t, letters, r.insist(t, b).code, 0)
+	}
+	send(r, 0, "a")
+	var early atomic.Bool
+	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if r.broker.KeepControl(); req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < 19_000 {
+			early.Store(true)
+		}
+		return nil, nil, false
+	})
+	send(r.withoutMemory(t), 1, "ab")
+	expect(t, "log end", direct.end(0), 20_002)
+	expect(t, "the beginning was read", early.Load(), false)
 }

@@ -99,6 +99,10 @@ func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
 	return h.ProducerEpoch < kb.Epoch || notBefore(kb.First, h.BaseSequence)
 }
 
+// mostRecalled is how much of a partition's end is read in one step to find a producer's batches, in
+// bytes.
+const mostRecalled = 64 << 20
+
 // clocksDiffer is how much the clocks of brokers and clients may differ.
 const clocksDiffer = time.Minute
 
@@ -116,12 +120,16 @@ func (s *requests) lastBatches(ctx context.Context, kb *keyed.Batch, last *upstr
 		since = max(since, time.Now().Add(-s.proxy.keys.Window).UnixMilli())
 	}
 	errand := s.errand(kb.Topic, kb.Mine.Partition)
+	most := mostRecalled
+	if last == nil { // nearly always there is nothing to find
+		most /= 16
+	}
 	var batches [][]byte
 	if since >= 0 {
-		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.UnixMilli(since))
+		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.UnixMilli(since), most)
 	}
 	if since < 0 || err == nil && isRetry && !reachesBack(batches, kb) { // the timestamps are missing, or mislead
-		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.Time{})
+		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.Time{}, most)
 	}
 	for _, raw := range batches {
 		h, _ := wire.PeekBatch(raw)

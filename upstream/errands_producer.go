@@ -52,17 +52,18 @@ func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatc
 
 // Limits of LastBatches.
 const (
-	lastBatches = 10      // twice as many as a producer has in flight
-	lastRecords = 1 << 20 // of the partition; earlier ones are not read
+	lastBatches = 10 // twice as many as a producer has in flight
+	// It reads so many of the partition's last records, and then stepUp times as many each time.
+	firstStep = 256
+	stepUp    = 4
 )
 
-// LastBatches returns a producer's last batches, oldest first. It reads the log from the first record
-// with a timestamp not before since, up to all that the leader has. If since is the zero time, it
-// reads as far back as it may.
-func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Time) (batches [][]byte, err error) {
+// LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader
+// has, until it has enough of them. It stops at the first record with a timestamp not before since,
+// unless that is the zero time, and when the next step would read more than most bytes.
+func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Time, most int) (batches [][]byte, err error) {
 	brokersTime := false
 	read := func(log *logReader) error {
-		batches = nil
 		end, err := log.offset(ctx, aReplica, newest)
 		if err != nil && !IsTemporary(err) { // not every service tells
 			end, err = log.offset(ctx, aConsumer, newest)
@@ -79,28 +80,20 @@ func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Ti
 		if err != nil {
 			return err
 		}
-		from = max(from, end-lastRecords)
-		for paused := 0; from < end; {
-			behind, err := log.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
+		for step := int64(firstStep); ; step *= stepUp {
+			batches = nil
+			bytes, hasFirst := 0, false
+			err := log.upTo(ctx, max(from, end-step), end, func(h *wire.BatchHeader, raw []byte) {
+				bytes += len(raw)
 				if brokersTime = brokersTime || h.LogAppendTime(); h.ProducerID == producerID && !h.Transactional() {
 					batches = append(batches[max(0, len(batches)+1-lastBatches):], raw)
+					hasFirst = hasFirst || h.BaseSequence == 0 && h.ProducerEpoch == 0
 				}
 			})
-			switch {
-			case err != nil:
+			if err != nil || end-step <= from || hasFirst || len(batches) == lastBatches || bytes*stepUp > most {
 				return err
-			case behind > from:
-				from, paused = behind, 0
-			case log.end >= end: // compaction has removed the rest
-				return nil
-			case paused == mostPauses:
-				return ErrNotCommitted
-			default:
-				paused++
-				sleep(ctx, searchPause)
 			}
 		}
-		return nil
 	}
 	if err = e.run(ctx, read); err == nil && brokersTime && !since.IsZero() { // since may be from another clock
 		since = since.Add(-searchSlack)
@@ -110,6 +103,27 @@ func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Ti
 		return nil, fmt.Errorf("can't read the last batches of a producer in %s/%d: %w", e.topic, e.index, err)
 	}
 	return batches, nil
+}
+
+// upTo calls f for the batches from one offset to another. It waits until the followers have them.
+func (log *logReader) upTo(ctx context.Context, from, end int64, f func(*wire.BatchHeader, []byte)) error {
+	for paused := 0; from < end; {
+		behind, err := log.committed(ctx, from, f)
+		switch {
+		case err != nil:
+			return err
+		case behind > from:
+			from, paused = behind, 0
+		case log.end >= end: // compaction has removed the rest
+			return nil
+		case paused == mostPauses:
+			return ErrNotCommitted
+		default:
+			paused++
+			sleep(ctx, searchPause)
+		}
+	}
+	return nil
 }
 
 // MayPass reports whether an errand has failed for a reason that may be gone at the next attempt.
