@@ -198,3 +198,22 @@ func TestKeyedRefusalWithoutAnAnswer(t *testing.T) {
 		expect(t, "log", r.values(t), want)
 	}
 }
+
+// The client can't notice that its messages are stored later and later. So Oncegate says it.
+func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, byHeader)
+	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if r.broker.KeepControl(); len(r.Notices()) == 0 {
+			time.Sleep(behindFor / 20) // the broker is far away
+		}
+		return nil, nil, false
+	})
+	c := r.dial(t)
+	for i := range 40 { // each is too large to be read together with another
+		b := plain(0, "", recent)
+		b.ids = fmt.Sprintf("%0*d", 100_000, i)
+		c.send(produceRequest(9, 0, b))
+	}
+	r.saidOnce(t, "sends faster than its keys can be checked", "linger.ms")
+}

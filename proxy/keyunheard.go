@@ -27,6 +27,26 @@ var keysNotInTime = notices.Notice{
 	Remedy: "set acks=all in the client",
 }
 
+var keysTooSlow = notices.Notice{
+	What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
+	Remedy: "let the client send larger batches (linger.ms)",
+}
+
+// behindFor is how long such a client may be ahead before Oncegate says so.
+const behindFor = 5 * time.Second
+
+// noticeBacklog says if the client has been ahead for long. It gets no answers, so it can't notice.
+func (s *requests) noticeBacklog() {
+	switch now := s.proxy.now(); {
+	case !s.hasBacklog(now):
+		s.aheadSince = 0
+	case s.aheadSince == 0:
+		s.aheadSince = now
+	case now-s.aheadSince > int64(behindFor):
+		s.noticeClient(keysTooSlow)
+	}
+}
+
 const (
 	unheardAttempts = 5
 	// unheardTimeout is the time that the followers get, in milliseconds. The client has not asked
@@ -71,6 +91,7 @@ func (s *requests) routeUnheard(h *wire.RequestHeader, request []byte, cost int6
 		})
 	default:
 		if cost, err = s.reserveProduce(len(request), cost); err == nil {
+			s.noticeBacklog()
 			err = s.storeUnheard(h, request)
 		}
 	}

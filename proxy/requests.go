@@ -40,7 +40,8 @@ type requests struct {
 	loginConfirmed bool                // see confirmLogin
 	sureOf         int                 // the topic of this request that was just confirmed for a retry, by its index; −1 for none
 
-	stop stopping
+	stop       stopping
+	aheadSince int64 // see noticeBacklog
 
 	taking     bool // the current frame has waited for more memory; see doneTaking
 	localReady bool // one of Oncegate's own answers may be next
