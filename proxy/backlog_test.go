@@ -122,17 +122,7 @@ func TestEqualMessageBesideABacklog(t *testing.T) {
 // backlog than a broker does.
 func TestLittleOfABacklogIsTaken(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
-		likeKafka := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-			return raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 100<<10) })
-		}}
-		return likeKafka.Listen(t.Context(), network, addr)
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
-	r := newRigBefore(t, broker, broker.ListenAddrs(), patient)
+	r := newRigWithKafkasBuffers(t)
 	c := r.dial(t)
 	c.conn.(*net.TCPConn).SetWriteBuffer(64 << 10)
 	big := produceRequest(9, 0, plain(0, strings.Repeat("z", 4000), 7))
@@ -211,4 +201,20 @@ func unansweredBatches(s *session) (n int) {
 		n += len(s.pending.at(i).batches)
 	}
 	return n
+}
+
+// newRigWithKafkasBuffers has a broker that takes no more of a backlog than Kafka does.
+func newRigWithKafkasBuffers(t *testing.T) *rig {
+	t.Helper()
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+		likeKafka := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+			return raw.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 100<<10) })
+		}}
+		return likeKafka.Listen(t.Context(), network, addr)
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	return newRigBefore(t, broker, broker.ListenAddrs(), patient)
 }

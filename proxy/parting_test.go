@@ -243,3 +243,30 @@ func TestAnswersToRequestsWithoutAcks(t *testing.T) {
 		})
 	}
 }
+
+// A broker throttles a program that wants no answers for longer than a shutdown waits. What the program
+// has written is stored after Oncegate's end.
+func TestBacklogWithoutAcksOutlivesAShutdown(t *testing.T) {
+	t.Parallel()
+	r := newRigWithKafkasBuffers(t)
+	c, release := r.dial(t), make(chan struct{})
+	goOn := sync.OnceFunc(func() { close(release) })
+	defer goOn()
+	c.conn.(*net.TCPConn).SetWriteBuffer(64 << 10)
+	stopped := r.stopReading(release)
+	c.send(produceRequest(9, 0, plain(0, "a", 7)))
+	<-stopped
+	c.getAhead(0)
+	whole := int64(c.next) - 2
+	c.conn.Close()
+	s := r.theSession(t)
+	within, cutOff := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- r.Shutdown(within) }()
+	eventually(t, "the kernel has taken all", func() bool { return s.ctx.Err() != nil })
+	cutOff()
+	<-ended
+	goOn()
+	direct := r.direct(t)
+	eventually(t, "all is stored", func() bool { return direct.end(0) == 1+4000*whole })
+}

@@ -359,7 +359,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.listeners.close()
 	p.mu.Lock()
 	for _, s := range slices.SortedFunc(maps.Keys(p.sessions), oldestFirst) {
-		s.reader.in.Stop()
+		s.stopForShutdown()
 	}
 	p.mu.Unlock()
 

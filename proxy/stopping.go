@@ -21,6 +21,15 @@ type stopping struct {
 	told    bool // the client was told to send no more
 }
 
+// stopForShutdown stops the reader. The kernel may now take a backlog for a slow broker: with acks=0,
+// what Oncegate still holds at its end is lost.
+func (s *session) stopForShutdown() {
+	s.reader.in.Stop()
+	if up := s.upstream(); up != nil {
+		peer.TakeAll(up)
+	}
+}
+
 // afterStop is the frame.Reader's AfterStop.
 func (s *requests) afterStop(read int, midFrame bool) (more, wait bool) {
 	if !s.stop.noticed {

@@ -32,6 +32,9 @@ func Unread(net.Conn) int { return 0 }
 // LimitUnsent does nothing on this system.
 func LimitUnsent(net.Conn) {}
 
+// TakeAll does nothing on this system.
+func TakeAll(net.Conn) {}
+
 // Refuses can't ask the kernel on this system: only the next write tells.
 func Refuses(net.Conn, time.Duration) bool { return false }
 

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"math"
 	"net"
 	"time"
 
@@ -22,9 +23,15 @@ const mostUnsent = 128 << 10
 
 // LimitUnsent makes writes wait as soon as the other side doesn't keep up. Otherwise the kernel
 // takes megabytes. Bytes that are on their way don't count, so distance costs no throughput.
-func LimitUnsent(conn net.Conn) {
+func LimitUnsent(conn net.Conn) { limitUnsent(conn, mostUnsent) }
+
+// TakeAll undoes LimitUnsent, also for a write that is waiting. What the kernel has taken is sent even
+// after the process has ended.
+func TakeAll(conn net.Conn) { limitUnsent(conn, math.MaxInt32) }
+
+func limitUnsent(conn net.Conn, bytes int) {
 	_ = control(inner(conn), func(fd int) error {
-		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, mostUnsent)
+		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
 	})
 }
 
