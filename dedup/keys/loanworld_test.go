@@ -231,21 +231,21 @@ func (c loanCase) check(mayRepeat string) model.Result {
 }
 
 // Kills lose no record of an idempotent producer, and store none twice. Less is promised for records
-// without a key once a record was left out, and while two processes write.
+// without a key once a record was left out, and while two processes write. A kill also loses the keys
+// that others have stored. The retry of such a repeat may need a producer id of Oncegate's, so it can
+// be stored once more after each kill.
 func TestModelCheckOfLoans(t *testing.T) {
 	t.Parallel()
-	kills := 1
-	if *full {
-		kills = 2
-	}
 	for name, c := range map[string]struct {
 		loanCase
 		mayRepeat string
 	}{
 		"nothing is left out":                    {loanCase{batches: []string{"aX", "X", "X"}, kills: 2}, ""},
 		"the producer repeats a key":             {loanCase{batches: []string{"a", "ab", "c"}, kills: 2}, ""},
-		"somebody else has a key":                {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: kills}, ""},
-		"equal records behind one that is known": {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: kills}, "X"},
+		"somebody else has a key":                {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1}, ""},
+		"equal records behind one that is known": {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 1}, "X"},
+		"somebody else has a key, two kills":     {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2}, "b"},
+		"equal records behind it, two kills":     {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 2}, "bX"},
 		"two processes write":                    {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true}, "abc"},
 	} {
 		r := c.check(c.mayRepeat)
