@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/budget"
 )
 
@@ -20,6 +21,7 @@ const handshakeFor = 30 * time.Second
 // to other functions.
 func (p *Proxy) welcome(conn net.Conn, e *endpoint, link dedup.Link) {
 	defer p.writers.Departs()
+	peer.Narrow(conn) // see intake.go
 	host := hostOf(conn)
 	if p.isRedirected(conn) {
 		if e = p.destination(conn); e == nil {

@@ -78,6 +78,7 @@ func (s *requests) read() error {
 			s.release(cost)
 			return err
 		}
+		s.noteRead(size)
 		if token {
 			err = s.routeToken(request)
 			s.passed(cost)

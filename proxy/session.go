@@ -44,6 +44,7 @@ type session struct {
 	up     uplink
 	out    outbox
 	watch  stopwatch
+	intake intake
 
 	mu        sync.Mutex // guards what follows
 	pending   queue

@@ -22,6 +22,7 @@ func (p *Proxy) lookAfterSessions() {
 	for _, s := range all {
 		s.watchBroker(now, scarce)
 		s.watchClient(now, crowded)
+		s.watchIntake(now)
 	}
 }
 

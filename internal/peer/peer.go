@@ -5,7 +5,6 @@ package peer
 import (
 	"context"
 	"net"
-	"syscall"
 )
 
 // inner returns the connection below TLS.
@@ -42,19 +41,10 @@ type simulated interface {
 	PeerClosed() bool
 }
 
-// receiveBuffer is the size of a connection's receive buffer in bytes. Brokers use the same
-// (socket.receive.buffer.bytes). The kernel would let it grow to many megabytes, and a client's
-// requests would wait there until they time out.
-const receiveBuffer = 100 << 10
-
 // Listen listens for TCP connections, and accepts no Multipath TCP: of such a connection the
 // kernel tells only what one of its paths has received.
 func Listen(addr string) (net.Listener, error) {
-	c := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		return raw.Control(func(fd uintptr) {
-			_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, receiveBuffer)
-		})
-	}}
+	var c net.ListenConfig
 	c.SetMultipathTCP(false)
 	return c.Listen(context.Background(), "tcp", addr)
 }

@@ -18,6 +18,22 @@ func Unread(conn net.Conn) (n int) {
 	return n
 }
 
+// receiveBuffer is the size of a connection's receive buffer in bytes. Brokers use the same
+// (socket.receive.buffer.bytes). The kernel would let it grow to many megabytes, and a client's
+// requests would wait there until they time out.
+const receiveBuffer = 100 << 10
+
+// Narrow makes a connection's receive buffer small. If the listener did that, the buffer could never
+// grow: the largest window is agreed on when a connection is opened.
+func Narrow(conn net.Conn) {
+	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) })
+}
+
+// Widen lets the kernel choose the size of the receive buffer again. That needs Linux 5.15.
+func Widen(conn net.Conn) {
+	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0) })
+}
+
 // mostUnsent is how many bytes may wait in the kernel until the other side has room for them.
 const mostUnsent = 128 << 10
 
