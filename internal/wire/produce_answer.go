@@ -17,7 +17,7 @@ type PartitionAnswer struct {
 // its batch is stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it
 // has appended a batch but doesn't know whether the replicas have. After it, every client
 // sends the same batch again.
-var unanswered = PartitionAnswer{ErrorCode: 7, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+var unanswered = PartitionAnswer{ErrorCode: RequestTimedOut, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 
 // AppendResponse appends a whole response to the peeked request, its header included. The
 // partitions are in the order of the request.
