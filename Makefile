@@ -104,7 +104,7 @@ suites: more-tools ## the simulation, attacks, logins, the documentation, the st
 	@$(RACE) -skip $(call named,$(LISTED)) $(SUITES)
 	$(TEST) -timeout 25m ./test/simulate
 	$(RACE) -short ./test/simulate
-	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./proxy/frame # without the race detector, they use other system calls
+	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./internal/frame # without the race detector, they use other system calls
 	@$(NOT_RUN)
 
 clusters: more-tools ## the cases that start a Kafka of their own

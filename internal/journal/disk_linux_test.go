@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/internal/frame"
 )
 
 // Config holds the settings of a journal.

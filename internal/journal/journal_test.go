@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/test/batches"
 )
 

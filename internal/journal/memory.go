@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/internal/frame"
 )
 
 // memory lends parts of a file that is mapped into memory. The kernel would kill the process if it

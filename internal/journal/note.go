@@ -5,7 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/internal/frame"
 )
 
 // Note keeps a batch in the journal whose client may have no success yet. It must be used by one

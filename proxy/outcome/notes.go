@@ -2,8 +2,8 @@ package outcome
 
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/proxy/frame"
 )
 
 // The journal must never say that a record is open when its client may have a success for it.
