@@ -75,8 +75,8 @@ SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
 # The race detector changes what these tests check, or slows their large batches down too much.
 WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs
 # The slowest come first. These tests mostly wait, so three packages run at a time.
-UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/... | grep -vE '/dedup(/stamp|/keys|/emulate)?$$')
-SUITES = $$($(GO) list ./packaging ./test/... | grep -vE '/test/(e2e|compat|defaults|simulate)(/|$$)')
+UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/... | grep -vE '/(dedup(/stamp|/keys|/emulate)?|internal/ui)$$')
+SUITES = $$($(GO) list ./packaging ./cmd/oncegate/internal/ui ./test/... | grep -vE '/test/(e2e|compat|defaults|simulate)(/|$$)')
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
@@ -129,7 +129,7 @@ defaults-short: more-tools ## a few libraries of `make defaults`
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
 	@test/install.sh chromium=chromium
-	$(GO) test -count=1 -v -timeout 10m ./test/ui $(UI)
+	$(GO) test -count=1 -v -timeout 10m ./cmd/oncegate/internal/ui $(UI)
 
 chart: ## the Helm chart and the Dockerfile: linters, schemas, unit tests, alerts; builds its tools once
 	test/chart/run.sh

@@ -19,40 +19,40 @@ const module = "github.com/oncegate/oncegate/"
 // allowed says which of our packages a folder may import: imports point down
 // only.
 var allowed = map[string][]string{
-	"dedup":                {},
-	"dedup/stamp":          {},
-	"dedup/keys":           {},
-	"dedup/emulate":        {},
-	"proxy/frame":          {"internal/frame"},
-	"internal/frame":       {},
-	"proxy/budget":         {},
-	"proxy/topics":         {"internal/wire", "proxy/outcome"},
-	"proxy/windows":        {"dedup"},
-	"proxy/writers":        {"dedup", "proxy/topics"},
-	"proxy/lanes":          {"dedup", "dedup/stamp", "proxy/topics"},
-	"proxy/stats":          {},
-	"proxy/keyed":          {"dedup/keys", "upstream", "proxy/outcome", "proxy/topics", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/match"},
-	"internal/ports":       {},
-	"internal/peer":        {},
-	"internal/redirect":    {},
-	"internal/wire":        {},
-	"internal/config":      {"internal/wire", "internal/match"},
-	"internal/audit":       {"internal/wire", "internal/match"},
-	"internal/faults":      {"internal/wire", "internal/peer"},
-	"upstream":             {"dedup/emulate", "internal/wire", "internal/records", "internal/certs"},
-	"internal/certs":       {},
-	"internal/check":       {"internal/ports", "internal/wire", "upstream"},
-	"internal/credentials": {"internal/certs"},
-	"dedup/cold":           {"dedup"},
-	"proxy":                {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "internal/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/credentials", "internal/peer", "internal/ports"},
-	"internal/journal":     {"dedup/stamp", "dedup/keys", "internal/frame", "internal/wire"},
-	"proxy/outcome":        {"dedup/stamp", "upstream", "internal/frame", "internal/wire", "internal/records", "internal/journal"},
-	"internal/records":     {"dedup/stamp", "dedup/keys", "internal/wire", "internal/match"},
-	"internal/match":       {},
-	"internal/limit":       {},
-	"internal/keystore":    {"dedup/keys", "internal/certs"},
-	"internal/telemetry":   {"proxy", "proxy/keyed", "proxy/stats", "upstream", "dedup", "dedup/cold", "internal/limit"},
-	"internal/inject":      {"internal/config", "internal/limit"},
+	"dedup":                           {},
+	"dedup/stamp":                     {},
+	"dedup/keys":                      {},
+	"dedup/emulate":                   {},
+	"proxy/frame":                     {"internal/frame"},
+	"internal/frame":                  {},
+	"proxy/budget":                    {},
+	"proxy/topics":                    {"internal/wire", "proxy/outcome"},
+	"proxy/windows":                   {"dedup"},
+	"proxy/writers":                   {"dedup", "proxy/topics"},
+	"proxy/lanes":                     {"dedup", "dedup/stamp", "proxy/topics"},
+	"proxy/stats":                     {},
+	"proxy/keyed":                     {"dedup/keys", "upstream", "proxy/outcome", "proxy/topics", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/match"},
+	"internal/ports":                  {},
+	"internal/peer":                   {},
+	"cmd/oncegate/internal/redirect":  {},
+	"internal/wire":                   {},
+	"internal/config":                 {"internal/wire", "internal/match"},
+	"internal/audit":                  {"internal/wire", "internal/match"},
+	"internal/faults":                 {"internal/wire", "internal/peer"},
+	"upstream":                        {"dedup/emulate", "internal/wire", "internal/records", "internal/certs"},
+	"internal/certs":                  {},
+	"cmd/oncegate/internal/check":     {"internal/ports", "internal/wire", "upstream"},
+	"internal/credentials":            {"internal/certs"},
+	"dedup/cold":                      {"dedup"},
+	"proxy":                           {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "internal/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/credentials", "internal/peer", "internal/ports"},
+	"internal/journal":                {"dedup/stamp", "dedup/keys", "internal/frame", "internal/wire"},
+	"proxy/outcome":                   {"dedup/stamp", "upstream", "internal/frame", "internal/wire", "internal/records", "internal/journal"},
+	"internal/records":                {"dedup/stamp", "dedup/keys", "internal/wire", "internal/match"},
+	"internal/match":                  {},
+	"cmd/oncegate/internal/limit":     {},
+	"internal/keystore":               {"dedup/keys", "internal/certs"},
+	"cmd/oncegate/internal/telemetry": {"proxy", "proxy/keyed", "proxy/stats", "upstream", "dedup", "dedup/cold", "cmd/oncegate/internal/limit"},
+	"cmd/oncegate/internal/inject":    {"internal/config", "cmd/oncegate/internal/limit"},
 }
 
 // files returns the parsed Go files of a folder that are not tests.
@@ -87,6 +87,33 @@ func TestImportsPointDown(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The packages in internal serve all others. Of our packages, they import only each other and the
+// cores. That holds for their tests too, which may also use the harnesses.
+func TestInternalImportsNothingAbove(t *testing.T) {
+	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") {
+			return err
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+		if err != nil {
+			return err
+		}
+		for _, i := range f.Imports {
+			name, _ := strconv.Unquote(i.Path.Value)
+			ours, ok := strings.CutPrefix(name, module)
+			top, _, _ := strings.Cut(ours, "/")
+			isHarness := top == "test" && strings.HasSuffix(path, "_test.go")
+			if ok && top != "internal" && top != "dedup" && !isHarness {
+				t.Errorf("%s imports %s", path, ours)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/check"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/credentials"
 	"github.com/oncegate/oncegate/internal/peer"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 )
 
 // runDemo loses acknowledgements on purpose, with and without Oncegate, and

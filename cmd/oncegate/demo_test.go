@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/oncegate/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 )
 
 // The last line is one JSON object with these names. Other programs read it.

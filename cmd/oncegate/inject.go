@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/inject"
 )
 
 const injectUsage = `oncegate inject is the admission webhook that puts Oncegate into pods. The Helm

@@ -20,9 +20,9 @@ func TestInjectFlags(t *testing.T) {
 		"no flag":           {append(own, "now"), 2, `"now" is not a flag`},
 		"ends at once":      {append(own, "--validity=1ms"), 2, "too short"},
 		"no template":       {[]string{"--sidecar=/nowhere", "--certificates=c"}, 1, "/nowhere: no such file"},
-		"not in a cluster":  {[]string{"--sidecar=../../internal/inject/testdata/sidecar.json", "--secret=a", "--webhooks=a", "--service=a"}, 1, "outside of a Kubernetes cluster"},
+		"not in a cluster":  {[]string{"--sidecar=internal/inject/testdata/sidecar.json", "--secret=a", "--webhooks=a", "--service=a"}, 1, "outside of a Kubernetes cluster"},
 		"template no JSON":  {[]string{"--sidecar=inject.go", "--certificates=c"}, 1, "inject.go"},
-		"address not to be": {[]string{"--sidecar=../../internal/inject/testdata/sidecar.json", "--certificates=c", "--listen=nowhere.invalid:1"}, 1, "nowhere.invalid"},
+		"address not to be": {[]string{"--sidecar=internal/inject/testdata/sidecar.json", "--certificates=c", "--listen=nowhere.invalid:1"}, 1, "nowhere.invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("KUBERNETES_SERVICE_HOST", "")

@@ -7,8 +7,8 @@ import (
 	"io"
 	"math"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/redirect"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/redirect"
 )
 
 const redirectUsage = `oncegate redirect sets firewall rules that send connections to Kafka through

@@ -42,10 +42,11 @@ func tagsIn(t *testing.T, of tree, folder string) (tags []reflect.StructTag) {
 func jsonTags(t *testing.T, of tree, f facts) {
 	for _, name := range []string{"audit", "check", "demo", "telemetry"} {
 		seen := make(map[string]int)
-		for _, tag := range tagsIn(t, of, "internal/"+name) {
+		tags := append(tagsIn(t, of, "internal/"+name), tagsIn(t, of, "cmd/oncegate/internal/"+name)...)
+		for _, tag := range tags {
 			if field, _, _ := strings.Cut(tag.Get("json"), ","); field != "" && field != "-" {
 				seen[field]++
-				f.add("JSON field: %s, use %d in internal/%s", field, seen[field], name)
+				f.add("JSON field: %s, use %d in the package %s", field, seen[field], name)
 			}
 		}
 	}

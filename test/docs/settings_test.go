@@ -74,7 +74,7 @@ func TestAnnotationsExist(t *testing.T) {
 			t.Errorf("%s: %v", b.name, err)
 		}
 	}
-	code, err := os.ReadFile(root + "internal/inject/annotations.go")
+	code, err := os.ReadFile(root + "cmd/oncegate/internal/inject/annotations.go")
 	if err != nil {
 		t.Fatal(err)
 	}

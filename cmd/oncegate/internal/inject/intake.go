@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/limit"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/oncegate/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/test/raw"
 )
 

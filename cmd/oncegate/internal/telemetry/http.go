@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/limit"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
 )
 
 // Serve serves h on l until stop is called. setting names the address in the log.

@@ -24,7 +24,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncegate/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/faults"
-	"github.com/oncegate/oncegate/internal/telemetry"
 )
 
 // The ports of `oncegate demo --stay`, as in the docs. If one is taken, another is used.

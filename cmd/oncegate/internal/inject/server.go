@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/limit"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
 )
 
 // Config holds an injector's settings.

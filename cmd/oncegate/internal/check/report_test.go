@@ -27,7 +27,7 @@ func fields(t reflect.Type, path string) (all []string) {
 
 // The page lists every field, in the order in which it is printed.
 func TestFieldsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/commands.md")
+	page, err := os.ReadFile("../../../../docs/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}

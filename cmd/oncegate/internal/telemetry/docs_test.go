@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	docFile = "../../docs/metrics.md"
+	docFile = "../../../../docs/metrics.md"
 	begin   = "<!-- metrics:begin -->\n"
 	end     = "<!-- metrics:end -->"
 )
@@ -31,7 +31,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		}
 		fmt.Fprintf(&rows, "| `oncegate_%s` | %s | %s | %s |\n", m.name, m.kind, labels, m.help)
 	}
-	docs.Check(t, docFile, begin, end, rows.String(), *update, "go test ./internal/telemetry -update")
+	docs.Check(t, docFile, begin, end, rows.String(), *update, "go test ./cmd/oncegate/internal/telemetry -update")
 }
 
 // No label has a value for each producer, topic or partition. The names follow Prometheus'

@@ -289,7 +289,7 @@ func TestServer(t *testing.T) {
 	if !strings.Contains(text, "oncegate_injector_certificate_expiry_timestamp_seconds 1.") {
 		t.Errorf("the time when the certificate expires is missing: %s", text)
 	}
-	documented, err := os.ReadFile("../../docs/metrics.md")
+	documented, err := os.ReadFile("../../../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
