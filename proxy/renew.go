@@ -40,6 +40,8 @@ type renewal struct {
 	// broken. It is nil while nobody waits for it.
 	quiet  chan struct{}
 	broken net.Conn // the last upstream connection that broke
+	// replaced is closed once another connection takes the place of the one that broke.
+	replaced chan struct{}
 }
 
 // adopt lets the session use up as its upstream connection from now on. ends is when its
@@ -47,6 +49,10 @@ type renewal struct {
 func (s *session) adopt(up net.Conn, ends time.Time) {
 	s.up.conn = up
 	s.up.wasReset.Store(false)
+	if s.renewal.replaced != nil {
+		close(s.renewal.replaced)
+		s.renewal.replaced = nil
+	}
 	peer.LimitUnsent(up) // a backlog waits at the client, as it does without Oncegate
 	s.cancelRenewal()
 	if ends.IsZero() || s.ctx.Err() != nil {
@@ -128,7 +134,7 @@ func (s *session) replace(old, up net.Conn, until time.Time) bool {
 	return true
 }
 
-// awaitQuiet waits for noteQuiet or noteBroken; mu is held, and released meanwhile.
+// awaitQuiet waits for noteQuiet or lockBroken; mu is held, and released meanwhile.
 func (s *session) awaitQuiet() {
 	quiet := make(chan struct{})
 	s.renewal.quiet = quiet
@@ -176,13 +182,30 @@ func (s *session) noteQuiet() {
 	}
 }
 
-// noteBroken wakes a renewal that waits for answers over up: none will come any more.
-func (s *session) noteBroken(up net.Conn) {
+// lockBroken takes up.mu for the repair of a connection that has ended. It returns false, without the
+// lock, if up has been replaced. Whoever holds the lock then may wait for answers over the new one.
+func (s *session) lockBroken(up net.Conn) bool {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.renewal.broken = up
-	if s.renewal.quiet != nil && s.up.conn == up {
+	if s.up.conn != up {
+		s.mu.Unlock()
+		return false
+	}
+	if s.renewal.quiet != nil { // no answers will come any more
 		close(s.renewal.quiet)
 		s.renewal.quiet = nil
 	}
+	replaced := make(chan struct{})
+	s.renewal.replaced = replaced
+	s.mu.Unlock()
+	select {
+	case s.up.mu <- struct{}{}:
+	case <-replaced:
+		return false
+	}
+	if s.upstream() != up {
+		s.up.mu.Unlock()
+		return false
+	}
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -107,6 +108,28 @@ func TestConnectionBreaksWhileItIsRenewed(t *testing.T) {
 	close(release)
 	expect(t, "produce", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
 	expect(t, "log end", c.end(0), 1)
+}
+
+// A slow client may keep the answer goroutine away from a new connection until that is renewed, too.
+func TestRenewedTwiceWhileAClientIsSlow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	c := r.dial(t)
+	pid := c.producerID()
+	expect(t, "first", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 0, 0}})
+	s := r.theSession(t)
+	s.out.mu.Lock() // as if an answer were being written
+	goOn := sync.OnceFunc(s.out.mu.Unlock)
+	defer goOn()
+	old := s.endsIn(time.Millisecond)
+	eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+	req := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
+	id := c.send(req)
+	eventually(t, "the request is written", func() bool { return r.unanswered() == 1 })
+	s.endsInFlight(t, time.Millisecond)
+	goOn()
+	expect(t, "second", answersOf(c.receive(req, id)), []answerOf{{0, 0, 1}})
+	expect(t, "sent again", r.Stats().Resent.Load(), 0)
 }
 
 // Whatever is in flight when a connection is replaced, each request gets its answer, in order.

@@ -138,15 +138,13 @@ func (s *answers) resume(up net.Conn, cause error) bool {
 		s.log().Error("closed a connection: "+bad.reason, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
 		return false
 	}
-	s.noteBroken(up)
-	s.up.mu.Lock()
+	if !s.lockBroken(up) {
+		return s.ctx.Err() == nil
+	}
 	defer s.up.mu.Unlock()
 	up.Close()
 	if s.ctx.Err() != nil {
 		return false
-	}
-	if s.upstream() != up {
-		return true // it was replaced
 	}
 	// The broker's log may have changed.
 	s.endpoint.leadershipDoubtful()
