@@ -58,7 +58,7 @@ func (o *offer) lostIn(later *offer) []string {
 			lost[fact] = true
 		}
 	}
-	for _, c := range apidiff.ModuleChanges(o.api, later.api).Changes {
+	for _, c := range changesOf(o.api, later.api) {
 		if !c.Compatible {
 			lost.add("Go name: %s", strings.ReplaceAll(strings.TrimPrefix(c.Message, "./"), module+"/", ""))
 		}
