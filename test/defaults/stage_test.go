@@ -49,7 +49,7 @@ const (
 // startStage returns when all producers work. replicas says where a side's partitions are.
 func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, twin bool) [][]int32) *stage {
 	libraries := chosen(t)
-	st := &stage{cluster: kafka.StartGrowing(t, kafka.Options{Version: kafka.V44, Brokers: brokers, Config: map[string]string{
+	st := &stage{cluster: kafka.StartGrowing(kafka.LogsFirst(t), kafka.Options{Version: kafka.V44, Brokers: brokers, Config: map[string]string{
 		// Kafka's own defaults. With less, a busy machine causes faults that no test has asked for.
 		"broker.session.timeout.ms": "9000",
 		"replica.lag.time.max.ms":   "30000",
@@ -65,7 +65,7 @@ func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, tw
 	for _, l := range libraries {
 		base, err := kafka.FreePorts(brokerPorts)
 		must(t, err)
-		g := gate.Start(t, *binary, st.cluster.Bootstrap(), "127.0.0.1", "LOG_LEVEL=info",
+		g := gate.Start(kafka.LogsFirst(t), *binary, st.cluster.Bootstrap(), "127.0.0.1", "LOG_LEVEL=info",
 			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts))
 		st.pairs = append(st.pairs, &pair{library: l, gate: g})
 	}
@@ -183,6 +183,12 @@ type situation struct {
 func (st *stage) play(t *testing.T, s situation) {
 	rounds, failed := make(map[*pair][]round), make(map[*pair]bool)
 	open := st.playing()
+	var faults []string
+	defer func() { // behind the lines of further rounds
+		for _, fault := range faults {
+			t.Error(fault)
+		}
+	}()
 	for n := 1; len(open) > 0; n++ {
 		for p, r := range st.round(t, s, n, open) {
 			rounds[p] = append(rounds[p], r)
@@ -194,7 +200,7 @@ func (st *stage) play(t *testing.T, s situation) {
 			}
 			v := judge(p.habits, rounds[p])
 			for _, fault := range v.faults {
-				t.Errorf("%s: %s", p.Name, fault)
+				faults = append(faults, p.Name+": "+fault)
 			}
 			failed[p], passed[p] = len(v.faults) > 0, n >= s.rounds && !v.again
 		}
