@@ -33,7 +33,7 @@ func TestWithoutIdempotence(t *testing.T) {
 // runMatrix runs cells of the matrix, and writes their page. Without -full and -only, it runs a few.
 func (w *world) runMatrix(t *testing.T, b *book, cells []cell) {
 	b.all = len(cells)
-	for _, c := range cells {
+	for _, c := range slices.Repeat(cells, *times) {
 		if !*full && *only == "" && !slices.Contains(slice(), c) || !regexp.MustCompile(*only).MatchString(c.String()) {
 			continue
 		}
@@ -71,7 +71,7 @@ func begin(t *testing.T, page string, settings ...string) (*world, *book) {
 		t.Skip("not with -minutes or -recheck")
 	}
 	kafka.RequireTools(t, missing())
-	w := build(t, kafka.Start(t, clusterOptions()), settings...)
+	w := build(t, startKafka(t, clusterOptions()), settings...)
 	b := newBook(t, page)
 	for _, name := range []string{"warming up", noFault} { // the first run is slow, since the JVMs are still compiling
 		b.calm = w.runs(t, name, franz, nil, func(s *session) { s.awaitProgress(t.Context(), 200) })
@@ -96,7 +96,7 @@ func mustHold(t *testing.T, o outcome, unpromised func(verdict) bool, mayLose bo
 			mustLoseNoMoreThanKafka(t, v)
 		case unpromised != nil && unpromised(v):
 			if !onlyDuplicated(r) || r.Acked != r.Sent {
-				t.Errorf("%s is worse than what is not promised:\n%v", v.mode, r)
+				v.fail(t, "is worse than what is not promised")
 			}
 		default:
 			mustBeClean(t, v)
@@ -113,7 +113,7 @@ func onlyDuplicated(r *audit.Report) bool {
 func mustBeClean(t *testing.T, v verdict) {
 	t.Helper()
 	if !v.keepsPromise() {
-		t.Errorf("%s is not clean, with %d successes unread:\n%v\nits control:\n%v", v.mode, v.unread, v.through, v.control)
+		v.fail(t, "is not clean")
 	}
 }
 
@@ -125,6 +125,13 @@ func mustLoseNoMoreThanKafka(t *testing.T, v verdict) {
 		t.Logf("%s: the control lost nothing: this run proves nothing", v.mode)
 	}
 	if broken := v.through.Missing() + v.through.WrongOffset; !onlyBroken(v.through) || v.brokenOtherwise > 0 || broken > 0 && v.control.Missing() == 0 {
-		t.Errorf("%s: %d acknowledgements are broken that were given while Kafka was not losing records:\n%v\nits control:\n%v", v.mode, v.brokenOtherwise, v.through, v.control)
+		v.fail(t, fmt.Sprintf("has %d broken acknowledgements that were given while Kafka was not losing records", v.brokenOtherwise))
 	}
+}
+
+// fail fails the test with both reports. The last line has the essentials, since CI shows little more.
+func (v verdict) fail(t *testing.T, why string) {
+	t.Helper()
+	first := v.through.Faults[:min(2, len(v.through.Faults))]
+	t.Errorf("the control of %s:\n%v\n%s:\n%v\n%s: %s %s; %v; %v", v.mode, v.control, v.mode, v.through, t.Name(), v.mode, why, v, first)
 }

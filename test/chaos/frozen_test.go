@@ -14,7 +14,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/faults"
-	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -41,9 +40,9 @@ func TestFrozenBroker(t *testing.T) {
 	if *full {
 		freezes = 50
 	}
-	k := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1, Config: map[string]string{"broker.session.timeout.ms": "60000"}})
+	k := startKafka(t, kafka.Options{Version: kafka.V44, Brokers: 1, Config: map[string]string{"broker.session.timeout.ms": "60000"}})
 	hop := k.Break(t, &faults.Plan{})[0]
-	g := gate.Start(t, binary, k.FaultyBootstrap(), "127.0.0.1", noIdempotence)
+	g := startGate(t, k.FaultyBootstrap(), "127.0.0.1", noIdempotence)
 	type side struct {
 		clients           map[string]*kgo.Client // by topic
 		waiting           atomic.Int32

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -59,7 +58,7 @@ func TestTroubles(t *testing.T) {
 		t.Skip("not with -minutes or -recheck")
 	}
 	kafka.RequireTools(t, missing())
-	c := kafka.Start(t, clusterOptions())
+	c := startKafka(t, clusterOptions())
 	for _, x := range troubles {
 		if x.quick || *full {
 			t.Run(x.name, func(t *testing.T) { x.run(t, c) })
@@ -83,7 +82,7 @@ func (x trouble) run(t *testing.T, c *kafka.Cluster) {
 	}
 	topic := fmt.Sprintf("troubles-%d", topics.Add(1))
 	c.CreateTopicOn(t, topic, on...)
-	g := gate.Start(t, binary, bootstrap, "127.0.0.1")
+	g := startGate(t, bootstrap, "127.0.0.1")
 
 	var all []*witness
 	for _, idempotent := range []bool{true, false} {

@@ -38,7 +38,7 @@ func TestRedirect(t *testing.T) {
 	kafka.RequireTools(t, missing())
 	options := secured.Faulty(kafka.V44, 2)
 	options.Advertised = []string{firstBroker, secondBroker}
-	k := kafka.Start(t, options)
+	k := startKafka(t, options)
 	plan := &faults.Plan{}
 	others := make(map[string]*net.TCPListener)
 	outside(t, func() {
@@ -90,7 +90,7 @@ func TestRedirect(t *testing.T) {
 	login := kgo.SASL(plain.Auth{User: secured.User, Pass: secured.Secret}.AsMechanism())
 
 	t.Run("Oncegate logs in", func(t *testing.T) {
-		g := gate.Start(t, binary, []string{service}, "127.0.0.1", "LISTEN_REDIRECTED=on",
+		g := startGate(t, []string{service}, "127.0.0.1", "LISTEN_REDIRECTED=on",
 			"UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER="+secured.User, "UPSTREAM_SASL_PASSWORD="+secured.Secret)
 		redirect(t, g)
 		app := eagerClient(t, service, asApplication, kgo.DisableIdempotentWrite())
@@ -114,7 +114,7 @@ func TestRedirect(t *testing.T) {
 		}
 	})
 	t.Run("the application logs in", func(t *testing.T) {
-		g := gate.Start(t, binary, options.Advertised, "127.0.0.1", "LISTEN_REDIRECTED=on")
+		g := startGate(t, options.Advertised, "127.0.0.1", "LISTEN_REDIRECTED=on")
 		redirect(t, g)
 		app := eagerClient(t, secondBroker, asApplication, login, kgo.DisableIdempotentWrite())
 		before := duplicates(t, app)

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
 )
@@ -38,7 +37,7 @@ func TestRedirectWithTLS(t *testing.T) {
 				}
 				t.Cleanup(k.Close)
 			})
-			g := gate.Start(t, binary, []string{broker}, "127.0.0.1", "LISTEN_REDIRECTED=on", "LISTEN_TLS_CERT_FILE="+certFile, "LISTEN_TLS_KEY_FILE="+keyFile,
+			g := startGate(t, []string{broker}, "127.0.0.1", "LISTEN_REDIRECTED=on", "LISTEN_TLS_CERT_FILE="+certFile, "LISTEN_TLS_KEY_FILE="+keyFile,
 				"UPSTREAM_TLS=on", "UPSTREAM_TLS_CA_FILE="+authority.CAFile())
 			mustRun(t, binary, "redirect", "--ports=9092,9094", fmt.Sprint("--to=", g.Port), "--user=0")
 			t.Cleanup(func() { mustRun(t, binary, "redirect", "--remove") })

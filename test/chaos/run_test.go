@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // outcome is the result of a run. It is saved in the same folder as the run's histories and
@@ -123,9 +124,11 @@ var topics atomic.Int64
 func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string]string, disturb func(*session)) outcome {
 	t.Helper()
 	began := time.Now()
-	s := &session{world: w, t: t, topic: fmt.Sprintf("chaos-%d", topics.Add(1)), random: rand.New(rand.NewPCG(*seed, hash(name)))}
+	s := &session{world: w, t: t, topic: fmt.Sprintf("chaos-%d", topics.Add(1)), random: rand.New(rand.NewPCG(*seed+w.ran[name], hash(name)))}
+	w.ran[name]++
 	w.cluster.CreateTopic(t, s.topic, partitions, configs)
 	dir := folder(t, name)
+	logged := len(w.gates[onceGate].Log(t))
 	for _, p := range pairs {
 		for _, l := range []lane{p.control, p.lane} {
 			h, err := audit.CreateHistory(filepath.Join(dir, l.name+".jsonl"))
@@ -142,6 +145,9 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 		}
 	}
 	readLog(t, w.cluster, s.topic, dir)
+	if err := os.WriteFile(filepath.Join(dir, "oncegate.log"), []byte(w.gates[onceGate].Log(t)[logged:]), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing, Unread: w.unread(s.lanes)}
 	for _, p := range pairs {
 		o.Pairs = append(o.Pairs, names{p.mode, p.control.name, p.lane.name})
@@ -149,6 +155,7 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 	if err := o.save(dir); err != nil {
 		t.Fatal(err)
 	}
+	w.awaitNoClients(t)
 	o, err := load(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -184,16 +191,17 @@ func (s *session) work(disturb func()) {
 	late.Stop()
 }
 
-// awaitProgress waits until every lane has n more acknowledgements.
+// awaitProgress waits until every lane has n more acknowledgements. A lane may be slow, but must not
+// stand still.
 func (s *session) awaitProgress(ctx context.Context, n int64) {
 	s.t.Helper()
 	for _, l := range s.lanes {
-		until := time.Now().Add(15 * time.Second)
-		if l.acked.Load() == 0 {
-			until = until.Add(time.Minute) // its program must start first
-		}
-		for from := l.acked.Load(); l.acked.Load() < from+n; time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(until) || ctx.Err() != nil {
+		for acked, enough := l.acked.Load(), l.acked.Load()+n; acked < enough; acked = l.acked.Load() {
+			limit := wait.Limit
+			if acked == 0 {
+				limit += time.Minute // its program must start first
+			}
+			if !wait.For(limit, func() bool { return l.acked.Load() > acked || ctx.Err() != nil }) || ctx.Err() != nil {
 				s.t.Errorf("%s makes no progress: %d acknowledged, %d failed", l.name, l.acked.Load(), l.failed.Load())
 				return
 			}
@@ -290,6 +298,9 @@ func folder(t *testing.T, name string) string {
 		}
 		return '-'
 	}, name)
+	if *times > 1 {
+		clean += fmt.Sprint("-", topics.Load())
+	}
 	dir := filepath.Join(*histories, clean)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)

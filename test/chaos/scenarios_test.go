@@ -154,7 +154,7 @@ func diskFull(t *testing.T, _ *world, name string) outcome {
 		// Segments of the internal topics are preallocated in index files.
 		return map[string]string{"log.dirs": filepath.Join(dir, "data"), "log.index.size.max.bytes": "1048576"}
 	}
-	w := build(t, kafka.Start(t, options))
+	w := build(t, startKafka(t, options))
 	return w.runs(t, name, franz, map[string]string{"segment.bytes": "1048576", "segment.index.bytes": "102400"}, func(s *session) {
 		for range 2 {
 			s.strikes++
@@ -200,7 +200,7 @@ func fill(t *testing.T, dir string) string {
 func uncleanElection(t *testing.T, _ *world, name string) outcome {
 	options := clusterOptions()
 	options.Controllers = 1 // so that the quorum survives when brokers are killed
-	w := build(t, kafka.Start(t, options))
+	w := build(t, startKafka(t, options))
 	configs := map[string]string{"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
 	return w.runs(t, name, franz, configs, func(s *session) {
 		s.strikes++

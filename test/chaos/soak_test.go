@@ -41,7 +41,7 @@ func TestSoak(t *testing.T) {
 		t.Skip("only with -minutes")
 	}
 	kafka.RequireTools(t, missing())
-	w := build(t, kafka.Start(t, clusterOptions()), "IN_DOUBT_TTL="+soakTTL.String())
+	w := build(t, startKafka(t, clusterOptions()), "IN_DOUBT_TTL="+soakTTL.String())
 	mixed := append(franz, javas[0])
 	length := time.Duration(*minutes) * time.Minute
 	// Java's program needs the number of records in advance. It writes about 160 a second.

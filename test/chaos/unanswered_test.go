@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 )
@@ -19,8 +18,8 @@ func TestUnansweredAreStored(t *testing.T) {
 		t.Skip("not with -minutes or -recheck")
 	}
 	kafka.RequireTools(t, missing())
-	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
-	g := gate.Start(t, binary, c.Bootstrap(), "127.0.0.1")
+	c := startKafka(t, kafka.Options{Version: kafka.V44, Brokers: 1})
+	g := startGate(t, c.Bootstrap(), "127.0.0.1")
 	const records = 1000
 	for _, each := range []int{records, 50, 1} { // records on each connection
 		for _, way := range []string{"direct", "oncegate"} {

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // world is Kafka, with two Oncegates in front of it and a fault proxy on every hop.
@@ -28,12 +29,16 @@ type world struct {
 	state   string                         // the folder of onceGate's journal
 	ambush  atomic.Pointer[ambush]
 	arrived kafka.Successes
+	ran     map[string]uint64 // how often each run has begun; a repeat makes other random choices
 	// emulated means that Kafka gets no producer ids, and onceGate checks the sequences itself. Then
 	// it has only one request in flight for each partition, so that answers take longer.
 	emulated bool
 }
 
-// noIdempotence is the setting for that.
+// stamps holds the setting in which the gates differ.
+var stamps = [gates]string{plainGate: "STAMP=off", onceGate: "STAMP=on"}
+
+// noIdempotence is the setting of an emulated world.
 const noIdempotence = "UPSTREAM_IDEMPOTENCE=none"
 
 // clusterOptions returns options with which Kafka soon notices dead brokers.
@@ -49,14 +54,14 @@ func clusterOptions() kafka.Options {
 // settings for both Oncegates.
 func build(t *testing.T, c *kafka.Cluster, settings ...string) *world {
 	t.Helper()
-	w := &world{cluster: c, far: make(map[int32]*faults.Proxy), emulated: slices.Contains(settings, noIdempotence)}
+	w := &world{cluster: c, ran: make(map[string]uint64), far: make(map[int32]*faults.Proxy), emulated: slices.Contains(settings, noIdempotence)}
 	for _, b := range c.Brokers() {
 		w.far[b.ID] = w.listen(t, b.Port(kafka.Faulty), ackLag, b.ID, askedFar)
 	}
-	for g, stamp := range []string{"STAMP=off", "STAMP=on"} {
+	for g, stamp := range stamps {
 		w.state = filepath.Join(t.TempDir(), "state") // onceGate is the last
 		env := append([]string{stamp, "LOG_LEVEL=info", "STATE_DIR=" + w.state}, gateTimeouts...)
-		w.gates[g] = gate.Start(t, binary, c.FaultyBootstrap(), kafka.FaultyHost, append(env, settings...)...)
+		w.gates[g] = startGate(t, c.FaultyBootstrap(), kafka.FaultyHost, append(env, settings...)...)
 		w.near[g] = map[int32]*faults.Proxy{0: w.listen(t, w.gates[g].Port, "", 0, askedNear)}
 		for _, b := range c.Brokers() {
 			w.near[g][b.ID] = w.listen(t, w.gates[g].Port+1+int(b.ID), "", b.ID, askedNear)
@@ -131,6 +136,23 @@ func (w *world) heal(t *testing.T, topic string) {
 		t.Fatal(err)
 	}
 	w.balance(t, topic)
+}
+
+// awaitNoClients fails if an Oncegate keeps connections whose clients have gone. They would pile up,
+// and hold up its shutdown.
+func (w *world) awaitNoClients(t *testing.T) {
+	t.Helper()
+	for _, p := range w.allNear() {
+		p.CutAll() // a half-open one hides its client's end
+	}
+	for i, g := range w.gates {
+		left := 0
+		if !wait.For(wait.Limit, func() bool { left = g.Metric(t, "oncegate_connections"); return left == 0 }) {
+			t.Errorf("the Oncegate with %s keeps %d connections, %v after their clients have gone", stamps[i], left, wait.Limit)
+			g.Kill() // or the next runs would fail, too
+			g.Restart(t)
+		}
+	}
 }
 
 // balance gives every partition back to its preferred leader, so that every
