@@ -35,11 +35,6 @@ func KeyNamed(name string) (key int16, ok bool) {
 	return 0, false
 }
 
-const (
-	codeTopicAuthorizationFailed   = 29
-	codeClusterAuthorizationFailed = 31
-)
-
 // Refusal returns the answer that a broker gives if the client lacks the rights for a
 // request. body is the request without its header. Refusal returns nil for requests whose
 // answer would have to name other things than topics.
@@ -56,14 +51,14 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 	case *kmsg.CreateTopicsResponse:
 		for _, asked := range req.(*kmsg.CreateTopicsRequest).Topics {
 			topic := kmsg.NewCreateTopicsResponseTopic()
-			topic.Topic, topic.ErrorCode, topic.ErrorMessage = asked.Topic, codeTopicAuthorizationFailed, &why
+			topic.Topic, topic.ErrorCode, topic.ErrorMessage = asked.Topic, TopicAuthorizationFailed, &why
 			r.Topics = append(r.Topics, topic)
 		}
 		return r
 	case *kmsg.DeleteTopicsResponse:
 		refuse := func(name *string, id [16]byte) {
 			topic := kmsg.NewDeleteTopicsResponseTopic()
-			topic.Topic, topic.TopicID, topic.ErrorCode, topic.ErrorMessage = name, id, codeTopicAuthorizationFailed, &why
+			topic.Topic, topic.TopicID, topic.ErrorCode, topic.ErrorMessage = name, id, TopicAuthorizationFailed, &why
 			r.Topics = append(r.Topics, topic)
 		}
 		for _, name := range req.(*kmsg.DeleteTopicsRequest).TopicNames {
@@ -78,7 +73,7 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 		if !code.IsValid() {
 			return nil
 		}
-		code.SetInt(codeClusterAuthorizationFailed)
+		code.SetInt(ClusterAuthorizationFailed)
 		return r
 	}
 }

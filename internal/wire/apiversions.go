@@ -7,8 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const codeUnsupportedVersion = 35
-
 // streamedFetch is the newest Fetch version without broker addresses. Its answers may be
 // tens of megabytes long, and can be passed on without holding them in memory. Version 16
 // only adds the new leader's address to an error (KIP-951); without it, consumers ask for
@@ -49,7 +47,7 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 		return nil, ErrTruncated
 	}
 	correlationID := int32(binary.BigEndian.Uint32(frame))
-	if binary.BigEndian.Uint16(frame[4:]) == codeUnsupportedVersion {
+	if binary.BigEndian.Uint16(frame[4:]) == UnsupportedVersion {
 		version = 0
 	} else if !known(int16(kmsg.ApiVersions), version) {
 		return AppendResponse(nil, correlationID, unsupportedApiVersions()), nil
@@ -69,7 +67,7 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 // broker's answer, it lists only the versions of this one API.
 func unsupportedApiVersions() *kmsg.ApiVersionsResponse {
 	r := kmsg.NewPtrApiVersionsResponse()
-	r.ErrorCode = codeUnsupportedVersion
+	r.ErrorCode = UnsupportedVersion
 	self := kmsg.NewApiVersionsResponseApiKey()
 	self.ApiKey = int16(kmsg.ApiVersions)
 	self.MaxVersion = apis[kmsg.ApiVersions].max
