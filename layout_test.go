@@ -55,6 +55,9 @@ var allowed = map[string][]string{
 	"cmd/oncegate/internal/inject":    {"internal/config", "cmd/oncegate/internal/limit"},
 }
 
+// sharedCores may be imported from everywhere.
+var sharedCores = []string{"internal/meaning", "internal/numbering"}
+
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {
 	t.Helper()
@@ -82,7 +85,7 @@ func TestImportsPointDown(t *testing.T) {
 			for _, i := range f.Imports {
 				name, _ := strconv.Unquote(i.Path.Value)
 				ours, ok := strings.CutPrefix(name, module)
-				if ok && !contains(may, ours) && !isOwnInternal(folder, ours) {
+				if ok && !contains(may, ours) && !isOwnInternal(folder, ours) && !contains(sharedCores, ours) {
 					t.Errorf("%s imports %s", path, ours)
 				}
 			}
@@ -134,7 +137,7 @@ func contains(all []string, one string) bool {
 
 // The cores are pure: no I/O, no goroutines, no channels, no locks and no clock.
 func TestCoresArePure(t *testing.T) {
-	for _, folder := range []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate"} {
+	for _, folder := range append([]string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate"}, sharedCores...) {
 		checkPure(t, folder)
 	}
 }
@@ -142,8 +145,8 @@ func TestCoresArePure(t *testing.T) {
 func checkPure(t *testing.T, folder string) {
 	for path, f := range files(t, folder) {
 		for _, i := range f.Imports {
-			if i.Path.Value != `"slices"` && i.Path.Value != `"cmp"` {
-				t.Errorf("%s imports %s; a core needs nothing but slices and cmp", path, i.Path.Value)
+			if i.Path.Value != `"slices"` && i.Path.Value != `"cmp"` && i.Path.Value != strconv.Quote(module+"internal/meaning") {
+				t.Errorf("%s imports %s; a core needs nothing but slices, cmp and meaning", path, i.Path.Value)
 			}
 		}
 		ast.Inspect(f, func(n ast.Node) bool {

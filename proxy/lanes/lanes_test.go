@@ -38,3 +38,20 @@ func TestSpoiledProducerStampsNothing(t *testing.T) {
 		t.Error("the next batch gets a slot")
 	}
 }
+
+// Numbering a batch is on the hot path.
+func TestTurnAllocatesNothing(t *testing.T) {
+	need := Need{Topics: topics.New()}
+	p := New(7, 0, &need, 0)
+	allocated := testing.AllocsPerRun(100, func() {
+		turn, _, ok := p.Take(topics.Partition{}, 1, 0, false)
+		if !ok || !p.Suits(&need) {
+			t.Fatal("no lane is free")
+		}
+		turn.Records = 1
+		turn.Free(true)
+	})
+	if allocated != 0 {
+		t.Errorf("%v allocations for each batch", allocated)
+	}
+}
