@@ -35,6 +35,14 @@ func replicatedWorld(batches, moves, faults int) *world {
 	return w
 }
 
+// rareErrors is one producer that sends its batches again after REPLICA_NOT_AVAILABLE and
+// NOT_ENOUGH_REPLICAS_AFTER_APPEND.
+func rareErrors() *world {
+	w := smallWorld(3, 3, 0, 2, 0)
+	w.codes = []int16{9, 20}
+	return w
+}
+
 // In every state of the small world nothing is lost, nothing is stored twice or out of order,
 // and no link waits for ever.
 func TestModelCheck(t *testing.T) {
@@ -42,7 +50,7 @@ func TestModelCheck(t *testing.T) {
 	if *full {
 		worlds = []*world{smallWorld(3, 3, 2, 1, 0), smallWorld(3, 3, 1, 2, 0), smallWorld(3, 3, 1, 1, 1), smallWorld(4, 3, 1, 1, 0), replicatedWorld(3, 2, 1)}
 	}
-	for _, w := range worlds {
+	for _, w := range append(worlds, rareErrors()) {
 		r := check(w)
 		t.Logf("%d batches, %d attempts each, %d cuts, %d broker errors, %d restarts, %d moves: %v",
 			len(w.clients[0].batches), w.clients[0].attempts, w.cuts, w.faults, w.restarts, w.moves, r)
@@ -62,10 +70,14 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"lost counts as stored":        lostIsStored,
 		"a second batch does not wait": nothingWaits,
 		"a gap is refused unasked":     gapIsRefused,
+		"a rare error counts as final": rareIsFinal,
 	} {
 		w := smallWorld(3, 3, 1, 1, 0)
 		if b == nobodyAsks {
 			w = replicatedWorld(2, 1, 0)
+		}
+		if b == rareIsFinal {
+			w = rareErrors()
 		}
 		w.bug = b
 		r := check(w)

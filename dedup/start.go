@@ -1,6 +1,10 @@
 package dedup
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/meaning"
+)
 
 // start is what the table knows of a producer that begins on a partition. The broker may know
 // nothing of the producer yet, and would accept any sequence.
@@ -86,7 +90,7 @@ func (s *start) hold(b *Batch) Verdict {
 		s.held = append(s.held, heldBack{b.Link, b.First, 1})
 	}
 	v := Verdict{Kind: Hold, Code: s.code, MayBeStale: b.Known == NotAsked}
-	if s.code == 0 || s.code == CodeCorruptMessage { // b is not damaged, and librdkafka would not send it again
+	if meaning.OfCode(s.code).Retry != meaning.Always { // no broker has refused b, so every client must send it again
 		v.Code = CodeRequestTimedOut
 	}
 	return v

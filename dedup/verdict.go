@@ -21,7 +21,7 @@ const (
 	Ask
 )
 
-// Error codes of the Kafka protocol that the table reacts to.
+// Error codes of the Kafka protocol, for Table.Failed and Verdict.Code.
 const (
 	CodeCorruptMessage          = 2
 	CodeUnknownTopicOrPartition = 3
@@ -37,16 +37,6 @@ const (
 	CodeUnknownProducerID       = 59
 	CodeUnknownTopicID          = 100
 )
-
-// retriable reports whether clients send a batch again after this error.
-func retriable(code int16) bool {
-	switch code {
-	case CodeCorruptMessage, CodeUnknownTopicOrPartition, CodeLeaderNotAvailable, CodeNotLeader, CodeRequestTimedOut, CodeNetworkException,
-		CodeNotEnoughReplicas, CodeNotEnoughAfterAppend, CodeKafkaStorageError, CodeUnknownTopicID:
-		return true
-	}
-	return false
-}
 
 // Verdict is the answer to Submit.
 type Verdict struct {

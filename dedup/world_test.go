@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/meaning"
 )
 
 // world is Oncegate, one or two replicas of it, between idempotent producers and a broker.
@@ -19,6 +21,7 @@ type world struct {
 	restarts int     // left
 	cuts     int     // left
 	faults   int     // broker errors left
+	codes    []int16 // of these errors
 	cold     map[Key]Snapshot
 	evicts   int // left
 	reboots  int // of the broker, left
@@ -40,6 +43,7 @@ const (
 	lostIsStored       // a batch without an answer counts as stored
 	nothingWaits       // the second batch of a new producer is not held back
 	gapIsRefused       // what lies ahead of a refused batch is refused without asking
+	rareIsFinal        // an error after which only some clients retry is taken for a final one
 	nobodyAsks         // the broker counts as one that knows every producer
 )
 
@@ -90,7 +94,7 @@ type sub struct {
 }
 
 func newWorld(clients, batches, tries, size, pipeline int) *world {
-	w := &world{tables: []*Table{NewTable(Options{})}, broker: newBroker(), pipeline: pipeline, refused: make(map[int64]int32)}
+	w := &world{tables: []*Table{NewTable(Options{})}, broker: newBroker(), codes: []int16{6, 7, 19}, pipeline: pipeline, refused: make(map[int64]int32)}
 	for i := range clients {
 		c := &client{pid: int64(i + 1), attempts: tries}
 		for b := range batches {
@@ -127,7 +131,7 @@ func (w *world) actions() (all []action) {
 		if len(l.up) > 0 {
 			all = append(all, action{fmt.Sprintf("the broker takes batch %d of link %d", l.up[0].batch, li), func(w *world) { w.deliver(li, 0) }})
 			if w.faults > 0 && !l.former {
-				for _, code := range []int16{6, 7, 19} {
+				for _, code := range w.codes {
 					all = append(all, action{fmt.Sprintf("the broker answers batch %d of link %d with error %d", l.up[0].batch, li, code), func(w *world) { w.faults--; w.deliver(li, code) }})
 				}
 			}
@@ -256,7 +260,7 @@ func (w *world) take(li int) {
 	case Duplicate:
 		w.tell(l, b, 0, v.Offset)
 	case Hold:
-		if !retriable(v.Code) {
+		if meaning.OfCode(v.Code).Retry != meaning.Always {
 			w.no = v.Code
 		}
 		w.tell(l, b, v.Code, -1)
@@ -270,7 +274,7 @@ func (w *world) deliver(li int, code int16) {
 	if l.former {
 		code = CodeNotLeader
 	}
-	if code == 0 || code == 7 {
+	if code == 0 || code == CodeRequestTimedOut || code == CodeNotEnoughAfterAppend {
 		c, offset := w.broker.append(w.entry(l, s.batch))
 		s.offset = offset
 		if code == 0 || c != 0 {
@@ -287,11 +291,15 @@ func (w *world) answer(li int) {
 	l.down = l.down[1:]
 	if !s.marked {
 		batch := w.batch(li, s.batch)
-		if s.code == 0 || w.bug == errorIsStored {
+		m, code := meaning.Of(meaning.Answer{Code: s.code, Offset: s.offset}), s.code
+		if m.Retry == meaning.Sometimes && w.bug == rareIsFinal {
+			code = CodeInvalidRecord
+		}
+		if m.Outcome == meaning.Stored || w.bug == errorIsStored {
 			w.wake(w.tables[l.table].Stored(batch, s.offset, 0, nil))
 			delete(w.refused, batch.ProducerID)
 		} else {
-			w.wake(w.tables[l.table].Failed(batch, s.code, 0, nil))
+			w.wake(w.tables[l.table].Failed(batch, code, 0, nil))
 			w.refused[batch.ProducerID] = batch.First
 		}
 	}
