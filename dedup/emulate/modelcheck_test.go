@@ -15,6 +15,8 @@ type small struct {
 	batches                       []int // of each producer
 	faults, deaf, restarts, wipes int
 	pauses, bump                  int
+	allErrors                     bool
+	misread                       model.Misread
 	bug                           bug
 }
 
@@ -22,7 +24,7 @@ func (s small) start() *world {
 	w := newWorld(s.batches...)
 	w.faults, w.deaf, w.restarts, w.wipes, w.bug = s.faults, s.deaf, s.restarts, s.wipes, s.bug
 	w.pauses, w.producers[0].bump = s.pauses, s.bump
-	w.answers = s.wipes > 0
+	w.answers, w.allErrors, w.misread = s.wipes > 0, s.allErrors, s.misread
 	return w
 }
 
@@ -91,5 +93,23 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 			continue
 		}
 		t.Logf("%s: found %v", name, r)
+	}
+}
+
+// The rules hold whichever error follows an append. They no longer hold if one is taken for a refusal.
+func TestModelCheckOfErrors(t *testing.T) {
+	t.Parallel()
+	s := small{batches: []int{3}, faults: 2, allErrors: true}
+	r := s.check(100_000)
+	if t.Log(r); !r.All {
+		t.FailNow()
+	}
+	for name, m := range model.Misreadings {
+		s.misread = m
+		if r := s.check(100_000); r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
+		} else {
+			t.Logf("%s: found %v", name, r)
+		}
 	}
 }

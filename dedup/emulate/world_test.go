@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -22,6 +23,8 @@ type world struct {
 	wipes     int       // left: times that the topic is deleted and created again
 	pauses    int       // left: times that all producers are idle for so long that they are forgotten
 	answers   bool      // no answer gets lost
+	allErrors bool      // the broker also gives errors after it has appended a batch
+	misread   model.Misread
 	bug       bug
 	wrong     string // the first fault
 }
@@ -112,8 +115,13 @@ func (w *world) actions() (all []model.Action) {
 			w.succeed(r, offset)
 		})
 		if w.faults > 0 {
-			add(name+" and refuses it", func() { w.refuse(r) })
-			add(name+" and answers with a timeout", func() { w.refuse(r); w.partition.Lost(r.Batch, true, 0) })
+			add(name+" and refuses it", func() { w.fail(r, model.Refusal) })
+			add(name+" and answers with a timeout", func() { w.fail(r, meaning.Answer{Code: 7, Offset: -1}) })
+		}
+		if w.faults > 0 && w.allErrors {
+			for _, a := range model.LateErrors(w.end()) {
+				add(fmt.Sprintf("%s, stores it, and answers with error %d", name, a.Code), func() { w.store(r.Batch); w.fail(r, a) })
+			}
 		}
 		if w.faults > 0 && !w.answers {
 			add(name+", stores it, and the answer gets lost", func() { w.faults--; w.sent = nil; w.store(r.Batch); w.lose(r) })
@@ -144,8 +152,11 @@ func (w *world) breaks(c *client) {
 	}
 }
 
-// refuse gives a client an error. Its batches behind that one are still decided on.
-func (w *world) refuse(r *request) {
+// fail gives a client the broker's error. Its batches behind that one are still decided on.
+func (w *world) fail(r *request, a meaning.Answer) {
+	if w.misread.Of(a).Outcome != meaning.Refused {
+		w.partition.Lost(r.Batch, true, 0)
+	}
 	w.faults--
 	w.sent = nil
 	r.from.deaf = r.from.deaf || !r.stale

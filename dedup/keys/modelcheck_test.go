@@ -14,6 +14,8 @@ type small struct {
 	name                      string
 	clients                   []string
 	deaths, refusals, leaders int
+	failures                  int
+	misread                   model.Misread
 	bug                       bug
 	shared                    bool   // each client has an Oncegate of its own, which may stop at any step; they share a store
 	left                      string // with a store: these are pending in a slot that holds only b
@@ -24,7 +26,7 @@ type small struct {
 func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
-	w.whole, w.ordered = s.whole, s.ordered
+	w.whole, w.ordered, w.failures, w.misread = s.whole, s.ordered, s.failures, s.misread
 	for i, c := range w.clients {
 		if s.apart {
 			c.partition = int32(i)
@@ -128,5 +130,23 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 			}
 			t.Logf("found %v", r)
 		})
+	}
+}
+
+// The rules hold whichever error follows an append. They no longer hold if one is taken for a refusal.
+func TestModelCheckOfErrors(t *testing.T) {
+	t.Parallel()
+	s := small{clients: []string{"a", "a"}, refusals: 1, failures: 2}
+	r := s.check(100_000)
+	if t.Log(r); !r.All {
+		t.FailNow()
+	}
+	for name, m := range model.Misreadings {
+		s.misread = m
+		if r := s.check(100_000); r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
+		} else {
+			t.Logf("%s: found %v", name, r)
+		}
 	}
 }

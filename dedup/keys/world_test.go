@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -20,6 +21,7 @@ type world struct {
 	lane      lane  // the producer id that new batches use
 	ids       int64 // producer ids that were leased
 	bug       bug
+	misread   model.Misread
 	whole     bool   // clients send their batches whole
 	ordered   bool   // the same, and the log must keep their order
 	misplaced string // see join
@@ -33,6 +35,7 @@ type world struct {
 	// What may still go wrong:
 	deaths   int // sessions that end, wherever they are
 	refusals int // errors from the broker, before it stores anything
+	failures int // errors from the broker, after it has stored a batch
 	leaders  int // leaders that are lost, with everything that is not committed
 
 }
@@ -156,8 +159,17 @@ func (w *world) actions() (all []model.Action) {
 		if w.refusals > 0 {
 			add(false, say("the broker refuses %s of client %d", a.words, i), func() {
 				w.refusals--
-				w.refused(c)
+				w.hear(c, model.Refusal, w.refused)
 			})
+		}
+		if w.failures > 0 && at >= 0 {
+			for _, late := range model.LateErrors(int64(at)) {
+				add(false, say("the broker stores %s of client %d, and answers with error %d", a.words, i, late.Code), func() {
+					w.failures--
+					w.arrive(a)
+					w.hear(c, late, w.letGo)
+				})
+			}
 		}
 	}
 	return all
@@ -298,6 +310,15 @@ func (w *world) fail(c *client) {
 	c.batch, c.claims, c.own, c.unused = "", false, false, false
 }
 
+// hear handles a broker's error. If that means a refusal, it calls refused.
+func (w *world) hear(c *client, a meaning.Answer, refused func(*client)) {
+	if a.Slot = meaning.Mixed; w.misread.Of(a).Outcome == meaning.Refused {
+		refused(c)
+	} else {
+		w.abandon(c)
+	}
+}
+
 // refused handles an error that the broker gave before it stored anything.
 func (w *world) refused(c *client) {
 	switch {
@@ -321,9 +342,14 @@ func (w *world) refused(c *client) {
 	if w.bug == firstRefusal {
 		c.verdict.Claim.writers = 1
 	}
+	w.letGo(c)
+}
+
+// letGo counts a client out as a writer of its slot, and gives it an error.
+func (w *world) letGo(c *client) {
 	if w.store == nil {
 		w.table.Refused(c.verdict.Claim)
-	} else if w.leave(a.slot); c.unused {
+	} else if w.leave(c.attempt().slot); c.unused {
 		w.leave(c.mine)
 	}
 	w.fail(c)

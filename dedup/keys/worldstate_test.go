@@ -46,7 +46,7 @@ func (w *world) clone() *world {
 // more. Otherwise there would be no end of states.
 func (w *world) key() string {
 	d := description{text: make([]byte, 0, 256), ids: make([]int64, 1, 16), world: w}
-	d.numbers(len(w.log), w.committed, w.deaths, w.refusals, w.leaders)
+	d.numbers(len(w.log), w.committed, w.deaths, w.refusals, w.failures, w.leaders)
 	for _, e := range w.log {
 		d.attempt(e)
 	}

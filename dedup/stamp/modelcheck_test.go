@@ -20,13 +20,14 @@ type small struct {
 	inTurn, slow               bool
 	bug                        bug
 	compaction
+	dialect
 }
 
 func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
 	w.sweeps, w.moves, w.slow = s.sweeps, s.moves, s.slow
-	w.compaction = s.compaction
+	w.compaction, w.dialect = s.compaction, s.dialect
 	return w
 }
 
@@ -64,6 +65,33 @@ func TestModelCheck(t *testing.T) {
 		t.Logf("%s, %d broker faults, %d ends of connections, %d restarts: %v", s.name, s.faults, s.ends, s.boots, r)
 		if r.Fault != "" {
 			t.FailNow()
+		}
+	}
+}
+
+// The same holds whichever error follows an append, and with a broker that answers duplicates with an
+// error. It no longer holds if one of these answers is misread.
+func TestModelCheckOfErrors(t *testing.T) {
+	t.Parallel()
+	late := small{programs: []string{"a b"}, faults: 2, dialect: dialect{allErrors: true}}
+	duplicates := small{programs: []string{"a b"}, faults: 2, ends: 1, dialect: dialect{duplicates: true}}
+	for _, s := range []small{late, duplicates} {
+		r := s.check(0)
+		if t.Logf("%+v: %v", s.dialect, r); !r.All {
+			t.FailNow()
+		}
+	}
+	duplicates.bug = anySize
+	bugs := map[string]small{"DUPLICATE_SEQUENCE_NUMBER is always taken for a success": duplicates}
+	for name, m := range model.Misreadings {
+		late.misread = m
+		bugs[name] = late
+	}
+	for name, s := range bugs {
+		if r := s.check(0); r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
+		} else {
+			t.Logf("%s: found %v", name, r)
 		}
 	}
 }

@@ -3,8 +3,10 @@ package stamp
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -27,6 +29,7 @@ type world struct {
 	sweeps int        // left: copies that are too old, or too many
 	slow   bool       // other things may happen while Oncegate asks for the topic or reads the log
 	bug    bug
+	dialect
 	unread int // successes that reached a client which sent the records again all the same
 	// inTurn makes each process begin after the one before it has ended. Then the last
 	// acknowledged value of a key must be the last one in the log.
@@ -35,6 +38,13 @@ type world struct {
 	behind string // a value that was acknowledged, but is not the last of its key in the log
 	// compaction is what happens on a compacted topic; see compacted_test.go.
 	compaction
+}
+
+// dialect is how the broker answers, and how that is read.
+type dialect struct {
+	allErrors  bool // it gives every error that can follow an append, not only REQUEST_TIMED_OUT
+	duplicates bool // it answers DUPLICATE_SEQUENCE_NUMBER to any batch for a slot that is full
+	misread    model.Misread
 }
 
 // filled is what a slot holds.
@@ -89,6 +99,7 @@ const (
 	oldValueStays      // a receipt stays when another value of its key is written
 	copiesMove         // the copies in one cluster count in the next one
 	policyIgnored      // a compacted topic is taken for one that keeps all values
+	anySize            // DUPLICATE_SEQUENCE_NUMBER is taken for a success, whatever else was written into the slot
 	blindTrusts        // a log that may not be read is taken for one without other values
 )
 
@@ -281,11 +292,14 @@ func plain(word string) string {
 // broker adds what may happen to a request that goes upstream.
 func (w *world) broker(name string, r *request, add func(string, func())) {
 	add(name, func() {
-		offset, ok := w.store(r)
-		if ok || w.bug == errorIsStored {
-			w.learn(r, Stored, offset)
-		} else {
-			w.learn(r, Taken, -1)
+		before := len(w.log)
+		switch offset, ok := w.store(r); {
+		case w.duplicates && len(w.log) == before:
+			w.hear(r, meaning.Answer{Code: 46, Offset: -1})
+		case ok || w.bug == errorIsStored:
+			w.hear(r, meaning.Answer{Offset: offset})
+		default:
+			w.hear(r, meaning.Answer{Code: 45, Offset: -1})
 		}
 	})
 	if w.backs > 0 && r.Refilled() {
@@ -294,8 +308,14 @@ func (w *world) broker(name string, r *request, add func(string, func())) {
 	if w.faults == 0 {
 		return
 	}
-	add(name+", stores it, and says that it timed out", func() { w.faults--; w.store(r); w.learn(r, Unknown, -1) })
-	add(name+" and refuses it", func() { w.faults--; w.refuse(r) })
+	late := model.LateErrors(int64(len(w.log)))
+	if !w.allErrors {
+		late = late[:1]
+	}
+	for _, a := range late {
+		add(name+", stores it, and answers with error "+strconv.Itoa(int(a.Code)), func() { w.faults--; w.store(r); w.hear(r, a) })
+	}
+	add(name+" and refuses it", func() { w.faults--; w.hear(r, model.Refusal) })
 	add(name+" late: the connection breaks", func() {
 		w.faults--
 		stray := *r
@@ -314,7 +334,31 @@ func (w *world) takeBack(r *request) {
 	w.resubmit()
 }
 
-// learn reports the broker's answer to the table.
+// hear finds out what the broker's answer to a request means, as package outcome does.
+func (w *world) hear(r *request, a meaning.Answer) {
+	c := r.Copy
+	if r.filling != nil {
+		c = r.filling.Copy
+	}
+	switch {
+	case c != nil && c.Partly() && (w.bug != anySize || a.Code != 46):
+		a.Slot = meaning.Mixed
+	case r.filling != nil || r.Refilled():
+		a.Slot = meaning.Refilled
+	}
+	switch m := w.misread.Of(a); {
+	case m.Outcome == meaning.Stored:
+		w.learn(r, Stored, m.Offset)
+	case m.Taken:
+		w.learn(r, Taken, -1)
+	case m.Outcome == meaning.Refused:
+		w.refuse(r)
+	default:
+		w.learn(r, Unknown, -1)
+	}
+}
+
+// learn reports to the table what is known of a request.
 func (w *world) learn(r *request, state State, offset int64) {
 	if v := r.filling; v != nil {
 		w.table.Filled(*v, state, offset)
