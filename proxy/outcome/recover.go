@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -130,7 +131,7 @@ func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
 	for wait := 10 * time.Millisecond; ctx.Err() == nil; wait = min(2*wait, 500*time.Millisecond) {
 		offset, err = s.attempt(ctx, u)
 		var refusal *kerr.Error
-		if err == nil || err == errOtherTopic || errors.As(err, &refusal) && !refusal.Retriable {
+		if err == nil || err == errOtherTopic || errors.As(err, &refusal) && meaning.OfCode(refusal.Code).Retry == meaning.Never {
 			break
 		}
 		select {
@@ -160,8 +161,9 @@ func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error
 	if err != nil {
 		return 0, err
 	}
-	if code == kerr.DuplicateSequenceNumber.Code {
-		return unknownOffset, nil
+	m := meaning.Of(meaning.Answer{Code: code, Offset: offset, Resent: true})
+	if m.Outcome == meaning.Stored {
+		return m.Offset, nil
 	}
-	return offset, kerr.ErrorForCode(code)
+	return 0, kerr.ErrorForCode(code)
 }

@@ -6,49 +6,15 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
-
-// AboutSequences reports whether an error is about producer ids or sequences. It means nothing
-// to a client that has none.
-func AboutSequences(code int16) bool {
-	return code == kerr.OutOfOrderSequenceNumber.Code || isDisowned(code)
-}
-
-// isDisowned reports whether an error means that the broker takes nothing more from a producer id.
-// It has forgotten the id, or takes it for that of a transaction.
-func isDisowned(code int16) bool {
-	switch code {
-	case kerr.InvalidProducerEpoch.Code, kerr.UnknownProducerID.Code, kerr.InvalidProducerIDMapping.Code,
-		kerr.ProducerFenced.Code, kerr.InvalidTxnState.Code, kerr.TransactionAbortable.Code:
-		return true
-	}
-	return false
-}
-
-// Taken records that a broker has refused another attempt at a batch's slot with an error about
-// sequences.
-func (r *Receipts) Taken(b *Batch, code int16) {
-	r.Answered(b, stamp.Taken, unknownOffset)
-	if b.Copy != nil {
-		r.change(func(*stamp.Table) { limitSearches(b.Copy, code) })
-	}
-}
-
-// limitSearches makes one search enough, if an error does not say that the copy's slot is filled; mu
-// is held.
-func limitSearches(c *stamp.Copy, code int16) {
-	if isDisowned(code) {
-		c.Searches = max(c.Searches, MostSearches)
-	}
-}
 
 // Writer writes a batch to a partition, and returns the broker's answer.
 type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
@@ -58,18 +24,21 @@ type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
 func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
 	answer, err := writeClaimed(v, batch, write)
 	r.change(func(t *stamp.Table) {
-		switch {
-		case err != nil:
+		if err != nil {
 			t.Filled(v, stamp.Unknown, unknownOffset)
-		case answer.ErrorCode == 0 && answer.BaseOffset >= 0 && answer.BaseOffset < answer.LogStartOffset: // deleted since
+			return
+		}
+		m := meaning.Of(meaning.Answer{Code: answer.ErrorCode, Offset: answer.BaseOffset, LogStart: answer.LogStartOffset, Slot: slotOf(v.Copy, true)})
+		switch {
+		case m.Outcome == meaning.Deleted:
 			t.Close(v.Copy)
-		case answer.ErrorCode == 0 || answer.ErrorCode == kerr.DuplicateSequenceNumber.Code:
-			t.Filled(v, stamp.Stored, answer.BaseOffset)
+		case m.Outcome == meaning.Stored:
+			t.Filled(v, stamp.Stored, m.Offset)
 			stored = true
-		case AboutSequences(answer.ErrorCode):
+		case m.Taken:
 			t.Filled(v, stamp.Taken, unknownOffset)
-			limitSearches(v.Copy, answer.ErrorCode)
-		default:
+			limitSearches(v.Copy, m)
+		default: // even after a refusal, an earlier write may have filled the slot
 			t.Filled(v, stamp.Unknown, unknownOffset)
 			code = answer.ErrorCode
 		}
