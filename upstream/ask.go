@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -14,27 +13,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
-
-// ClusterID asks the broker at the other end of conn which cluster it belongs to. It returns
-// "" if the broker doesn't say. Nothing else may be in flight on conn. Names and addresses may
-// lead to another cluster at any time, and producer ids belong to the cluster that gave them
-// out.
-func (d *Dialer) ClusterID(ctx context.Context, conn net.Conn) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
-	defer cancel()
-	resp, err := roundTrip(ctx, conn, d.cfg.ClientID, aboutNoTopic())
-	if err == nil {
-		err = conn.SetDeadline(time.Time{})
-	}
-	if err != nil {
-		return "", &DialError{Addr: conn.RemoteAddr().String(), Step: StepRequest, Err: reason(err)}
-	}
-	if id := resp.(*kmsg.MetadataResponse).ClusterID; id != nil {
-		return *id, nil
-	}
-	return "", nil
-}
 
 // NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
 func (c *Cluster) NoteLeaders(topic string, t *kmsg.MetadataResponseTopic) {
@@ -73,8 +53,8 @@ var ErrNotCommitted = errors.New("the leader has batches that not all in-sync re
 // IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
 // restart. Such a search says nothing, however often it fails.
 func IsTemporary(err error) bool {
-	var dial *DialError
-	return errors.As(err, &dial) && (dial.Step == StepResolve || dial.Step == StepConnect) || slices.ContainsFunc([]error{
+	var failed *DialError
+	return errors.As(err, &failed) && (failed.Step == StepResolve || failed.Step == StepConnect) || slices.ContainsFunc([]error{
 		ErrNotCommitted, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
 		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
 	}, func(one error) bool { return errors.Is(err, one) })
@@ -98,7 +78,7 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 		defer log.close()
 		return log.find(ctx, producerID, epoch, first, from)
 	}
-	if offset, batch, err = search(); closed(err) {
+	if offset, batch, err = search(); dial.Closed(err) {
 		return search() // this shows whether the leader has stopped, or closes the connection every time
 	}
 	return offset, batch, err

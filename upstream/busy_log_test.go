@@ -9,13 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // Others write to the log all the time. The search for a batch that is not there must end, and
 // not read everything that is written meanwhile.
 func TestSearchOfABusyLogEnds(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
 	var reads atomic.Int32

@@ -15,8 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
 	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // run runs a cluster until the test ends.
@@ -55,9 +57,9 @@ func warnings(logs *observer.ObservedLogs, about string) (n int) {
 
 // One unreachable address does no harm, wherever it is in the list.
 func TestUnreachableBootstrapAmongReachable(t *testing.T) {
-	live := startKafka(t, kfake.NumBrokers(3)).ListenAddrs()
+	live := fake.Start(t, kfake.NumBrokers(3)).ListenAddrs()
 	for i := range 6 {
-		cfg, _ := configFor(unusedAddr(t), unusedAddr(t), live[i%3])
+		cfg, _ := configFor(fake.UnusedAddr(t), fake.UnusedAddr(t), live[i%3])
 		c := run(t, cfg)
 		ready(t, c)
 		if err := c.Err(); err != nil {
@@ -78,7 +80,7 @@ func TestUnreachableBootstrapAmongReachable(t *testing.T) {
 // While no broker answers, the log has the reason for every address once. When one answers,
 // the brokers are known without a restart.
 func TestKeepsTrying(t *testing.T) {
-	addr, dead := unusedAddr(t), unusedAddr(t)
+	addr, dead := fake.UnusedAddr(t), fake.UnusedAddr(t)
 	cfg, logs := configFor(addr, dead)
 	c := run(t, cfg)
 	eventually(t, "a reason for both addresses", func() bool {
@@ -103,7 +105,7 @@ func TestKeepsTrying(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := startKafka(t, kfake.Ports(p))
+	k := fake.Start(t, kfake.Ports(p))
 	ready(t, c)
 	eventually(t, "a message that Kafka answers", func() bool { return warnings(logs, "Kafka answers") == 1 })
 
@@ -143,7 +145,7 @@ func TestRefusedCredentialsAreLoggedOnce(t *testing.T) {
 // If a broker does not speak Kafka's protocol, the error says why.
 func TestProbeNamesTheFault(t *testing.T) {
 	ca := secured.NewAuthority(t)
-	tlsAddr := startKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
+	tlsAddr := fake.Start(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
 	talk := func(answer string, wait bool) string {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -208,7 +210,7 @@ func TestSilentPortIsExplained(t *testing.T) {
 // When brokers are added, removed or moved, the subscriber gets each new list once, one at a
 // time.
 func TestBrokersChange(t *testing.T) {
-	k := startKafka(t, kfake.NumBrokers(3))
+	k := fake.Start(t, kfake.NumBrokers(3))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	var mu sync.Mutex
 	var told [][]Broker
@@ -274,7 +276,7 @@ func TestBrokersChange(t *testing.T) {
 
 // Several calls at the same time lead to one refresh.
 func TestRefreshesAreCoalesced(t *testing.T) {
-	k := startKafka(t, kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg, func(c *Cluster) { c.Watch("orders") })
 	ready(t, c)
@@ -296,7 +298,7 @@ func TestRefreshesAreCoalesced(t *testing.T) {
 
 // A topic that is created again has another id, and the function set by OnTopics gets it.
 func TestTopicIDs(t *testing.T) {
-	k := startKafka(t, kfake.SeedTopics(3, "orders", "others"))
+	k := fake.Start(t, kfake.SeedTopics(3, "orders", "others"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	ids := make(chan [16]byte, 100)
 	c := run(t, cfg, func(c *Cluster) {
@@ -334,7 +336,7 @@ func TestTopicIDs(t *testing.T) {
 
 // After Run has ended, the cluster answers no questions and opens no connections.
 func TestNothingAfterRun(t *testing.T) {
-	cfg, _ := configFor(startKafka(t).ListenAddrs()...)
+	cfg, _ := configFor(fake.Start(t).ListenAddrs()...)
 	c := NewCluster(cfg, NewDialer(cfg))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -348,7 +350,7 @@ func TestNothingAfterRun(t *testing.T) {
 // nor delay those that ask it for long.
 func TestHungBrokerIsNotWaitedFor(t *testing.T) {
 	hung := untilClosed(t)
-	k := startKafka(t)
+	k := fake.Start(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.DialTimeout = time.Minute
 	c := NewCluster(cfg, NewDialer(cfg))
@@ -395,7 +397,7 @@ func TestHungBrokerIsNotWaitedFor(t *testing.T) {
 // A broker's machine is gone, so connecting to it takes long. Questions that Oncegate can
 // answer at once must not wait for that.
 func TestNobodyWaitsForADial(t *testing.T) {
-	cfg, _ := configFor(startKafka(t, kfake.NumBrokers(3)).ListenAddrs()...)
+	cfg, _ := configFor(fake.Start(t, kfake.NumBrokers(3)).ListenAddrs()...)
 	cfg.DialTimeout = time.Second
 	var gone atomic.Bool
 	cfg.Network = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -403,7 +405,7 @@ func TestNobodyWaitsForADial(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		return connectTCP(ctx, addr)
+		return dial.TCP(ctx, addr)
 	}
 	c := run(t, cfg)
 	ready(t, c)

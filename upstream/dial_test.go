@@ -1,161 +1,17 @@
 package upstream
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
-	"net"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
-	"golang.org/x/sys/unix"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
 )
-
-// Without TLS and SASL, Dial returns the socket itself, so that the kernel can splice. Nothing
-// has been sent to the broker.
-func TestPlaintextIsTheSocketItself(t *testing.T) {
-	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	cfg, _ := configFor()
-	// The listener accepts no connections, so waiting for an answer would never end.
-	conn, err := dial(t, NewDialer(cfg), l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	socket, ok := conn.(*net.TCPConn)
-	if !ok {
-		t.Fatalf("Dial returned a %T", conn)
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw.Control(func(fd uintptr) {
-		for name, option := range map[string][2]int{
-			"TCP_NODELAY":  {syscall.IPPROTO_TCP, syscall.TCP_NODELAY},
-			"SO_KEEPALIVE": {syscall.SOL_SOCKET, syscall.SO_KEEPALIVE},
-		} {
-			if v, err := unix.GetsockoptInt(int(fd), option[0], option[1]); err != nil || v == 0 {
-				t.Errorf("%s is %d (%v)", name, v, err)
-			}
-		}
-	})
-}
-
-func TestDialErrorsSayStepAndRemedy(t *testing.T) {
-	t.Parallel()
-	ca, other := secured.NewAuthority(t), secured.NewAuthority(t)
-	plain := startKafka(t).ListenAddrs()[0]
-	tlsAddr := startKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
-
-	expired := ca.Server(t)
-	pair, err := tls.LoadX509KeyPair(ca.Issue(t, "expired", time.Now().Add(-time.Hour), "127.0.0.1"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	expired.Certificates = []tls.Certificate{pair}
-	outdated := startKafka(t, kfake.TLS(expired)).ListenAddrs()[0]
-
-	old := ca.Server(t)
-	old.MaxVersion = tls.VersionTLS12
-	oldTLS := startKafka(t, kfake.TLS(old)).ListenAddrs()[0]
-
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-
-	for _, c := range []struct {
-		name, addr string
-		tls        *TLS
-		step       Step
-		says       []string
-	}{
-		{"no port", "kafka", nil, StepResolve, []string{"not host:port"}},
-		{"unknown name", "no-such-broker.invalid:9092", nil, StepResolve, []string{"UPSTREAM_BROKERS"}},
-		{"nothing listens", unusedAddr(t), nil, StepConnect, []string{"connection refused", "whether the broker runs"}},
-		{"plaintext port", plain, &TLS{CAFile: ca.CAFile()}, StepTLS, []string{"UPSTREAM_TLS=off"}},
-		{"no answer", silent.Addr().String(), &TLS{CAFile: ca.CAFile()}, StepTLS, []string{"UPSTREAM_DIAL_TIMEOUT=300ms"}},
-		{"unknown CA", tlsAddr, &TLS{CAFile: other.CAFile()}, StepTLS, []string{"UPSTREAM_TLS_CA_FILE"}},
-		{"wrong name", tlsAddr, &TLS{CAFile: ca.CAFile(), ServerName: "elsewhere.test"}, StepTLS, []string{"UPSTREAM_TLS_SERVER_NAME"}},
-		{"expired", outdated, &TLS{CAFile: ca.CAFile()}, StepTLS, []string{"expired", "clock"}},
-		{"too old", oldTLS, &TLS{CAFile: ca.CAFile(), MinVersion: tls.VersionTLS13}, StepTLS, []string{"UPSTREAM_TLS_MIN_VERSION"}},
-		{"no CA file", tlsAddr, &TLS{CAFile: "/nowhere/ca.pem"}, StepTLS, []string{"UPSTREAM_TLS_CA_FILE", "/nowhere/ca.pem"}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			cfg, _ := configFor()
-			cfg.TLS = c.tls
-			if c.addr == plain || c.addr == silent.Addr().String() {
-				cfg.DialTimeout = 300 * time.Millisecond // they never answer a TLS hello
-			}
-			d := NewDialer(cfg)
-			_, err := dial(t, d, c.addr)
-			var e *DialError
-			if !errors.As(err, &e) {
-				t.Fatalf("got %v", err)
-			}
-			if e.Step != c.step || e.Addr != c.addr {
-				t.Errorf("step %s at %s, want %s at %s: %v", e.Step, e.Addr, c.step, c.addr, err)
-			}
-			for _, want := range append(c.says, c.addr) {
-				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%q does not say %q", err, want)
-				}
-			}
-			// The same fault has the same text each time, so that it can be logged once.
-			if _, again := dial(t, d, c.addr); again == nil || again.Error() != err.Error() {
-				t.Errorf("first %q, then %q", err, again)
-			}
-		})
-	}
-}
-
-func TestDialEndsWithItsContext(t *testing.T) {
-	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	cfg, _ := configFor()
-	cfg.DialTimeout = time.Minute
-	cfg.SASL = SASL{Mechanism: Plain, User: "u", Password: FixedSecret("p")}
-	wait.Quick(t, "Dial", 2*time.Second, func() time.Duration {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		started := time.Now()
-		if _, err := NewDialer(cfg).Dial(ctx, silent.Addr().String()); err == nil {
-			t.Fatal("Dial succeeded, though the broker never answered")
-		}
-		return time.Since(started)
-	})
-}
-
-// Brokers can be addressed by name.
-func TestNamesAreResolved(t *testing.T) {
-	t.Parallel()
-	_, port, _ := net.SplitHostPort(startKafka(t).ListenAddrs()[0])
-	cfg, _ := configFor()
-	conn, err := dial(t, NewDialer(cfg), net.JoinHostPort("localhost", port))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := brokersOver(t, conn); n != 1 {
-		t.Errorf("%d brokers", n)
-	}
-}
 
 func TestTLS(t *testing.T) {
 	t.Parallel()
@@ -164,7 +20,7 @@ func TestTLS(t *testing.T) {
 	server.ClientAuth = tls.RequireAndVerifyClientCert
 	server.ClientCAs = x509.NewCertPool()
 	server.ClientCAs.AddCert(ca.Cert)
-	addr := startKafka(t, kfake.TLS(server)).ListenAddrs()[0]
+	addr := fake.Start(t, kfake.TLS(server)).ListenAddrs()[0]
 	cert, key := ca.Issue(t, "client", time.Now().Add(time.Hour))
 
 	cfg, _ := configFor(addr)
@@ -172,14 +28,14 @@ func TestTLS(t *testing.T) {
 	if err := cfg.Check(); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := dial(t, NewDialer(cfg), addr)
+	conn, err := connect(t, NewDialer(cfg), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := conn.(*tls.Conn); !ok {
 		t.Errorf("Dial returned a %T", conn)
 	}
-	if n := brokersOver(t, conn); n != 1 {
+	if n := fake.BrokersOver(t, conn); n != 1 {
 		t.Errorf("%d brokers", n)
 	}
 
@@ -207,70 +63,4 @@ func TestCheckReportsEverything(t *testing.T) {
 			t.Errorf("%q is missing in %v", want, err)
 		}
 	}
-}
-
-func TestFilesAreReloaded(t *testing.T) {
-	t.Parallel()
-	ca, next := secured.NewAuthority(t), secured.NewAuthority(t)
-	first := startKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
-	second := startKafka(t, kfake.TLS(next.Server(t))).ListenAddrs()[0]
-	cert, key := ca.Issue(t, "client", time.Now().Add(time.Hour))
-
-	cfg, logs := configFor()
-	cfg.TLS = &TLS{CAFile: ca.CAFile(), CertFile: cert, KeyFile: key}
-	d := NewDialer(cfg)
-	conn, err := dial(t, d, first)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := dial(t, d, second); err == nil {
-		t.Fatal("a broker with a certificate of another CA was accepted")
-	}
-
-	// In the middle of a rotation, the new certificate does not fit the old key.
-	newCert, newKey := next.Issue(t, "client", time.Now().Add(time.Hour))
-	copyFile(t, newCert, cert)
-	for range 2 {
-		if _, err := dial(t, d, first); err != nil {
-			t.Fatalf("in the middle of a rotation: %v", err)
-		}
-	}
-	if n := logs.FilterMessageSnippet("the ones read before stay in use").Len(); n != 1 {
-		t.Errorf("logged %d times that the files don't fit, want once", n)
-	}
-
-	// The rotation is complete.
-	copyFile(t, newKey, key)
-	copyFile(t, next.CAFile(), ca.CAFile())
-	if _, err := dial(t, d, second); err != nil {
-		t.Errorf("after the rotation: %v", err)
-	}
-	if _, err := dial(t, d, first); err == nil {
-		t.Error("a broker with a certificate of the previous CA is still accepted")
-	}
-	got, err := d.certs.Config("x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := tls.LoadX509KeyPair(newCert, newKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(got.Certificates[0].Certificate[0]) != string(want.Certificate[0]) {
-		t.Error("the old client certificate is still in use")
-	}
-
-	// Existing connections continue.
-	if n := brokersOver(t, conn); n != 1 {
-		t.Errorf("%d brokers over the old connection", n)
-	}
-}
-
-func copyFile(t *testing.T, from, to string) {
-	t.Helper()
-	s, err := SecretFile(from)()
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, to, s+"\n")
 }

@@ -20,12 +20,14 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // startPlain starts a broker that gives out no producer ids, and knows no batch that has one.
 func startPlain(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
-	k := startKafka(t, append([]kfake.Opt{kfake.SeedTopics(1, "orders")}, opts...)...)
+	k := fake.Start(t, append([]kfake.Opt{kfake.SeedTopics(1, "orders")}, opts...)...)
 	k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		r := req.ResponseKind().(*kmsg.InitProducerIDResponse)
@@ -107,11 +109,11 @@ func TestEmulate(t *testing.T) {
 // A broker with idempotence is left alone.
 func TestDontEmulate(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t)
+	k := fake.Start(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = AskBrokers
 	d := NewDialer(cfg)
-	conn, err := dial(t, d, k.ListenAddrs()[0])
+	conn, err := connect(t, d, k.ListenAddrs()[0])
 	if _, ok := conn.(*net.TCPConn); err != nil || !ok || d.Emulates() {
 		t.Errorf("a %T, %v, %v", conn, err, d.Emulates())
 	}
@@ -121,7 +123,7 @@ func TestDontEmulate(t *testing.T) {
 // idempotence. A controller takes no messages, so it proves nothing either.
 func TestEmulateOnlyOnProof(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t)
+	k := fake.Start(t)
 	k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		return nil, errors.New("stopping"), true
@@ -129,15 +131,15 @@ func TestEmulateOnlyOnProof(t *testing.T) {
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = AskBrokers
 	d := NewDialer(cfg)
-	if _, err := dial(t, d, k.ListenAddrs()[0]); err != nil || d.Emulates() {
+	if _, err := connect(t, d, k.ListenAddrs()[0]); err != nil || d.Emulates() {
 		t.Errorf("a broker that closes the connection: %v, %v", err, d.Emulates())
 	}
 	controller := kversion.V2_6_0()
 	controller.SetMaxKeyVersion(int16(kmsg.InitProducerID), -1)
 	controller.SetMaxKeyVersion(int16(kmsg.Produce), -1)
-	other := startKafka(t, kfake.MaxVersions(controller))
+	other := fake.Start(t, kfake.MaxVersions(controller))
 	d = NewDialer(cfg)
-	if _, err := dial(t, d, other.ListenAddrs()[0]); err == nil || !strings.Contains(err.Error(), "controller") || d.Emulates() {
+	if _, err := connect(t, d, other.ListenAddrs()[0]); err == nil || !strings.Contains(err.Error(), "controller") || d.Emulates() {
 		t.Errorf("a controller: %v, %v", err, d.Emulates())
 	}
 }
@@ -162,7 +164,7 @@ func lossy(k *kfake.Cluster, lose *atomic.Bool) Config {
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = ByOncegate
 	cfg.Network = func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := connectTCP(ctx, addr)
+		conn, err := dial.TCP(ctx, addr)
 		return losing{conn, lose}, err
 	}
 	return cfg
@@ -331,7 +333,7 @@ func TestEmulatePipelined(t *testing.T) {
 	k := startPlain(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = ByOncegate
-	conn, err := dial(t, NewDialer(cfg), k.ListenAddrs()[0])
+	conn, err := connect(t, NewDialer(cfg), k.ListenAddrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,7 +361,7 @@ func TestEmulateEndWhileWriting(t *testing.T) {
 	k.ControlKey(int16(kmsg.ListGroups), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, net.ErrClosed, true })
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.Idempotence = ByOncegate
-	conn, err := dial(t, NewDialer(cfg), k.ListenAddrs()[0])
+	conn, err := connect(t, NewDialer(cfg), k.ListenAddrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // Errands writes to and reads from the leaders of partitions. It keeps its connections for a while,
@@ -128,7 +129,7 @@ func (es *Errands) Close() {
 // a new one. That shows whether the leader has stopped.
 func (e Errand) run(ctx context.Context, f func(*logReader) error) error {
 	err := e.runOnce(ctx, f)
-	if closed(err) {
+	if dial.Closed(err) {
 		return e.runOnce(ctx, f)
 	}
 	return err
@@ -148,9 +149,9 @@ func (e Errand) runOnce(ctx context.Context, f func(*logReader) error) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		answer, err := roundTrip(ctx, conn, e.cluster.cfg.ClientID, req)
+		answer, err := dial.RoundTrip(ctx, conn, e.cluster.cfg.ClientID, req)
 		if broken = broken || err != nil || ctx.Err() != nil; err != nil {
-			return nil, fmt.Errorf("broker %s: %w", conn.addr, reason(err))
+			return nil, fmt.Errorf("broker %s: %w", conn.addr, dial.Reason(err))
 		}
 		return answer, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // LastBatch is what a partition's leader knows of a producer's newest batch. Not all in-sync
@@ -128,5 +129,5 @@ func (log *logReader) upTo(ctx context.Context, from, end int64, f func(*wire.Ba
 
 // MayPass reports whether an errand has failed for a reason that may be gone at the next attempt.
 func MayPass(err error) bool {
-	return IsTemporary(err) || closed(err) || errors.Is(err, sarama.ErrOffsetOutOfRange)
+	return IsTemporary(err) || dial.Closed(err) || errors.Is(err, sarama.ErrOffsetOutOfRange)
 }

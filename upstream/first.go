@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // nextAddress is how long an address may take before the next one is tried at the same time. A
@@ -116,7 +118,7 @@ func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		answer, err := roundTrip(ctx, conn, c.cfg.ClientID, req)
+		answer, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
 		if err != nil {
 			conn.Close()
 			return nil, err

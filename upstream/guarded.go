@@ -1,13 +1,11 @@
 package upstream
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 )
 
@@ -68,32 +66,6 @@ func (c *Cluster) offeredMechanisms() (offered []string) {
 	}
 	asking.Wait()
 	return offered
-}
-
-// Mechanisms asks the broker at addr for its SASL mechanisms. It returns nil if the broker asks
-// for no SASL, or can't be reached.
-func (d *Dialer) Mechanisms(ctx context.Context, addr string) []string {
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
-	defer cancel()
-	conn, err := d.connect(ctx, addr)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-	req := kmsg.NewPtrSASLHandshakeRequest()
-	// Most brokers offer this mechanism. With another one, a broker would count a failed
-	// authentication.
-	req.Version, req.Mechanism = 1, string(Plain)
-	resp, err := roundTrip(ctx, conn, d.cfg.ClientID, req)
-	if err != nil {
-		return nil
-	}
-	r := resp.(*kmsg.SASLHandshakeResponse)
-	if len(r.SupportedMechanisms) == 0 && r.ErrorCode == 0 {
-		return []string{req.Mechanism}
-	}
-	// A listener without SASL answers ILLEGAL_SASL_STATE and names no mechanisms.
-	return r.SupportedMechanisms
 }
 
 // knock checks whether any broker can be reached. If none can, the next attempt finds out

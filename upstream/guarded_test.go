@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -15,7 +16,7 @@ func TestGuardedBrokers(t *testing.T) {
 	t.Parallel()
 	k := saslKafka(t)
 	addr := k.ListenAddrs()[0]
-	cfg, logs := configFor(unusedAddr(t), addr)
+	cfg, logs := configFor(fake.UnusedAddr(t), addr)
 	cfg.RefreshInterval = 50 * time.Millisecond
 	c := run(t, cfg)
 	ready(t, c)
@@ -48,7 +49,7 @@ func TestGuardedBrokers(t *testing.T) {
 // An answer to a client then changes nothing.
 func TestUnguardedBrokers(t *testing.T) {
 	t.Parallel()
-	cfg, _ := configFor(startKafka(t).ListenAddrs()[0])
+	cfg, _ := configFor(fake.Start(t).ListenAddrs()[0])
 	open := run(t, cfg)
 	ready(t, open)
 	before := open.Brokers()
@@ -56,7 +57,7 @@ func TestUnguardedBrokers(t *testing.T) {
 	if open.Guarded() || !slices.Equal(open.Brokers(), before) {
 		t.Errorf("guarded %v, brokers %v", open.Guarded(), open.Brokers())
 	}
-	cfg, _ = configFor(unusedAddr(t))
+	cfg, _ = configFor(fake.UnusedAddr(t))
 	gone := run(t, cfg)
 	eventually(t, "a reason", func() bool { return !errors.Is(gone.Err(), errNotReady) })
 	if gone.Guarded() {

@@ -64,7 +64,7 @@ func (d *Dialer) askIdempotence(ctx context.Context, addr string) (Idempotence, 
 // tryInitProducerID asks for a producer id over a connection that works. It returns the error code. If
 // the broker doesn't answer, that proves nothing, and the code is 0: it may be stopping.
 func (d *Dialer) tryInitProducerID(ctx context.Context, addr string) (code int16, err error) {
-	conn, err := d.dial(ctx, addr)
+	conn, err := d.direct.Dial(ctx, addr)
 	if err != nil {
 		return 0, err
 	}

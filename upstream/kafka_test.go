@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,8 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // Every mechanism works with a real broker. With a wrong secret, the error says who refused
@@ -30,7 +33,8 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 	token := func(expires time.Time) SASL {
 		claims := fmt.Sprintf(`{"sub":"%s","iat":%d,"exp":%d}`, user, time.Now().Add(-time.Hour).Unix(), expires.Unix())
 		// The unsecured tokens of RFC 7515 have no signature.
-		unsigned := strings.TrimSuffix(jwt(claims), "c2lnbmF0dXJl")
+		enc := base64.RawURLEncoding.EncodeToString
+		unsigned := enc([]byte(`{"alg":"none"}`)) + "." + enc([]byte(claims)) + "."
 		return SASL{Mechanism: OAuthBearer, Token: func(context.Context) (string, time.Time, error) { return unsigned, time.Now(), nil }}
 	}
 	for _, c := range []struct {
@@ -68,7 +72,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			if c.fault != "" {
 				// Dial itself may succeed: a refused client certificate shows only at the
 				// first request.
-				if _, err := dial(t, cluster.dialer, c.addr); err == nil && c.addr != mutual {
+				if _, err := connect(t, cluster.dialer, c.addr); err == nil && c.addr != mutual {
 					t.Error("Dial succeeded with a wrong secret")
 				}
 				if learnt == nil || !strings.Contains(learnt.Error(), c.fault) || strings.Contains(learnt.Error(), "wrong-one") {
@@ -79,11 +83,11 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			if learnt != nil || len(cluster.Brokers()) != 1 {
 				t.Fatalf("brokers %v, %v", cluster.Brokers(), learnt)
 			}
-			conn, err := dial(t, cluster.dialer, c.addr)
+			conn, err := connect(t, cluster.dialer, c.addr)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if n := brokersOver(t, conn); n != 1 {
+			if n := fake.BrokersOver(t, conn); n != 1 {
 				t.Errorf("%d brokers", n)
 			}
 		})
@@ -97,7 +101,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 		if err := cluster.learn(); err != nil {
 			t.Fatal(err)
 		}
-		conn, err := dial(t, cluster.dialer, secure)
+		conn, err := connect(t, cluster.dialer, secure)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,9 +113,9 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			t.Errorf("the session ends in %v, want %v", left, sessions)
 		}
 		time.Sleep(time.Until(s.Ends) - 300*time.Millisecond)
-		brokersOver(t, conn)
+		fake.BrokersOver(t, conn)
 		time.Sleep(time.Until(s.Ends) + 300*time.Millisecond)
-		if _, err := roundTrip(t.Context(), conn, "test", kmsg.NewPtrMetadataRequest()); err == nil {
+		if _, err := dial.RoundTrip(t.Context(), conn, "test", kmsg.NewPtrMetadataRequest()); err == nil {
 			t.Error("the broker still answers after the session's end")
 		}
 		// Cluster's own connections log in again by themselves.
@@ -189,7 +193,7 @@ func TestRealKafkaAnswers(t *testing.T) {
 		t.Errorf("from the new leader: %d records at %d, %v", recordsOf(batch), offset, err)
 	}
 	var e *DialError
-	if _, err := dial(t, c.dialer, before); !errors.As(err, &e) || e.Step != StepConnect {
+	if _, err := connect(t, c.dialer, before); !errors.As(err, &e) || e.Step != StepConnect {
 		t.Errorf("connecting to the dead leader: %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
 )
 
@@ -43,11 +44,11 @@ func TestRealKerberos(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn, err := dial(t, cluster.dialer, addr)
+			conn, err := connect(t, cluster.dialer, addr)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if n := brokersOver(t, conn); n != 1 {
+			if n := fake.BrokersOver(t, conn); n != 1 {
 				t.Errorf("%d brokers", n)
 			}
 		})

@@ -12,6 +12,8 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // link is one of Oncegate's own connections to a broker. Only one goroutine has it at a time,
@@ -29,7 +31,7 @@ type link struct {
 // sarama returns the connection as sarama's broker, which chooses the versions of requests.
 func (l *link) sarama() (*sarama.Broker, error) {
 	if l.broker == nil {
-		cfg := l.cfg.sarama()
+		cfg := l.cfg.dial().Sarama()
 		cfg.Net.Proxy.Dialer = l
 		broker := sarama.NewBroker(l.addr)
 		if err := broker.Open(cfg); err != nil {
@@ -79,14 +81,14 @@ func (l *link) stayLoggedIn(ctx context.Context, d *Dialer) error {
 	if l.until.IsZero() || time.Now().Before(l.until) {
 		return nil
 	}
-	ends, err := d.authenticateAgain(ctx, l.conn, l.addr)
+	ends, err := d.direct.LogInAgain(ctx, l.conn, l.addr)
 	l.loginEnds(ends)
 	return err
 }
 
 // metadata sends a Metadata request of version 4 or later.
 func (l *link) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
-	answer, err := roundTrip(ctx, l.conn, l.cfg.ClientID, req)
+	answer, err := dial.RoundTrip(ctx, l.conn, l.cfg.ClientID, req)
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +199,7 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 	if _, err := c.dialer.emulates(ctx, addr); err != nil {
 		return nil, err
 	}
-	conn, err := c.dialer.dial(ctx, addr)
+	conn, err := c.dialer.direct.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -207,9 +209,9 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 		l.loginEnds(limited.Ends)
 	}
 	// Every broker answers this request. So a failure says that something else listens there.
-	if _, err := roundTrip(ctx, l.conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
+	if _, err := dial.RoundTrip(ctx, l.conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
 		l.conn.Close()
-		return nil, c.dialer.explainRequest(addr, err)
+		return nil, c.dialer.direct.ExplainRequest(addr, err)
 	}
 	if c.onDial != nil {
 		l.forget = sync.OnceFunc(c.onDial(l.conn))
@@ -227,11 +229,11 @@ func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, q questi
 	defer cancel()
 	leave, err := c.links.enter(attempt, addr)
 	if err != nil {
-		return answer, fmt.Errorf("broker %s: %w", addr, reason(err))
+		return answer, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
 	}
 	defer leave()
 	if l := c.links.take(addr); l != nil {
-		if answer, err = askOver(attempt, c, wanted, l, q); err == nil || timedOut(err) || attempt.Err() != nil {
+		if answer, err = askOver(attempt, c, wanted, l, q); err == nil || dial.TimedOut(err) || attempt.Err() != nil {
 			return answer, err
 		}
 		// The broker has ended the idle link, or the address has led elsewhere.
@@ -266,7 +268,7 @@ func askOver[T any](ctx context.Context, c *Cluster, wanted string, l *link, q q
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	}
-	return answer, fmt.Errorf("broker %s: %w", l.addr, reason(err))
+	return answer, fmt.Errorf("broker %s: %w", l.addr, dial.Reason(err))
 }
 
 // whom says which broker is asked first.

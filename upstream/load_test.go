@@ -12,6 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // dials counts Oncegate's own connections.
@@ -20,7 +23,7 @@ type dials struct{ all, open atomic.Int32 }
 func countDials(cfg *Config) *dials {
 	d := new(dials)
 	cfg.Network = func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := connectTCP(ctx, addr)
+		conn, err := dial.TCP(ctx, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +76,7 @@ func askedFor(k *kfake.Cluster, each func()) (all func() [][]string) {
 // An idle Oncegate asks for no topic, and keeps one connection, however many brokers there are.
 func TestIdleLoad(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.NumBrokers(5), kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.NumBrokers(5), kfake.SeedTopics(1, "orders"))
 	asked := askedFor(k, nil)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.RefreshInterval = 5 * time.Millisecond
@@ -99,7 +102,7 @@ func TestIdleLoad(t *testing.T) {
 // A refresh asks for a topic only while it is in use, and again when it is used again.
 func TestUnusedTopicsAreNotAskedFor(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.SeedTopics(1, "busy", "once"))
+	k := fake.Start(t, kfake.SeedTopics(1, "busy", "once"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	cfg.RefreshInterval = 10 * time.Millisecond
 	var asked func() [][]string
@@ -120,7 +123,7 @@ func TestUnusedTopicsAreNotAskedFor(t *testing.T) {
 // Producer ids and offsets come over connections that are open already.
 func TestQuestionsShareConnections(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.SeedTopics(1, "orders"), kfake.ClusterID("ours"))
+	k := fake.Start(t, kfake.SeedTopics(1, "orders"), kfake.ClusterID("ours"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	d := countDials(&cfg)
 	c := run(t, cfg)
@@ -148,7 +151,7 @@ func TestQuestionsShareConnections(t *testing.T) {
 // While clients' faults ask for refreshes all the time, these become rare.
 func TestRefreshesSlowDown(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t)
+	k := fake.Start(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
 	ready(t, c)

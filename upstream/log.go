@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // offsetSince returns the offset of the first record with a timestamp not before since, or the
@@ -40,7 +41,7 @@ func (c *Cluster) offsetAt(topic string, index int32, at int64) (offset int64, e
 		if err != nil {
 			return nil, err
 		}
-		req := sarama.NewOffsetRequest(saramaVersion)
+		req := sarama.NewOffsetRequest(dial.SaramaVersion)
 		req.AddBlock(topic, index, at, 1)
 		return broker.GetAvailableOffsets(req)
 	}
@@ -101,9 +102,9 @@ func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*logR
 	ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*c.cfg.DialTimeout)
 		defer cancel()
-		answer, err := roundTrip(ctx, conn, c.cfg.ClientID, req)
+		answer, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
 		if err != nil {
-			return nil, fmt.Errorf("broker %s: %w", addr, reason(err))
+			return nil, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
 		}
 		return answer, nil
 	}

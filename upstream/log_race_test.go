@@ -6,12 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // A batch is stored between the two questions for offsets. The search must not begin behind it.
 func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.SeedTopics(1, "orders"))
 	stored := int64(0)
 	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()

@@ -10,12 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // The log is read from a given time on, and its batches come with their headers.
 func TestLogIsRead(t *testing.T) {
 	t.Parallel()
-	k := startKafka(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
 	client, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))

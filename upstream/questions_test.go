@@ -9,15 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 func TestLeaseProducerID(t *testing.T) {
-	cfg, _ := configFor(startKafka(t, kfake.NumBrokers(2)).ListenAddrs()...)
+	cfg, _ := configFor(fake.Start(t, kfake.NumBrokers(2)).ListenAddrs()...)
 	c := run(t, cfg)
 	seen := make(map[int64]bool)
 	for range 5 {
@@ -31,7 +33,7 @@ func TestLeaseProducerID(t *testing.T) {
 
 // The first questions come while the first connection is being opened.
 func TestLeaseProducerIDsAtTheStart(t *testing.T) {
-	cfg, _ := configFor(startKafka(t).ListenAddrs()...)
+	cfg, _ := configFor(fake.Start(t).ListenAddrs()...)
 	for range 100 {
 		t.Run("", func(t *testing.T) {
 			c := run(t, cfg)
@@ -51,7 +53,7 @@ func TestLeaseProducerIDsAtTheStart(t *testing.T) {
 // If a broker accepts the question and never answers, another one is asked.
 func TestLeaseProducerIDFromAnother(t *testing.T) {
 	over := untilClosed(t)
-	k := startKafka(t)
+	k := fake.Start(t)
 	var asked atomic.Int32
 	k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if asked.Add(1) == 1 {
@@ -67,7 +69,7 @@ func TestLeaseProducerIDFromAnother(t *testing.T) {
 
 func TestLeaseProducerIDErrors(t *testing.T) {
 	t.Run("no permission", func(t *testing.T) {
-		cfg, _ := configFor(startKafka(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.User(string(Plain), user, secret)).ListenAddrs()...)
+		cfg, _ := configFor(fake.Start(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.User(string(Plain), user, secret)).ListenAddrs()...)
 		cfg.SASL = SASL{Mechanism: Plain, User: user, Password: FixedSecret(secret)}
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if !errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), "IDEMPOTENT_WRITE") || !strings.Contains(err.Error(), "WRITE on a topic") {
@@ -76,14 +78,14 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 	})
 	t.Run("too old", func(t *testing.T) {
 		old := kversion.V0_10_2()
-		cfg, _ := configFor(startKafka(t, kfake.MaxVersions(old)).ListenAddrs()...)
+		cfg, _ := configFor(fake.Start(t, kfake.MaxVersions(old)).ListenAddrs()...)
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if !errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), "InitProducerId") {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("unreachable", func(t *testing.T) {
-		addr := unusedAddr(t)
+		addr := fake.UnusedAddr(t)
 		cfg, _ := configFor(addr)
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if err == nil || errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), addr) {
@@ -91,7 +93,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 		}
 	})
 	t.Run("for the moment", func(t *testing.T) {
-		k := startKafka(t)
+		k := fake.Start(t)
 		var asked atomic.Int32
 		k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			k.KeepControl()
@@ -108,7 +110,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 		}
 	})
 	t.Run("refused", func(t *testing.T) {
-		k := startKafka(t)
+		k := fake.Start(t)
 		k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 			resp.ErrorCode = 15 // COORDINATOR_NOT_AVAILABLE
@@ -125,7 +127,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 	})
 	t.Run("no answer", func(t *testing.T) {
 		var mute atomic.Bool
-		k := startKafka(t, kfake.ListenFn(func(network, address string) (net.Listener, error) {
+		k := fake.Start(t, kfake.ListenFn(func(network, address string) (net.Listener, error) {
 			l, err := net.Listen(network, address)
 			return muted{l, &mute}, err
 		}))
@@ -168,7 +170,7 @@ func (m mutedConn) Write(p []byte) (int, error) {
 // The address of the leader is asked for each time. A replica that led before would answer,
 // too.
 func TestLeaderMoves(t *testing.T) {
-	k := startKafka(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
 	ready(t, c)
@@ -201,7 +203,7 @@ func recordsOf(batch []byte) int {
 
 // A batch is found by its producer, epoch and sequence, together with its offset.
 func TestFindBatch(t *testing.T) {
-	k := startKafka(t, kfake.SeedTopics(1, "orders"))
+	k := fake.Start(t, kfake.SeedTopics(1, "orders"))
 	cfg, _ := configFor(k.ListenAddrs()...)
 	c := run(t, cfg)
 	client, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))
@@ -237,7 +239,7 @@ func TestFindBatch(t *testing.T) {
 
 // ClusterID asks over a connection, which can be used afterwards.
 func TestClusterID(t *testing.T) {
-	k := startKafka(t)
+	k := fake.Start(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	d := NewDialer(cfg)
 	conn, err := d.Dial(t.Context(), k.ListenAddrs()[0])
@@ -256,7 +258,7 @@ func TestClusterID(t *testing.T) {
 
 // Dial refuses to connect to this process itself.
 func TestAvoid(t *testing.T) {
-	k := startKafka(t)
+	k := fake.Start(t)
 	cfg, _ := configFor(k.ListenAddrs()...)
 	d := NewDialer(cfg)
 	d.Avoid(func(a net.Addr) bool { return a.String() == k.ListenAddrs()[0] })

@@ -2,19 +2,17 @@ package upstream
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // reach remembers which addresses can't be reached and why, so that each change is logged only
@@ -116,11 +114,11 @@ func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
 	}
 	reached := false
 	for _, err := range errs {
-		var dial *DialError
-		if !errors.As(err, &dial) {
+		var failed *DialError
+		if !errors.As(err, &failed) {
 			reached = reached || !errors.Is(err, ErrOtherCluster)
 		} else if ctx.Err() == nil {
-			c.reach.probed(dial.Addr, err)
+			c.reach.probed(failed.Addr, err)
 		}
 	}
 	err := errors.Join(errs...)
@@ -142,86 +140,8 @@ func (c *Cluster) probe(addr string) error {
 		return err
 	}
 	defer conn.Close()
-	if _, err = roundTrip(ctx, conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
-		return c.dialer.explainRequest(addr, err)
+	if _, err = dial.RoundTrip(ctx, conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
+		return c.dialer.direct.ExplainRequest(addr, err)
 	}
 	return nil
-}
-
-// explainRequest turns the error of the first request into a DialError.
-func (d *Dialer) explainRequest(addr string, err error) error {
-	e := &DialError{Addr: addr, Step: StepRequest, Err: reason(err)}
-	switch {
-	case errors.Is(err, errTLSAlert):
-		e.Err = errTLSAlert
-		e.Advice = "the port speaks TLS: set UPSTREAM_TLS=on, or use the broker's plaintext port"
-	case closed(err):
-		e.Err = errors.New("the broker accepts the connection and closes it")
-		e.Advice = "the port may need TLS (UPSTREAM_TLS=on), or may not be Kafka's"
-		if d.cfg.TLS != nil {
-			e.Advice = "the broker may want a client certificate (UPSTREAM_TLS_CERT_FILE), or the port may not be Kafka's"
-		}
-	case timedOut(err):
-		e.Err = errors.New("the broker accepts the connection and does not answer")
-		e.Advice = "check whether it hangs, and whether the port speaks Kafka"
-	default:
-		e.Advice = adviceOnAlert(err)
-	}
-	return e
-}
-
-// errTLSAlert means that the answer is not a frame but an alert from a TLS server.
-var errTLSAlert = errors.New("the answer is TLS")
-
-// errHTTP means that the answer is from a web server.
-var errHTTP = errors.New("the answer is HTTP, so this is not a Kafka port; check UPSTREAM_BROKERS")
-
-// answerLimit limits the answers to Oncegate's own questions, in bytes.
-const answerLimit = 64 << 20
-
-// roundTrip sends one request and reads its answer.
-func roundTrip(ctx context.Context, conn net.Conn, clientID string, req kmsg.Request) (kmsg.Response, error) {
-	if deadline, ok := ctx.Deadline(); ok {
-		conn.SetDeadline(deadline)
-	}
-	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	const correlation = 1
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, correlation)); err != nil {
-		return nil, err
-	}
-	var head [8]byte
-	if _, err := io.ReadFull(conn, head[:5]); err != nil {
-		return nil, err
-	}
-	// Read as a frame's length, a TLS alert would be 352 MB or more.
-	if head[0] == 0x15 && head[1] == 0x03 {
-		return nil, errTLSAlert
-	}
-	if string(head[:5]) == "HTTP/" {
-		return nil, errHTTP
-	}
-	if _, err := io.ReadFull(conn, head[5:]); err != nil {
-		return nil, err
-	}
-	size := int(binary.BigEndian.Uint32(head[:]))
-	if size < 4 || size > answerLimit {
-		return nil, fmt.Errorf("the answer of %d bytes is no Kafka answer", size)
-	}
-	if got := binary.BigEndian.Uint32(head[4:]); got != correlation {
-		return nil, fmt.Errorf("the answer is to request %d, not to %d", got, correlation)
-	}
-	body := make([]byte, size-4)
-	if _, err := io.ReadFull(conn, body); err != nil {
-		return nil, err
-	}
-	resp := req.ResponseKind()
-	// The header of ApiVersions' response has no tags in any version (KIP-511).
-	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
-		if len(body) == 0 || body[0] != 0 {
-			return nil, errors.New("the answer's header has unknown tags")
-		}
-		body = body[1:]
-	}
-	return resp, resp.ReadFrom(body)
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // These names keep programs working that were written for an earlier release.
@@ -13,7 +15,7 @@ import (
 // Temporary reports whether a question about a partition that failed with err may be answered later.
 // Unlike IsTemporary, it says so for an error that it doesn't know, and not for an unknown topic.
 func Temporary(err error) bool {
-	return !closed(err) && !slices.ContainsFunc([]error{
+	return !dial.Closed(err) && !slices.ContainsFunc([]error{
 		sarama.ErrUnsupportedVersion, sarama.ErrTopicAuthorizationFailed, sarama.ErrClusterAuthorizationFailed,
 		sarama.ErrUnknownTopicOrPartition, sarama.ErrInvalidTopic,
 	}, func(lasting error) bool { return errors.Is(err, lasting) })

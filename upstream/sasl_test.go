@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
 )
 
@@ -30,7 +31,7 @@ func saslKafka(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	for _, m := range []Mechanism{Plain, ScramSHA256, ScramSHA512} {
 		opts = append(opts, kfake.Superuser(string(m), user, secret))
 	}
-	return startKafka(t, opts...)
+	return fake.Start(t, opts...)
 }
 
 // After the SASL login, the caller can send raw requests on the connection.
@@ -43,22 +44,22 @@ func TestSASL(t *testing.T) {
 		t.Run(string(m), func(t *testing.T) {
 			cfg, _ := configFor(plain)
 			cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
-			conn, err := dial(t, NewDialer(cfg), plain)
+			conn, err := connect(t, NewDialer(cfg), plain)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if _, ok := conn.(*net.TCPConn); !ok {
 				t.Errorf("Dial returned a %T where the session has no end", conn)
 			}
-			if n := brokersOver(t, conn); n != 1 {
+			if n := fake.BrokersOver(t, conn); n != 1 {
 				t.Errorf("%d brokers", n)
 			}
 			cfg.TLS = &TLS{CAFile: ca.CAFile()}
-			conn, err = dial(t, NewDialer(cfg), tlsAddr)
+			conn, err = connect(t, NewDialer(cfg), tlsAddr)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if n := brokersOver(t, conn); n != 1 {
+			if n := fake.BrokersOver(t, conn); n != 1 {
 				t.Errorf("%d brokers over TLS", n)
 			}
 		})
@@ -101,7 +102,7 @@ func TestSASLErrors(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			cfg, logs := configFor(c.addr)
 			cfg.SASL = c.sasl
-			_, err := dial(t, NewDialer(cfg), c.addr)
+			_, err := connect(t, NewDialer(cfg), c.addr)
 			var e *DialError
 			if !errors.As(err, &e) || e.Step != StepSASL || e.Mechanism != c.sasl.Mechanism {
 				t.Fatalf("got %v", err)
@@ -136,7 +137,7 @@ func TestSASLErrors(t *testing.T) {
 // Without them it accepts every mechanism and all credentials.
 func answering(t *testing.T, handshake func(*kmsg.SASLHandshakeRequest, *kmsg.SASLHandshakeResponse), auth func(*kmsg.SASLAuthenticateRequest, *kmsg.SASLAuthenticateResponse)) string {
 	t.Helper()
-	k := startKafka(t)
+	k := fake.Start(t)
 	k.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		switch req := req.(type) {
@@ -170,7 +171,7 @@ func TestPasswordFileIsRotated(t *testing.T) {
 	d := NewDialer(cfg)
 	cluster := NewCluster(cfg, d)
 	defer cluster.close()
-	if _, err := dial(t, d, addr); err == nil {
+	if _, err := connect(t, d, addr); err == nil {
 		t.Fatal("the old password works")
 	}
 	if err := cluster.learn(); err == nil {
@@ -181,11 +182,11 @@ func TestPasswordFileIsRotated(t *testing.T) {
 		t.Fatal("the old password works for a producer id")
 	}
 	writeFile(t, file, secret+"\n")
-	conn, err := dial(t, d, addr)
+	conn, err := connect(t, d, addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	brokersOver(t, conn)
+	fake.BrokersOver(t, conn)
 	if err := cluster.learn(); err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func TestSessionLifetime(t *testing.T) {
 		cfg, _ := configFor(addr)
 		cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
 		before := time.Now()
-		conn, err := dial(t, NewDialer(cfg), addr)
+		conn, err := connect(t, NewDialer(cfg), addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -219,7 +220,7 @@ func TestSessionLifetime(t *testing.T) {
 		if _, ok := s.Conn.(*net.TCPConn); !ok {
 			t.Errorf("%s: the session holds a %T", m, s.Conn)
 		}
-		brokersOver(t, conn)
+		fake.BrokersOver(t, conn)
 	}
 
 	// Cluster's own connections log in again, and stay open.
@@ -272,7 +273,7 @@ func TestOAuthBearer(t *testing.T) {
 	d := NewDialer(cfg)
 	for _, token := range []string{"token-1", "token-2"} {
 		writeFile(t, file, token+"\n")
-		conn, err := dial(t, d, addr)
+		conn, err := connect(t, d, addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -283,7 +284,7 @@ func TestOAuthBearer(t *testing.T) {
 		if s, ok := conn.(*Session); !ok || time.Until(s.Ends) > time.Minute || time.Until(s.Ends) < 50*time.Second {
 			t.Errorf("got %#v", conn)
 		}
-		brokersOver(t, conn)
+		fake.BrokersOver(t, conn)
 	}
 }
 
@@ -302,11 +303,11 @@ func TestRefusedTokenIsForgotten(t *testing.T) {
 		return fmt.Sprintf("token-%d", asked), time.Now().Add(time.Hour), nil
 	}}
 	d := NewDialer(cfg)
-	if _, err := dial(t, d, addr); err == nil {
+	if _, err := connect(t, d, addr); err == nil {
 		t.Fatal("the first token was accepted")
 	}
 	for range 2 {
-		if _, err := dial(t, d, addr); err != nil {
+		if _, err := connect(t, d, addr); err != nil {
 			t.Error(err)
 		}
 	}
@@ -321,16 +322,16 @@ func TestKerberosErrors(t *testing.T) {
 	addr := answering(t, nil, nil)
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "krb5.conf")
-	writeFile(t, conf, "[libdefaults]\ndefault_realm = TEST\n[realms]\nTEST = {\n kdc = "+unusedAddr(t)+"\n}\n")
+	writeFile(t, conf, "[libdefaults]\ndefault_realm = TEST\n[realms]\nTEST = {\n kdc = "+fake.UnusedAddr(t)+"\n}\n")
 	cfg, _ := configFor(addr)
 	cfg.SASL = SASL{Mechanism: GSSAPI, User: user, Password: FixedSecret(secret), Kerberos: Kerberos{Service: "kafka", Realm: "TEST", ConfigFile: conf}}
-	_, err := dial(t, NewDialer(cfg), addr)
+	_, err := connect(t, NewDialer(cfg), addr)
 	var e *DialError
 	if !errors.As(err, &e) || e.Mechanism != GSSAPI || strings.Contains(err.Error(), secret) {
 		t.Errorf("no Kerberos server: %v", err)
 	}
 	cfg.SASL.Kerberos.ConfigFile = filepath.Join(dir, "none.conf")
-	if _, err := dial(t, NewDialer(cfg), addr); err == nil || !strings.Contains(err.Error(), "none.conf") {
+	if _, err := connect(t, NewDialer(cfg), addr); err == nil || !strings.Contains(err.Error(), "none.conf") {
 		t.Errorf("no krb5.conf: %v", err)
 	}
 	cfg.SASL.Kerberos = Kerberos{Service: "kafka"}

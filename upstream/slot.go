@@ -8,6 +8,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // replicasTimeout is the time that the followers get to acknowledge a batch.
@@ -30,9 +32,9 @@ func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch [
 	one := kmsg.NewProduceRequestTopicPartition()
 	one.Partition, one.Records = index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
-	answer, err := roundTrip(ctx, log.conn, c.cfg.ClientID, req)
+	answer, err := dial.RoundTrip(ctx, log.conn, c.cfg.ClientID, req)
 	if err != nil {
-		return 0, 0, fmt.Errorf("can't write to %s/%d: broker %v: %w", topic, index, log.conn.RemoteAddr(), reason(err))
+		return 0, 0, fmt.Errorf("can't write to %s/%d: broker %v: %w", topic, index, log.conn.RemoteAddr(), dial.Reason(err))
 	}
 	for _, t := range answer.(*kmsg.ProduceResponse).Topics {
 		for _, p := range t.Partitions {

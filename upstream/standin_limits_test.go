@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // A client reads no answers. That must not stop others who write to the same partition.
@@ -64,7 +65,7 @@ func TestEmulateIdleConnectionIsSmall(t *testing.T) {
 	req := p.request(0, 0)
 	req.Topics[0].Partitions[0].Records = make([]byte, size)
 	for _, req := range []kmsg.Request{req, kmsg.NewPtrApiVersionsRequest()} {
-		if _, err := roundTrip(t.Context(), p.conn, "test", req); err != nil {
+		if _, err := dial.RoundTrip(t.Context(), p.conn, "test", req); err != nil {
 			t.Fatal(err)
 		}
 	}

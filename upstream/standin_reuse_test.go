@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // A retry is damaged on its way. That is no sequence that is used again: the batch stays known, and so
@@ -19,7 +21,7 @@ func TestEmulateDamagedRetry(t *testing.T) {
 	damaged := p.request(0, 0)
 	batch := damaged.Topics[0].Partitions[0].Records
 	batch[len(batch)-2]++ // the value
-	answer, err := roundTrip(t.Context(), p.conn, "test", damaged)
+	answer, err := dial.RoundTrip(t.Context(), p.conn, "test", damaged)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +48,7 @@ func TestEmulateSequenceUsedAgainBeforeARestart(t *testing.T) {
 	write(0, "b")
 	write(1, "c")
 	var err error
-	if p.conn, err = dial(t, NewDialer(lossy(k, new(atomic.Bool))), k.ListenAddrs()[0]); err != nil {
+	if p.conn, err = connect(t, NewDialer(lossy(k, new(atomic.Bool))), k.ListenAddrs()[0]); err != nil {
 		t.Fatal(err)
 	}
 	write(0, "b")

@@ -13,6 +13,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // Some services offer only old versions of Fetch, or only new ones. A lost answer must not stop a
@@ -70,9 +72,9 @@ type byHand struct {
 // newByHand starts a broker with so many partitions, and connects through a standIn.
 func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
 	t.Helper()
-	k := startKafka(t, kfake.SeedTopics(partitions, "orders"))
+	k := fake.Start(t, kfake.SeedTopics(partitions, "orders"))
 	d := NewDialer(lossy(k, new(atomic.Bool)))
-	conn, err := dial(t, d, k.ListenAddrs()[0])
+	conn, err := connect(t, d, k.ListenAddrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +95,7 @@ func (p *byHand) request(sequence int32, partitions ...int32) *kmsg.ProduceReque
 // write sends such a request, and expects an error code for all partitions. It returns the last one's offset.
 func (p *byHand) write(sequence int32, want int16, partitions ...int32) (offset int64) {
 	p.t.Helper()
-	answer, err := roundTrip(p.t.Context(), p.conn, "test", p.request(sequence, partitions...))
+	answer, err := dial.RoundTrip(p.t.Context(), p.conn, "test", p.request(sequence, partitions...))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -164,7 +166,7 @@ func TestEmulateNoGapBehindDeletedRecords(t *testing.T) {
 	p.write(0, 0, 0)
 	remove := kmsg.NewPtrDeleteRecordsRequest()
 	remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}}}
-	if _, err := roundTrip(t.Context(), p.conn, "test", remove); err != nil {
+	if _, err := dial.RoundTrip(t.Context(), p.conn, "test", remove); err != nil {
 		t.Fatal(err)
 	}
 	p.write(2, kerr.OutOfOrderSequenceNumber.Code, 0)

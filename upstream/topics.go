@@ -9,6 +9,8 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // overview is what a refresh learns.
@@ -35,7 +37,7 @@ func (l *link) overview(ctx context.Context, names []string) (o overview, err er
 		if err != nil {
 			return o, err
 		}
-		r, err := broker.GetMetadata(sarama.NewMetadataRequest(saramaVersion, names))
+		r, err := broker.GetMetadata(sarama.NewMetadataRequest(dial.SaramaVersion, names))
 		if err != nil {
 			return o, err
 		}

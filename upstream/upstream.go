@@ -12,15 +12,11 @@ import (
 	"net"
 	"time"
 
-	"github.com/IBM/sarama"
-	"github.com/rcrowley/go-metrics"
 	"go.uber.org/zap"
-)
 
-func init() {
-	// sarama collects metrics for every request, and Oncegate doesn't use them.
-	metrics.UseNilMetrics = true
-}
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/sasl"
+)
 
 // Config says how to reach the Kafka cluster.
 type Config struct {
@@ -51,9 +47,9 @@ type Config struct {
 func (c *Config) Check() error {
 	var errs []error
 	if c.TLS != nil {
-		errs = append(errs, checkTLS(c.TLS))
+		errs = append(errs, dial.CheckTLS(c.TLS))
 	}
-	return errors.Join(append(errs, c.SASL.check()...)...)
+	return errors.Join(append(errs, sasl.Check(&c.SASL)...)...)
 }
 
 func (c Config) withDefaults() Config {
@@ -64,7 +60,7 @@ func (c Config) withDefaults() Config {
 		c.RefreshInterval = 30 * time.Second
 	}
 	if c.Network == nil {
-		c.Network = connectTCP
+		c.Network = dial.TCP
 	}
 	if c.Jitter == nil {
 		c.Jitter = rand.N[time.Duration]
@@ -75,18 +71,6 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// saramaVersion is the oldest version with everything that Oncegate asks for, such as topic ids.
-// Each request uses an older version if its broker needs one.
-var saramaVersion = sarama.V2_8_0_0
-
-// sarama returns the configuration of Oncegate's own connections, without SASL.
-func (c *Config) sarama() *sarama.Config {
-	cfg := sarama.NewConfig()
-	cfg.ClientID = c.ClientID
-	cfg.Version = saramaVersion
-	cfg.Net.DialTimeout = c.DialTimeout
-	cfg.Net.ReadTimeout = c.DialTimeout
-	cfg.Net.WriteTimeout = c.DialTimeout
-	cfg.Net.Proxy.Enable = true
-	return cfg
+func (c *Config) dial() dial.Config {
+	return dial.Config{ClientID: c.ClientID, DialTimeout: c.DialTimeout, TLS: c.TLS, SASL: c.SASL, Network: c.Network, Log: c.Log}
 }

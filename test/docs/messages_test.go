@@ -149,7 +149,7 @@ func messages(t *testing.T) map[string]string {
 				return err
 			}
 			path = strings.TrimPrefix(path, root)
-			f := file{reasons: filepath.Dir(path) == "upstream", texts: make(map[string]string)}
+			f := file{reasons: folder == "upstream", texts: make(map[string]string)}
 			ast.Inspect(parsed, func(n ast.Node) bool {
 				if text := f.message(n); strings.Contains(text, " ") {
 					all[text] = path

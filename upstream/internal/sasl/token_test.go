@@ -1,4 +1,4 @@
-package upstream
+package sasl
 
 import (
 	"context"
@@ -9,11 +9,16 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/secured"
 )
+
+const secret = secured.Secret
 
 // jwt returns a JSON Web Token with these claims.
 func jwt(claims string) string {
@@ -51,7 +56,9 @@ func TestTokenFromCommand(t *testing.T) {
 		{"echo abc; echo no session abc >&2; exit 3", "", "exit status 3: no session [redacted]"},
 		{"exec sleep 10", "", "did not end in time"},
 	} {
-		writeFile(t, script, c.script+"\n")
+		if err := os.WriteFile(script, []byte(c.script+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 		limit := 10 * time.Second
 		if strings.Contains(c.script, "sleep") {
 			limit = 300 * time.Millisecond

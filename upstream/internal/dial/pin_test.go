@@ -1,10 +1,12 @@
-package upstream
+package dial
 
 import (
 	"context"
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A pinned IP address is used only while the name has it.
@@ -13,7 +15,7 @@ func TestPin(t *testing.T) {
 	const addr = "localhost:9092"
 	for to, want := range map[string]string{"127.0.0.1:9092": "127.0.0.1:9092", "127.0.0.9:9092": "", "127.0.0.1:9093": ""} {
 		var got string
-		d := NewDialer(Config{Network: func(_ context.Context, addr string) (net.Conn, error) {
+		d := New(Config{DialTimeout: wait.Limit, Network: func(_ context.Context, addr string) (net.Conn, error) {
 			got = addr
 			return nil, net.ErrClosed
 		}})

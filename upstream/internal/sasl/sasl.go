@@ -1,9 +1,12 @@
-package upstream
+// Package sasl holds Oncegate's own credentials for brokers: mechanisms, passwords and tokens. It
+// turns them into settings for sarama, which does the handshake.
+package sasl
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 
@@ -30,8 +33,8 @@ func Mechanisms() []Mechanism {
 	return []Mechanism{Plain, ScramSHA256, ScramSHA512, OAuthBearer, AWSMSKIAM, GSSAPI}
 }
 
-// SASL says how Oncegate logs in to brokers. Fields that a mechanism does not use stay empty.
-type SASL struct {
+// Config says how Oncegate logs in to brokers. Fields that a mechanism does not use stay empty.
+type Config struct {
 	Mechanism  Mechanism         // empty for none
 	User       string            // PLAIN, SCRAM; the principal's name for GSSAPI
 	Password   Secret            // PLAIN, SCRAM; GSSAPI without keytab and credential cache
@@ -42,7 +45,7 @@ type SASL struct {
 }
 
 // Kerberos says where GSSAPI finds its tickets. It needs KeytabFile, CCacheFile or
-// SASL.Password.
+// Config.Password.
 type Kerberos struct {
 	Service    string // the first part of the brokers' principals, usually kafka
 	Realm      string
@@ -73,7 +76,8 @@ func SecretFile(path string) Secret {
 	}
 }
 
-func (s *SASL) check() (errs []error) {
+// Check reads the files that s names, and returns all problems.
+func Check(s *Config) (errs []error) {
 	lack := func(what, variables string) {
 		errs = append(errs, fmt.Errorf("SASL %s needs %s: set %s", s.Mechanism, what, variables))
 	}
@@ -114,14 +118,15 @@ func (s *SASL) check() (errs []error) {
 	return errs
 }
 
-// authenticator turns a SASL into settings for sarama, for each connection anew.
-type authenticator struct {
-	cfg    SASL
+// Authenticator turns a Config into settings for sarama, for each connection anew.
+type Authenticator struct {
+	cfg    Config
 	tokens *tokenCache // of OAUTHBEARER and AWS_MSK_IAM
 }
 
-func newAuthenticator(cfg SASL) *authenticator {
-	a := &authenticator{cfg: cfg}
+// NewAuthenticator returns an authenticator. It reads nothing yet.
+func NewAuthenticator(cfg Config) *Authenticator {
+	a := &Authenticator{cfg: cfg}
 	switch cfg.Mechanism {
 	case OAuthBearer:
 		a.tokens = &tokenCache{source: cfg.Token}
@@ -131,41 +136,41 @@ func newAuthenticator(cfg SASL) *authenticator {
 	return a
 }
 
-// configure sets the authentication of one connection. The returned secrets must not appear in
+// Configure sets the authentication of one connection. The returned secrets must not appear in
 // any error.
-func (a *authenticator) configure(ctx context.Context, cfg *sarama.Config) (secrets []string, err error) {
+func (a *Authenticator) Configure(ctx context.Context, cfg *sarama.Config) (secrets []string, err error) {
 	if a.cfg.Mechanism == "" {
 		return nil, nil
 	}
-	if errs := a.cfg.check(); errs != nil {
+	if errs := Check(&a.cfg); errs != nil {
 		return nil, errors.Join(errs...)
 	}
-	net := &cfg.Net.SASL
-	net.Enable = true
-	net.Version = sarama.SASLHandshakeV1
-	net.Mechanism = sarama.SASLMechanism(a.cfg.Mechanism)
-	net.User = a.cfg.User
+	login := &cfg.Net.SASL
+	login.Enable = true
+	login.Version = sarama.SASLHandshakeV1
+	login.Mechanism = sarama.SASLMechanism(a.cfg.Mechanism)
+	login.User = a.cfg.User
 	if a.cfg.Password != nil {
-		if net.Password, err = a.cfg.Password(); err != nil {
+		if login.Password, err = a.cfg.Password(); err != nil {
 			return nil, fmt.Errorf("the password can't be read: %w", err)
 		}
-		secrets = append(secrets, net.Password)
+		secrets = append(secrets, login.Password)
 	}
 	switch a.cfg.Mechanism {
 	case ScramSHA256:
-		net.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA256} }
+		login.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA256} }
 	case ScramSHA512:
-		net.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA512} }
+		login.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA512} }
 	case OAuthBearer, AWSMSKIAM:
-		net.Mechanism = sarama.SASLTypeOAuth
+		login.Mechanism = sarama.SASLTypeOAuth
 		token, err := a.tokens.get(ctx)
 		if err != nil {
 			return nil, err
 		}
 		secrets = append(secrets, token)
-		net.TokenProvider = tokenProvider{token, a.cfg.Extensions}
+		login.TokenProvider = tokenProvider{token, a.cfg.Extensions}
 	case GSSAPI:
-		net.GSSAPI = a.cfg.Kerberos.sarama(a.cfg.User, net.Password)
+		login.GSSAPI = a.cfg.Kerberos.sarama(a.cfg.User, login.Password)
 	}
 	return secrets, nil
 }
@@ -210,4 +215,41 @@ func (s *scramClient) Begin(user, password, authz string) error {
 	}
 	s.ClientConversation = client.NewConversation()
 	return nil
+}
+
+// Advice returns what to check if a broker refuses the credentials.
+func (a *Authenticator) Advice() string {
+	switch a.cfg.Mechanism {
+	case OAuthBearer:
+		return "check the token's issuer, audience and expiry against the broker's settings"
+	case AWSMSKIAM:
+		return "check UPSTREAM_SASL_AWS_REGION, and kafka-cluster:Connect in the policy of the AWS principal"
+	case GSSAPI:
+		return "check UPSTREAM_SASL_USER, its key, UPSTREAM_SASL_KERBEROS_REALM and the clocks"
+	}
+	return "check UPSTREAM_SASL_USER and its password, and that the user exists for this mechanism"
+}
+
+// Refused records that a broker has refused the secrets that Configure has returned. A token among
+// them is not used again.
+func (a *Authenticator) Refused(secrets []string) {
+	if a.tokens != nil && len(secrets) > 0 {
+		a.tokens.refused(secrets[len(secrets)-1])
+	}
+}
+
+// Scrubbed returns err with each secret in its text replaced, even if it is escaped for a URL.
+// The original error is not wrapped, since a caller might print it.
+func Scrubbed(err error, secrets ...string) error {
+	text := err.Error()
+	clean := text
+	for _, s := range secrets {
+		if s != "" {
+			clean = strings.NewReplacer(s, "[redacted]", url.QueryEscape(s), "[redacted]").Replace(clean)
+		}
+	}
+	if clean == text {
+		return err
+	}
+	return errors.New(clean)
 }

@@ -1,4 +1,4 @@
-package upstream
+package dial
 
 import (
 	"context"
@@ -78,10 +78,10 @@ func TestNamesAreResolvedByEachDial(t *testing.T) {
 	defer second.Close()
 	names := startNameServer(t)
 	cfg, _ := configFor()
-	d := NewDialer(cfg)
+	d := New(cfg)
 	for _, ip := range [][4]byte{{127, 0, 0, 1}, {127, 0, 0, 2}, {127, 0, 0, 1}} {
 		names.ip.Store(ip)
-		conn, err := dial(t, d, net.JoinHostPort("kafka-1.example", port))
+		conn, err := connect(t, d, net.JoinHostPort("kafka-1.example", port))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package upstream
+package dial
 
 import (
 	"context"
@@ -8,16 +8,15 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/url"
 	"os"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// explainConnect turns the error of a TCP dial into a DialError.
+// explainConnect turns the error of a TCP dial into an Error.
 func (d *Dialer) explainConnect(addr string, err error) error {
-	e := &DialError{Addr: addr, Step: StepConnect, Err: reason(err)}
+	e := &Error{Addr: addr, Step: StepConnect, Err: Reason(err)}
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns) && dns.IsNotFound:
@@ -25,7 +24,7 @@ func (d *Dialer) explainConnect(addr string, err error) error {
 	case errors.As(err, &dns):
 		e.Step, e.Advice = StepResolve, "check this machine's name server"
 	case errors.Is(err, context.Canceled):
-	case timedOut(err):
+	case TimedOut(err):
 		e.Advice = fmt.Sprintf("no answer within UPSTREAM_DIAL_TIMEOUT=%v: check routes, firewalls and network policies", d.cfg.DialTimeout)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		e.Advice = "nothing listens there: check the port, and whether the broker runs"
@@ -35,9 +34,9 @@ func (d *Dialer) explainConnect(addr string, err error) error {
 	return e
 }
 
-// explainTLS turns the error of a TLS handshake into a DialError.
+// explainTLS turns the error of a TLS handshake into an Error.
 func (d *Dialer) explainTLS(addr string, err error) error {
-	e := &DialError{Addr: addr, Step: StepTLS, Err: reason(err)}
+	e := &Error{Addr: addr, Step: StepTLS, Err: Reason(err)}
 	var (
 		unknown   x509.UnknownAuthorityError
 		host      x509.HostnameError
@@ -57,9 +56,9 @@ func (d *Dialer) explainTLS(addr string, err error) error {
 		e.Advice = "renew the broker's certificate, or correct this machine's clock"
 	case errors.As(err, &notRecord):
 		e.Advice = "the port does not speak TLS: use the broker's TLS port, or UPSTREAM_TLS=off"
-	case timedOut(err):
+	case TimedOut(err):
 		e.Advice = fmt.Sprintf("no answer within UPSTREAM_DIAL_TIMEOUT=%v: use the broker's TLS port, or UPSTREAM_TLS=off", d.cfg.DialTimeout)
-	case closed(err):
+	case Closed(err):
 		e.Advice = "the broker closed the connection: use its TLS port, or UPSTREAM_TLS=off"
 	default:
 		e.Advice = adviceOnAlert(err)
@@ -87,9 +86,9 @@ func adviceOnAlert(err error) string {
 	return ""
 }
 
-// reason returns err without the details that package net adds. The address is named already,
+// Reason returns err without the details that package net adds. The address is named already,
 // and a local port would make every repetition look new.
-func reason(err error) error {
+func Reason(err error) error {
 	var dns *net.DNSError
 	var op *net.OpError
 	switch {
@@ -99,7 +98,7 @@ func reason(err error) error {
 		return errors.New("the name server does not answer")
 	case errors.As(err, &dns):
 		return errors.New("the name server reports an error")
-	case timedOut(err):
+	case TimedOut(err):
 		return os.ErrDeadlineExceeded
 	case errors.As(err, &op):
 		return op.Err
@@ -107,28 +106,36 @@ func reason(err error) error {
 	return err
 }
 
-func timedOut(err error) bool {
+// TimedOut reports whether a deadline has passed.
+func TimedOut(err error) bool {
 	var t interface{ Timeout() bool }
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &t) && t.Timeout()
 }
 
-func closed(err error) bool {
+// Closed reports whether the connection has ended.
+func Closed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// scrubbed returns err with each secret in its text replaced, even if it is escaped for a URL.
-// The original error is not wrapped, since a caller might print it.
-func scrubbed(err error, secrets ...string) error {
-	text := err.Error()
-	clean := text
-	for _, s := range secrets {
-		if s != "" {
-			clean = strings.NewReplacer(s, "[redacted]", url.QueryEscape(s), "[redacted]").Replace(clean)
+// ExplainRequest turns the error of the first request into an Error.
+func (d *Dialer) ExplainRequest(addr string, err error) error {
+	e := &Error{Addr: addr, Step: StepRequest, Err: Reason(err)}
+	switch {
+	case errors.Is(err, errTLSAlert):
+		e.Err = errTLSAlert
+		e.Advice = "the port speaks TLS: set UPSTREAM_TLS=on, or use the broker's plaintext port"
+	case Closed(err):
+		e.Err = errors.New("the broker accepts the connection and closes it")
+		e.Advice = "the port may need TLS (UPSTREAM_TLS=on), or may not be Kafka's"
+		if d.cfg.TLS != nil {
+			e.Advice = "the broker may want a client certificate (UPSTREAM_TLS_CERT_FILE), or the port may not be Kafka's"
 		}
+	case TimedOut(err):
+		e.Err = errors.New("the broker accepts the connection and does not answer")
+		e.Advice = "check whether it hangs, and whether the port speaks Kafka"
+	default:
+		e.Advice = adviceOnAlert(err)
 	}
-	if clean == text {
-		return err
-	}
-	return errors.New(clean)
+	return e
 }

@@ -1,4 +1,4 @@
-package upstream
+package dial
 
 import (
 	"context"
@@ -11,33 +11,36 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/rcrowley/go-metrics"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 
 // authenticate lets sarama do the SASL handshake on conn, and takes the connection back. ends
 // is when the broker will end the session, zero for never.
 func (d *Dialer) authenticate(ctx context.Context, conn net.Conn, addr string) (ends time.Time, err error) {
-	return d.logIn(ctx, conn, addr, d.cfg.sarama())
+	return d.logIn(ctx, conn, addr, d.cfg.Sarama())
 }
 
-// authenticateAgain begins a new session on a connection (KIP-368, Kafka 2.2). If the old one has
+// LogInAgain begins a new session on a connection (KIP-368, Kafka 2.2). If the old one has
 // ended, the broker accepts no other request before.
-func (d *Dialer) authenticateAgain(ctx context.Context, conn net.Conn, addr string) (ends time.Time, err error) {
-	cfg := d.cfg.sarama()
+func (d *Dialer) LogInAgain(ctx context.Context, conn net.Conn, addr string) (ends time.Time, err error) {
+	cfg := d.cfg.Sarama()
 	cfg.Version, cfg.ApiVersionsRequest = sarama.V2_2_0_0, false
 	return d.logIn(ctx, conn, addr, cfg)
 }
 
 func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sarama.Config) (ends time.Time, err error) {
-	secrets, err := d.auth.configure(ctx, cfg)
+	secrets, err := d.auth.Configure(ctx, cfg)
 	if err != nil {
-		return time.Time{}, &DialError{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
+		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
 	}
 	lent := &lentConn{Conn: conn}
 	cfg.Net.Proxy.Dialer = lent
 	broker := sarama.NewBroker(addr)
 	if err := broker.Open(cfg); err != nil {
-		return time.Time{}, &DialError{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
+		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
 	}
 	// Open continues in the background, and Connected waits for it. A Kerberos server that
 	// does not answer could delay it beyond ctx.
@@ -59,14 +62,14 @@ func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sar
 	}
 	// sarama sets deadlines and doesn't clear them.
 	if err := conn.SetDeadline(time.Time{}); err != nil {
-		return time.Time{}, &DialError{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: reason(err)}
+		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: Reason(err)}
 	}
 	return lent.story().ends, nil
 }
 
-// explainSASL turns the error of a SASL handshake into a DialError.
+// explainSASL turns the error of a SASL handshake into an Error.
 func (d *Dialer) explainSASL(addr string, err error, s story, secrets []string) error {
-	e := &DialError{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: scrubbed(reason(err), secrets...)}
+	e := &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: sasl.Scrubbed(Reason(err), secrets...)}
 	switch {
 	case errors.Is(err, sarama.ErrUnsupportedSASLMechanism):
 		e.Err = errors.New("the broker does not offer the mechanism")
@@ -74,43 +77,28 @@ func (d *Dialer) explainSASL(addr string, err error, s story, secrets []string) 
 	case errors.Is(err, sarama.ErrIllegalSASLState):
 		e.Err = errors.New("the broker's listener asks for no SASL")
 		e.Advice = "use its SASL port, or unset UPSTREAM_SASL_MECHANISM"
-	case errors.Is(err, sarama.ErrSASLAuthenticationFailed), closed(err) && s.authenticating:
-		if closed(err) {
+	case errors.Is(err, sarama.ErrSASLAuthenticationFailed), Closed(err) && s.authenticating:
+		if Closed(err) {
 			e.Err = errors.New("the broker closed the connection while authenticating")
 		} else {
 			e.Err = errors.New("the broker refuses the credentials")
 			if s.refusal != "" {
-				e.Err = scrubbed(fmt.Errorf("%w (%s)", e.Err, s.refusal), secrets...)
+				e.Err = sasl.Scrubbed(fmt.Errorf("%w (%s)", e.Err, s.refusal), secrets...)
 			}
 		}
-		e.Advice = d.auth.advice()
-		if d.auth.tokens != nil && len(secrets) > 0 {
-			d.auth.tokens.refused(secrets[len(secrets)-1])
-		}
-	case closed(err):
+		e.Advice = d.auth.Advice()
+		d.auth.Refused(secrets)
+	case Closed(err):
 		e.Err = errors.New("the broker closed the connection at the first request")
 		e.Advice = "the port may need TLS (UPSTREAM_TLS=on), or may not be Kafka's"
-	case timedOut(err):
+	case TimedOut(err):
 		e.Advice = fmt.Sprintf("not done within UPSTREAM_DIAL_TIMEOUT=%v", d.cfg.DialTimeout)
-	case d.cfg.SASL.Mechanism == GSSAPI:
-		e.Advice = d.auth.advice()
+	case d.cfg.SASL.Mechanism == sasl.GSSAPI:
+		e.Advice = d.auth.Advice()
 	default:
 		e.Advice = adviceOnAlert(err)
 	}
 	return e
-}
-
-// advice returns what to check if a broker refuses the credentials.
-func (a *authenticator) advice() string {
-	switch a.cfg.Mechanism {
-	case OAuthBearer:
-		return "check the token's issuer, audience and expiry against the broker's settings"
-	case AWSMSKIAM:
-		return "check UPSTREAM_SASL_AWS_REGION, and kafka-cluster:Connect in the policy of the AWS principal"
-	case GSSAPI:
-		return "check UPSTREAM_SASL_USER, its key, UPSTREAM_SASL_KERBEROS_REALM and the clocks"
-	}
-	return "check UPSTREAM_SASL_USER and its password, and that the user exists for this mechanism"
 }
 
 // lentConn lends an open connection to sarama. It records what is sent and received, since
@@ -227,4 +215,25 @@ func frames(b []byte) (all [][]byte) {
 		b = b[4+n:]
 	}
 	return all
+}
+
+// SaramaVersion is the oldest version with everything that Oncegate asks for, such as topic ids.
+// Each request uses an older version if its broker needs one.
+var SaramaVersion = sarama.V2_8_0_0
+
+// Sarama returns the configuration of Oncegate's own connections, without SASL.
+func (c Config) Sarama() *sarama.Config {
+	cfg := sarama.NewConfig()
+	cfg.ClientID = c.ClientID
+	cfg.Version = SaramaVersion
+	cfg.Net.DialTimeout = c.DialTimeout
+	cfg.Net.ReadTimeout = c.DialTimeout
+	cfg.Net.WriteTimeout = c.DialTimeout
+	cfg.Net.Proxy.Enable = true
+	return cfg
+}
+
+func init() {
+	// sarama collects metrics for every request, and Oncegate doesn't use them.
+	metrics.UseNilMetrics = true
 }

@@ -1,4 +1,4 @@
-package upstream
+package sasl
 
 import (
 	"bytes"
@@ -56,7 +56,7 @@ func TokenFromCommand(command string) TokenSource {
 			return "", time.Time{}, fmt.Errorf("the token command %s did not end in time", words[0])
 		case err != nil:
 			said, _, _ := strings.Cut(strings.TrimSpace(stderr.String()), "\n")
-			return "", time.Time{}, scrubbed(fmt.Errorf("the token command %s: %w: %.200s", words[0], err, said), append(secretArguments(words[1:]), token)...)
+			return "", time.Time{}, Scrubbed(fmt.Errorf("the token command %s: %w: %.200s", words[0], err, said), append(secretArguments(words[1:]), token)...)
 		case token == "":
 			return "", time.Time{}, fmt.Errorf("the token command %s printed nothing", words[0])
 		case strings.ContainsAny(token, " \t\r\n"):
@@ -105,7 +105,7 @@ func TokenFromEndpoint(tokenURL, clientID string, clientSecret Secret, scopes []
 		token, err := cfg.Token(ctx)
 		if err != nil {
 			// The error contains the endpoint's answer.
-			return "", time.Time{}, scrubbed(fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w", err), append(secretParts(tokenURL), secret)...)
+			return "", time.Time{}, Scrubbed(fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w", err), append(secretParts(tokenURL), secret)...)
 		}
 		expires := token.Expiry
 		if expires.IsZero() {

@@ -1,4 +1,4 @@
-package upstream
+package dial
 
 import (
 	"context"
@@ -35,7 +35,7 @@ func pinned(ctx context.Context, addr string) (string, error) {
 		return addr, nil
 	}
 	if !LeadsTo(ctx, addr, to) {
-		return "", &DialError{Addr: addr, Step: StepResolve, Err: errors.New("the name no longer has the IP address that the client has connected to")}
+		return "", &Error{Addr: addr, Step: StepResolve, Err: errors.New("the name no longer has the IP address that the client has connected to")}
 	}
 	return to.String(), nil
 }

@@ -1,0 +1,177 @@
+package upstream
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+)
+
+// Dialer opens connections to brokers, ready for requests.
+type Dialer struct {
+	cfg    Config
+	direct *dial.Dialer // its connections have no stand-in
+
+	emulator *emulator
+	answered atomic.Pointer[Idempotence] // who has to check sequences, by the brokers' answer; nil before
+}
+
+// NewDialer returns a dialer. Config.Check reports whether its settings can work.
+func NewDialer(cfg Config) *Dialer {
+	cfg = cfg.withDefaults()
+	d := &Dialer{cfg: cfg, direct: dial.New(cfg.dial())}
+	d.emulator = newEmulator(&d.cfg)
+	return d
+}
+
+// Avoid makes Dial refuse connections that lead to this process itself.
+func (d *Dialer) Avoid(own func(net.Addr) bool) { d.direct.Avoid(own) }
+
+// Authenticates reports whether Dial logs in to the brokers by SASL.
+func (d *Dialer) Authenticates() bool { return d.cfg.SASL.Mechanism != "" }
+
+// Identifies reports whether Oncegate uses credentials of its own: SASL, or a client
+// certificate.
+func (d *Dialer) Identifies() bool {
+	return d.Authenticates() || d.cfg.TLS != nil && d.cfg.TLS.CertFile != ""
+}
+
+// Dial connects to the broker at addr (host:port), including TLS and SASL. It resolves the
+// name each time, and reads files again if they have changed.
+//
+// If the broker limits how long the authentication lasts, the connection is a *Session.
+// Otherwise, and inside the Session, it is a *tls.Conn, or without TLS a plain *net.TCPConn.
+// Without SASL, nothing has been sent on it. If Oncegate checks sequences for the brokers, it is the
+// end of a pipe.
+//
+// The error is a *DialError.
+func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	emulates, err := d.emulates(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := d.direct.Dial(ctx, addr)
+	if err != nil || !emulates {
+		return conn, err
+	}
+	if limited, ok := conn.(*Session); ok {
+		return &Session{Conn: d.emulator.wrap(limited.Conn), Ends: limited.Ends}, nil
+	}
+	return d.emulator.wrap(conn), nil
+}
+
+// Greet asks the broker at addr for its api versions, which every broker tells without a
+// login. If Config.ClientID is [wire.Checker], it also notices if an Oncegate listens there.
+// The error is a *DialError.
+func (d *Dialer) Greet(ctx context.Context, addr string) (*kmsg.ApiVersionsResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
+	defer cancel()
+	conn, err := d.direct.Connect(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	answer, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		return nil, d.direct.ExplainRequest(addr, err)
+	}
+	versions := answer.(*kmsg.ApiVersionsResponse)
+	if wire.IsOncegate(versions) {
+		return nil, dial.LeadsToOncegate(addr)
+	}
+	return versions, nil
+}
+
+// Ask sends a request on a connection from Dial, and returns the answer. Nothing else may be
+// in flight on conn.
+func (d *Dialer) Ask(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
+	defer cancel()
+	return dial.RoundTrip(ctx, conn, d.cfg.ClientID, req)
+}
+
+// ClusterID asks the broker at the other end of conn which cluster it belongs to. It returns
+// "" if the broker doesn't say. Nothing else may be in flight on conn. Names and addresses may
+// lead to another cluster at any time, and producer ids belong to the cluster that gave them
+// out.
+func (d *Dialer) ClusterID(ctx context.Context, conn net.Conn) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
+	defer cancel()
+	resp, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, aboutNoTopic())
+	if err == nil {
+		err = conn.SetDeadline(time.Time{})
+	}
+	if err != nil {
+		return "", &DialError{Addr: conn.RemoteAddr().String(), Step: StepRequest, Err: dial.Reason(err)}
+	}
+	if id := resp.(*kmsg.MetadataResponse).ClusterID; id != nil {
+		return *id, nil
+	}
+	return "", nil
+}
+
+// Mechanisms asks the broker at addr for its SASL mechanisms. It returns nil if the broker asks
+// for no SASL, or can't be reached.
+func (d *Dialer) Mechanisms(ctx context.Context, addr string) []string {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
+	defer cancel()
+	conn, err := d.direct.Connect(ctx, addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrSASLHandshakeRequest()
+	// Most brokers offer this mechanism. With another one, a broker would count a failed
+	// authentication.
+	req.Version, req.Mechanism = 1, string(Plain)
+	resp, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, req)
+	if err != nil {
+		return nil
+	}
+	r := resp.(*kmsg.SASLHandshakeResponse)
+	if len(r.SupportedMechanisms) == 0 && r.ErrorCode == 0 {
+		return []string{req.Mechanism}
+	}
+	// A listener without SASL answers ILLEGAL_SASL_STATE and names no mechanisms.
+	return r.SupportedMechanisms
+}
+
+// LeadsTo reports whether addr (host:port) resolves to an IP address and port now.
+func LeadsTo(ctx context.Context, addr string, to netip.AddrPort) bool {
+	return dial.LeadsTo(ctx, addr, to)
+}
+
+// Pin returns a context with which Dial uses only one of the IP addresses of addr. Dial fails if
+// addr no longer resolves to it, so that its next owner gets no credentials.
+func Pin(ctx context.Context, addr string, to netip.AddrPort) context.Context {
+	return dial.Pin(ctx, addr, to)
+}
+
+// Session is a connection (Conn) with an authentication that ends at a certain time (Ends, KIP-368).
+// The broker closes it at the first request after that.
+type Session = dial.Session
+
+// DialError says at which Step connecting to Addr failed, why (Err), and what to do about it (Advice).
+// Its text contains no secret. It is always the same for the same reason, so that it can be logged once.
+type DialError = dial.Error
+
+// Step is a step of connecting to a broker.
+type Step = dial.Step
+
+// The steps, in their order. Dial itself sends no first request; Cluster does.
+const (
+	StepResolve = dial.StepResolve
+	StepConnect = dial.StepConnect
+	StepTLS     = dial.StepTLS
+	StepSASL    = dial.StepSASL
+	StepRequest = dial.StepRequest
+)
+
+// ErrOncegate means that an address leads to Oncegate instead of a broker.
+var ErrOncegate = dial.ErrOncegate

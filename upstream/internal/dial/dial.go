@@ -1,0 +1,127 @@
+// Package dial opens connections to brokers: TCP, TLS and SASL. If that fails, the error says at
+// which step, and what to do about it.
+package dial
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/upstream/internal/sasl"
+)
+
+// Config says how to reach brokers.
+type Config struct {
+	ClientID    string
+	DialTimeout time.Duration // for one attempt: resolving, connecting, TLS and SASL together
+	TLS         *certs.Files  // nil for plaintext
+	SASL        sasl.Config
+	Network     func(ctx context.Context, addr string) (net.Conn, error) // usually TCP
+	Log         *zap.Logger
+}
+
+// Dialer opens connections to brokers.
+type Dialer struct {
+	cfg   Config
+	certs *certs.Client // nil for plaintext
+	auth  *sasl.Authenticator
+	// own reports whether this process itself listens on an address; nil before Avoid.
+	own atomic.Pointer[func(net.Addr) bool]
+}
+
+// New returns a dialer. It reads no file yet.
+func New(cfg Config) *Dialer {
+	d := &Dialer{cfg: cfg, auth: sasl.NewAuthenticator(cfg.SASL)}
+	if cfg.TLS != nil {
+		d.certs = newCertificates(*cfg.TLS, cfg.Log)
+	}
+	return d
+}
+
+func newCertificates(files certs.Files, log *zap.Logger) *certs.Client {
+	return certs.NewClient("UPSTREAM_TLS", files, log)
+}
+
+// CheckTLS reads the files, and returns what is wrong with them.
+func CheckTLS(files *certs.Files) error {
+	_, err := newCertificates(*files, zap.NewNop()).Config("")
+	return err
+}
+
+// Avoid makes Dial refuse connections that lead to this process itself.
+func (d *Dialer) Avoid(own func(net.Addr) bool) { d.own.Store(&own) }
+
+// Session is a connection with an authentication that ends at a certain time (KIP-368). The
+// broker closes it at the first request after that.
+type Session struct {
+	net.Conn
+	Ends time.Time
+}
+
+// Dial connects to the broker at addr (host:port), including TLS and SASL. If the broker limits how
+// long the authentication lasts, the connection is a *Session. The error is an *Error.
+func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
+	defer cancel()
+	conn, err := d.Connect(ctx, addr)
+	if err != nil || d.cfg.SASL.Mechanism == "" {
+		return conn, err
+	}
+	ends, err := d.authenticate(ctx, conn, addr)
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	if !ends.IsZero() {
+		return &Session{Conn: conn, Ends: ends}, nil
+	}
+	return conn, nil
+}
+
+// Connect opens a connection, including TLS but not SASL.
+func (d *Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, &Error{Addr: addr, Step: StepResolve, Err: errors.New("the address is not host:port")}
+	}
+	to, err := pinned(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := d.cfg.Network(ctx, to)
+	if err != nil {
+		return nil, d.explainConnect(addr, err)
+	}
+	if own := d.own.Load(); own != nil && (*own)(conn.RemoteAddr()) {
+		conn.Close()
+		return nil, LeadsToOncegate(addr)
+	}
+	if d.certs == nil {
+		return conn, nil
+	}
+	cfg, err := d.certs.Config(host)
+	if err != nil {
+		conn.Close()
+		return nil, &Error{Addr: addr, Step: StepTLS, Err: err}
+	}
+	tlsConn := tls.Client(conn, cfg)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, d.explainTLS(addr, err)
+	}
+	return tlsConn, nil
+}
+
+// TCP connects to an address.
+func TCP(ctx context.Context, addr string) (net.Conn, error) {
+	// If a broker disappears without closing the connection, that is noticed after half a
+	// minute.
+	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}}
+	return dialer.DialContext(ctx, "tcp", addr)
+}
