@@ -3,17 +3,14 @@ package upstream
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
@@ -38,27 +35,15 @@ func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataRespons
 	return answer.(*kmsg.MetadataResponse), nil
 }
 
-// Limits for searching a log.
-const (
-	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
-	searchAttempts = 5    // at the log's end, since the batch may not be on all in-sync replicas yet
-	searchPause    = 100 * time.Millisecond
-	// searchSlack is how much the clocks of brokers and clients may differ.
-	searchSlack = time.Minute
-)
+// searchSlack is how much the clocks of brokers and clients may differ.
+const searchSlack = time.Minute
 
 // ErrNotCommitted means that a batch can't be read yet.
-var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
+var ErrNotCommitted = logs.ErrNotCommitted
 
 // IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
 // restart. Such a search says nothing, however often it fails.
-func IsTemporary(err error) bool {
-	var failed *DialError
-	return errors.As(err, &failed) && (failed.Step == StepResolve || failed.Step == StepConnect) || slices.ContainsFunc([]error{
-		ErrNotCommitted, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
-		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
-	}, func(one error) bool { return errors.Is(err, one) })
-}
+func IsTemporary(err error) bool { return logs.IsTemporary(err) }
 
 // FindBatch looks for the batch of a producer that begins with a sequence. It returns the batch and
 // its base offset, or nil if it is not found. It can read only what all in-sync replicas have; if
@@ -76,7 +61,7 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 			return 0, nil, err
 		}
 		defer log.close()
-		return log.find(ctx, producerID, epoch, first, from)
+		return log.Find(ctx, producerID, epoch, first, from)
 	}
 	if offset, batch, err = search(); dial.Closed(err) {
 		return search() // this shows whether the leader has stopped, or closes the connection every time
@@ -87,64 +72,13 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 // FindBatchBy does the same as FindBatch, but with the rights of somebody else. ask must ask
 // the partition's leader.
 func FindBatchBy(ctx context.Context, ask Ask, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	log := &logReader{ask: ask, topic: topic, index: index}
+	log := &logs.Reader{Ask: ask, Topic: topic, Index: index}
 	if from < 0 {
-		if from, err = log.offsetSince(ctx, since.Add(-searchSlack)); err != nil {
+		if from, err = log.OffsetSince(ctx, since.Add(-searchSlack)); err != nil {
 			return 0, nil, err
 		}
 	}
-	return log.find(ctx, producerID, epoch, first, from)
-}
-
-// find searches the log from an offset on (see FindBatch).
-func (r *logReader) find(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	end := int64(-1) // of the leader's log, when the search first reached the end of what can be read
-	for attempt, reads := 0, 0; attempt < searchAttempts; reads++ {
-		if reads == searchReads {
-			return 0, nil, nil
-		}
-		before := r.end
-		behind, err := r.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
-			if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first || isMarked(h, emulate.Batch{ProducerID: producerID, Epoch: epoch, First: first}) {
-				offset, batch = h.BaseOffset, raw
-			}
-		})
-		if errors.Is(err, sarama.ErrOffsetOutOfRange) {
-			start, err := r.offset(ctx, aConsumer, oldest)
-			if err != nil || start <= from { // the log ends before this offset
-				return 0, nil, err
-			}
-			from = start // Kafka has deleted the records before it
-			continue
-		}
-		if err != nil || batch != nil {
-			return offset, batch, err
-		}
-		atEnd := behind == from || behind >= r.end // though others may keep writing
-		if from = behind; !atEnd {
-			continue
-		}
-		if end < 0 {
-			if end, err = r.offset(ctx, aReplica, newest); IsTemporary(err) || ctx.Err() != nil { // not every service tells
-				return 0, nil, cmp.Or(err, ctx.Err())
-			}
-		}
-		if catchingUp := before < r.end && r.end < end; !catchingUp {
-			attempt++
-		}
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
-			break
-		}
-		select {
-		case <-time.After(searchPause):
-		case <-ctx.Done():
-			return 0, nil, ctx.Err()
-		}
-	}
-	if r.end < end {
-		return 0, nil, ErrNotCommitted
-	}
-	return 0, nil, nil
+	return log.Find(ctx, producerID, epoch, first, from)
 }
 
 // leaderAddr asks the brokers for the address of a partition's leader. The question often comes

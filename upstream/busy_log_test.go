@@ -33,7 +33,7 @@ func TestSearchOfABusyLogEnds(t *testing.T) {
 		return resp, nil, true
 	})
 	_, batch, err := c.FindBatch(t.Context(), "orders", 0, 7, 0, 0, -1, time.Now())
-	if err != nil || batch != nil || reads.Load() > 2*searchAttempts {
+	if err != nil || batch != nil || reads.Load() > 10 {
 		t.Errorf("batch %v, error %v after %d reads", batch, err, reads.Load())
 	}
 }

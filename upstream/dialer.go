@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/standin"
 )
 
 // Dialer opens connections to brokers, ready for requests.
@@ -18,16 +19,15 @@ type Dialer struct {
 	cfg    Config
 	direct *dial.Dialer // its connections have no stand-in
 
-	emulator *emulator
+	emulator *standin.Emulator
 	answered atomic.Pointer[Idempotence] // who has to check sequences, by the brokers' answer; nil before
 }
 
 // NewDialer returns a dialer. Config.Check reports whether its settings can work.
 func NewDialer(cfg Config) *Dialer {
 	cfg = cfg.withDefaults()
-	d := &Dialer{cfg: cfg, direct: dial.New(cfg.dial())}
-	d.emulator = newEmulator(&d.cfg)
-	return d
+	emulator := standin.New(standin.Config{ClientID: cfg.ClientID, FailAmbiguous: cfg.FailAmbiguous, Log: cfg.Log})
+	return &Dialer{cfg: cfg, direct: dial.New(cfg.dial()), emulator: emulator}
 }
 
 // Avoid makes Dial refuse connections that lead to this process itself.
@@ -61,9 +61,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return conn, err
 	}
 	if limited, ok := conn.(*Session); ok {
-		return &Session{Conn: d.emulator.wrap(limited.Conn), Ends: limited.Ends}, nil
+		return &Session{Conn: d.emulator.Wrap(limited.Conn), Ends: limited.Ends}, nil
 	}
-	return d.emulator.wrap(conn), nil
+	return d.emulator.Wrap(conn), nil
 }
 
 // Greet asks the broker at addr for its api versions, which every broker tells without a

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -12,8 +11,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // Errands writes to and reads from the leaders of partitions. It keeps its connections for a while,
@@ -27,7 +26,7 @@ type Errands struct {
 type errandConn struct {
 	net.Conn
 	addr    string
-	fetch   int16 // as in logReader
+	fetch   int16 // as in logs.Reader
 	produce int16 // see produceVersion; 0 before the first call
 	used    time.Time
 }
@@ -127,7 +126,7 @@ func (es *Errands) Close() {
 
 // run calls f with a connection to the leader. If the broker closes it, f is called once more with
 // a new one. That shows whether the leader has stopped.
-func (e Errand) run(ctx context.Context, f func(*logReader) error) error {
+func (e Errand) run(ctx context.Context, f func(*leaderLog) error) error {
 	err := e.runOnce(ctx, f)
 	if dial.Closed(err) {
 		return e.runOnce(ctx, f)
@@ -135,14 +134,14 @@ func (e Errand) run(ctx context.Context, f func(*logReader) error) error {
 	return err
 }
 
-func (e Errand) runOnce(ctx context.Context, f func(*logReader) error) error {
+func (e Errand) runOnce(ctx context.Context, f func(*leaderLog) error) error {
 	conn, err := e.connect(ctx)
 	if err != nil {
 		return err
 	}
 	broken := false
-	log := &logReader{conn: conn, topic: e.topic, index: e.index, fetch: conn.fetch}
-	log.ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	log := &leaderLog{logs.Reader{Topic: e.topic, Index: e.index, Fetch: conn.fetch}, conn}
+	log.Ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 		limit := 2 * e.cluster.cfg.DialTimeout
 		if req.Key() == int16(kmsg.Produce) {
 			limit = replicasTimeout
@@ -156,7 +155,7 @@ func (e Errand) runOnce(ctx context.Context, f func(*logReader) error) error {
 		return answer, nil
 	}
 	err = f(log)
-	if conn.fetch = log.fetch; broken {
+	if conn.fetch = log.Fetch; broken {
 		conn.Close()
 		e.all.drop(func(other *errandConn) bool { return other.addr == conn.addr })
 	} else {
@@ -198,12 +197,12 @@ func (e Errand) Append(ctx context.Context, batch []byte) (a Appended, err error
 	one.Partition, one.Records = e.index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: e.topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
 	sent := false
-	err = e.run(ctx, func(log *logReader) error {
-		if req.Version, err = log.conn.(*errandConn).produceVersion(ctx, log.ask); err != nil {
+	err = e.run(ctx, func(log *leaderLog) error {
+		if req.Version, err = log.conn.(*errandConn).produceVersion(ctx, log.Ask); err != nil {
 			return err
 		}
 		a.Resent, sent = sent, true
-		answer, err := log.ask(ctx, req)
+		answer, err := log.Ask(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -223,14 +222,14 @@ func (e Errand) Append(ctx context.Context, batch []byte) (a Appended, err error
 
 // FindBatch does the same as Cluster.FindBatch.
 func (e Errand) FindBatch(ctx context.Context, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	err = e.run(ctx, func(log *logReader) error {
+	err = e.run(ctx, func(log *leaderLog) error {
 		start := from
 		if start < 0 {
-			if start, err = log.offsetSince(ctx, since.Add(-searchSlack)); err != nil {
+			if start, err = log.OffsetSince(ctx, since.Add(-searchSlack)); err != nil {
 				return err
 			}
 		}
-		offset, batch, err = log.find(ctx, producerID, epoch, first, start)
+		offset, batch, err = log.Find(ctx, producerID, epoch, first, start)
 		return err
 	})
 	return offset, batch, err
@@ -238,23 +237,9 @@ func (e Errand) FindBatch(ctx context.Context, producerID int64, epoch int16, fi
 
 // Glance looks for a batch as FindBatch does, but does not wait for it.
 func (e Errand) Glance(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	err = e.run(ctx, func(log *logReader) error {
-		for range searchReads {
-			behind, err := log.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
-				if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first {
-					offset, batch = h.BaseOffset, raw
-				}
-			})
-			if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records
-				offset, batch, err = log.find(ctx, producerID, epoch, first, from)
-				return err
-			}
-			if err != nil || batch != nil || behind == from || behind >= log.end {
-				return err
-			}
-			from = behind
-		}
-		return nil
+	err = e.run(ctx, func(log *leaderLog) error {
+		offset, batch, err = log.Glance(ctx, producerID, epoch, first, from)
+		return err
 	})
 	return offset, batch, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // LastBatch is what a partition's leader knows of a producer's newest batch. Not all in-sync
@@ -26,8 +27,8 @@ type LastBatch struct {
 func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatch, err error) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: e.topic, Partitions: []int32{e.index}}}
-	err = e.run(ctx, func(log *logReader) error {
-		answer, err := log.ask(ctx, req)
+	err = e.run(ctx, func(log *leaderLog) error {
+		answer, err := log.Ask(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -64,19 +65,19 @@ const (
 // unless that is the zero time, and when the next step would read more than most bytes.
 func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Time, most int) (batches [][]byte, err error) {
 	brokersTime := false
-	read := func(log *logReader) error {
-		end, err := log.offset(ctx, aReplica, newest)
+	read := func(log *leaderLog) error {
+		end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
 		if err != nil && !IsTemporary(err) { // not every service tells
-			end, err = log.offset(ctx, aConsumer, newest)
+			end, err = log.Offset(ctx, logs.AsConsumer, logs.Newest)
 		}
 		if err != nil {
 			return err
 		}
 		var from int64
 		if since.IsZero() {
-			from, err = log.offset(ctx, aConsumer, oldest)
+			from, err = log.Offset(ctx, logs.AsConsumer, logs.Oldest)
 		} else {
-			from, err = log.offsetSince(ctx, since)
+			from, err = log.OffsetSince(ctx, since)
 		}
 		if err != nil {
 			return err
@@ -84,7 +85,7 @@ func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Ti
 		for step := int64(firstStep); ; step *= stepUp {
 			batches = nil
 			bytes, hasFirst := 0, false
-			err := log.upTo(ctx, max(from, end-step), end, func(h *wire.BatchHeader, raw []byte) {
+			err := log.UpTo(ctx, max(from, end-step), end, func(h *wire.BatchHeader, raw []byte) {
 				bytes += len(raw)
 				if brokersTime = brokersTime || h.LogAppendTime(); h.ProducerID == producerID && !h.Transactional() {
 					batches = append(batches[max(0, len(batches)+1-lastBatches):], raw)
@@ -104,27 +105,6 @@ func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Ti
 		return nil, fmt.Errorf("can't read the last batches of a producer in %s/%d: %w", e.topic, e.index, err)
 	}
 	return batches, nil
-}
-
-// upTo calls f for the batches from one offset to another. It waits until the followers have them.
-func (log *logReader) upTo(ctx context.Context, from, end int64, f func(*wire.BatchHeader, []byte)) error {
-	for paused := 0; from < end; {
-		behind, err := log.committed(ctx, from, f)
-		switch {
-		case err != nil:
-			return err
-		case behind > from:
-			from, paused = behind, 0
-		case log.end >= end: // compaction has removed the rest
-			return nil
-		case paused == mostPauses:
-			return ErrNotCommitted
-		default:
-			paused++
-			sleep(ctx, searchPause)
-		}
-	}
-	return nil
 }
 
 // MayPass reports whether an errand has failed for a reason that may be gone at the next attempt.

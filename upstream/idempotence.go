@@ -5,9 +5,20 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// Idempotence says who checks the sequences of producers.
+type Idempotence uint8
+
+// The answers to that.
+const (
+	ByBrokers  Idempotence = iota // the brokers do
+	ByOncegate                    // they don't, so Oncegate does
+	AskBrokers                    // the brokers are asked whether they do
 )
 
 // emulates reports whether Oncegate checks the sequences itself. If the settings leave that to the
@@ -55,7 +66,7 @@ func (d *Dialer) askIdempotence(ctx context.Context, addr string) (Idempotence, 
 		return ByBrokers, nil
 	case err != nil:
 		return 0, err
-	case code == kerr.UnsupportedVersion.Code:
+	case code == wire.UnsupportedVersion:
 		return ByOncegate, nil
 	}
 	return ByBrokers, nil
@@ -77,4 +88,16 @@ func (d *Dialer) tryInitProducerID(ctx context.Context, addr string) (code int16
 		return 0, nil
 	}
 	return answer.(*kmsg.InitProducerIDResponse).ErrorCode, nil
+}
+
+// Left records that an earlier process may have stored a batch of this producer with this timestamp.
+// Its retry may have a later one, and a search from there on would miss the batch.
+func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int64) {
+	d.emulator.Left(producerID, topic, index, timestamp)
+}
+
+// SearchesByTime reports whether a retry of a producer's batch may be recognised only if it has
+// kept its timestamps. That is so if Oncegate checks the sequences, and does not know the producer.
+func (d *Dialer) SearchesByTime(producerID int64) bool {
+	return d.Emulates() && !d.emulator.IsNew(producerID)
 }

@@ -21,7 +21,7 @@ var ErrNoProducerIDs = errors.New("the brokers give Oncegate no producer id")
 // that hangs delays it only briefly.
 func (c *Cluster) LeaseProducerID(clusterID string) (id int64, epoch int16, err error) {
 	if c.dialer.Emulates() {
-		return c.dialer.emulator.leaseID(), 0, nil
+		return c.dialer.emulator.LeaseID(), 0, nil
 	}
 	r, err := c.awaitProducerID(clusterID, 2*c.cfg.DialTimeout)
 	switch {

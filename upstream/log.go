@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -11,8 +10,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // offsetSince returns the offset of the first record with a timestamp not before since, or the
@@ -20,7 +19,7 @@ import (
 // DESCRIBE on the topic).
 func (c *Cluster) offsetSince(topic string, index int32, since time.Time) (offset int64, err error) {
 	// The end comes first: a batch may be stored between the two questions.
-	end, err := c.offsetAt(topic, index, newest)
+	end, err := c.offsetAt(topic, index, logs.Newest)
 	if err == nil {
 		offset, err = c.offsetAt(topic, index, max(0, since.UnixMilli())) // negative timestamps have special meanings
 	}
@@ -69,26 +68,19 @@ func (c *Cluster) offsetAt(topic string, index int32, at int64) (offset int64, e
 	return 0, err
 }
 
-// fetchBytes is how much of a log is read at once.
-const fetchBytes = 1 << 20
-
 // Ask sends a request to a broker and returns the answer.
 type Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
 
-// logReader reads a partition's log from its leader.
-type logReader struct {
-	ask   Ask
-	conn  net.Conn // only of readLog: what ask uses
-	topic string
-	index int32
-	end   int64 // where the part that all in-sync replicas have ended at the last read
-	fetch int16 // the version of Fetch; 0 before the first read
-
-	patience time.Duration // how long scan waits for the followers
+// leaderLog is a partition's log, and the connection over which it is read.
+type leaderLog struct {
+	logs.Reader
+	conn net.Conn
 }
 
+func (l *leaderLog) close() { l.conn.Close() }
+
 // readLog connects to the leader of a partition. The caller must call close.
-func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*logReader, error) {
+func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*leaderLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*c.cfg.DialTimeout)
 	defer cancel()
 	addr, err := c.leaderAddr(topic, index)
@@ -108,52 +100,7 @@ func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*logR
 		}
 		return answer, nil
 	}
-	return &logReader{ask: ask, conn: conn, topic: topic, index: index}, nil
-}
-
-// offsetSince is like Cluster.offsetSince, but asks through r.
-func (r *logReader) offsetSince(ctx context.Context, since time.Time) (int64, error) {
-	// The end comes first: a batch may be stored between the two questions.
-	end, err := r.offset(ctx, aConsumer, newest)
-	if err != nil {
-		return 0, err
-	}
-	offset, err := r.offset(ctx, aConsumer, max(0, since.UnixMilli()))
-	if err == nil && offset < 0 {
-		offset = end
-	}
-	return offset, err
-}
-
-const (
-	newest    = -1 // instead of a time
-	oldest    = -2
-	aConsumer = -1 // instead of a replica
-	aReplica  = 0
-)
-
-// offset returns the offset of the first record with a timestamp not before at, −1 if there is
-// none. With newest, it returns where the log ends: for a consumer the part that all in-sync
-// replicas have, for a replica all that the leader has.
-func (r *logReader) offset(ctx context.Context, replica int32, at int64) (int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = 1, replica // Kafka 0.10.1
-	part := kmsg.NewListOffsetsRequestTopicPartition()
-	part.Partition, part.Timestamp = r.index, at
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}}
-	answer, err := r.ask(ctx, req)
-	if err != nil {
-		return 0, err
-	}
-	problem := sarama.ErrIncompleteResponse
-	if topics := answer.(*kmsg.ListOffsetsResponse).Topics; len(topics) == 1 && len(topics[0].Partitions) == 1 {
-		p := &topics[0].Partitions[0]
-		if p.ErrorCode == 0 {
-			return p.Offset, nil
-		}
-		problem = sarama.KError(p.ErrorCode)
-	}
-	return 0, fmt.Errorf("can't get the offset of %s/%d: %w", r.topic, r.index, problem)
+	return &leaderLog{logs.Reader{Ask: ask, Topic: topic, Index: index}, conn}, nil
 }
 
 // MayHaveForgotten reports whether a partition's leader may have forgotten a producer's batch
@@ -167,7 +114,7 @@ func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int3
 	defer log.close()
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{index}}}
-	answer, err := log.ask(ctx, req)
+	answer, err := log.Ask(ctx, req)
 	if err != nil {
 		return true
 	}
@@ -184,97 +131,4 @@ func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int3
 		}
 	}
 	return true
-}
-
-// close closes the connection.
-func (r *logReader) close() { r.conn.Close() }
-
-// fetchVersion returns a version of Fetch that the broker offers. At another one, it would close the
-// connection.
-func (r *logReader) fetchVersion(ctx context.Context) (int16, error) {
-	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
-	answer, err := r.ask(ctx, kmsg.NewPtrApiVersionsRequest())
-	if err != nil {
-		return 0, err
-	}
-	for _, k := range answer.(*kmsg.ApiVersionsResponse).ApiKeys {
-		if k.ApiKey == int16(kmsg.Fetch) {
-			return min(max(best, k.MinVersion), k.MaxVersion), nil
-		}
-	}
-	return best, nil
-}
-
-// committed reads batches from an offset on, at most 1 MiB or one batch, and calls each for
-// every one (Fetch; needs READ on the topic). It reads only what all in-sync replicas have. It
-// returns the offset behind the last batch, or from if there is none. After an error that
-// is not the broker's own, the reader can't be used any more.
-func (r *logReader) committed(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-	fail := func(err error) (int64, error) {
-		return from, fmt.Errorf("can't read %s/%d at offset %d: %w", r.topic, r.index, from, err)
-	}
-	if r.fetch == 0 {
-		if r.fetch, err = r.fetchVersion(ctx); err != nil {
-			return fail(err)
-		}
-	}
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = r.fetch
-	req.MaxBytes, req.SessionEpoch = fetchBytes, -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.index, from, fetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	answer, err := r.withinQuota(ctx, req)
-	if err != nil {
-		return fail(err)
-	}
-	for _, t := range answer.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic != r.topic || p.Partition != r.index {
-				continue
-			}
-			if p.ErrorCode != 0 {
-				return fail(sarama.KError(p.ErrorCode))
-			}
-			r.end = p.HighWatermark
-			return max(from, headers(p.RecordBatches, each)), nil
-		}
-	}
-	return fail(sarama.ErrIncompleteResponse)
-}
-
-// quotaWindow is a little more than the time over which Kafka measures a quota by default.
-const quotaWindow = 12 * time.Second
-
-// withinQuota sends a Fetch request. A reader that is over its quota gets an answer without topics
-// (KIP-219), so it asks again. The broker itself delays that request.
-func (r *logReader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	for began := time.Now(); ; time.Sleep(searchPause) {
-		answer, err := r.ask(ctx, req)
-		if err != nil {
-			return nil, err
-		}
-		if told := answer.(*kmsg.FetchResponse); len(told.Topics) > 0 || told.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
-			return told, nil
-		}
-	}
-}
-
-// headers calls each for every complete batch, and returns the offset behind the last one.
-func headers(batches []byte, each func(*wire.BatchHeader, []byte)) (behind int64) {
-	const before = 12 // size of the base offset and the length, which the length doesn't include
-	for len(batches) >= before {
-		size := before + int64(int32(binary.BigEndian.Uint32(batches[8:])))
-		if size <= before || size > int64(len(batches)) {
-			break // a broker may cut off the last batch
-		}
-		behind = int64(binary.BigEndian.Uint64(batches)) + 1
-		// Compaction removes records, so the count may be too low.
-		if h, problem := wire.PeekBatch(batches[:size]); problem == wire.BatchOK || problem == wire.BatchBadCount && h.LastOffsetDelta >= 0 {
-			behind += int64(h.LastOffsetDelta)
-			each(&h, batches[:size])
-		}
-		batches = batches[size:]
-	}
-	return behind
 }

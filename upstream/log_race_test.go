@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // A batch is stored between the two questions for offsets. The search must not begin behind it.
@@ -18,7 +19,7 @@ func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
 	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		offset := stored - 1
-		if req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp == newest {
+		if req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp == logs.Newest {
 			offset = stored
 		}
 		stored = 1

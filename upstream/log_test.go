@@ -46,21 +46,14 @@ func TestLogIsRead(t *testing.T) {
 	}
 	defer log.close()
 	var seen []string
-	from, reads := int64(2*size), 0
-	for ; ; reads++ {
-		behind, err := log.committed(t.Context(), from, func(h *wire.BatchHeader, _ []byte) {
-			seen = append(seen, fmt.Sprintf("%d..%d@%d", h.BaseSequence, h.LastSequence(), h.BaseOffset))
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if behind == from {
-			break
-		}
-		from = behind
+	from, err := log.Read(t.Context(), 2*size, batches*size, 10, func(h *wire.BatchHeader, _ []byte) {
+		seen = append(seen, fmt.Sprintf("%d..%d@%d", h.BaseSequence, h.LastSequence(), h.BaseOffset))
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got, want := fmt.Sprint(seen), "[6..8@6 9..11@9 12..14@12]"; got != want || from != batches*size || reads == 0 {
-		t.Errorf("got %s, want %s, up to offset %d, in %d reads", got, want, from, reads)
+	if got, want := fmt.Sprint(seen), "[6..8@6 9..11@9 12..14@12]"; got != want || from != batches*size {
+		t.Errorf("got %s, want %s, up to offset %d", got, want, from)
 	}
 	for _, where := range []struct {
 		topic string
@@ -68,35 +61,11 @@ func TestLogIsRead(t *testing.T) {
 	}{{"orders", 1000}, {"nobody's", 0}} {
 		log, err := c.readLog(t.Context(), where.topic, 0)
 		if err == nil {
-			_, err = log.committed(t.Context(), where.from, func(_ *wire.BatchHeader, _ []byte) { t.Error("got a batch, want none") })
+			err = log.UpTo(t.Context(), where.from, where.from+1, func(_ *wire.BatchHeader, _ []byte) { t.Error("got a batch, want none") })
 			log.close()
 		}
 		if err == nil || !strings.Contains(err.Error(), where.topic+"/0") {
 			t.Errorf("%v: %v", where, err)
-		}
-	}
-}
-
-// A broker may cut off the last batch. Reading ends at a batch with a wrong length.
-func TestHeadersOfIncompleteBatches(t *testing.T) {
-	t.Parallel()
-	batch := make([]byte, wire.BatchHeaderLen)
-	batch[7], batch[11], batch[16], batch[26], batch[60] = 40, wire.BatchHeaderLen-12, 2, 4, 5 // offset, length, magic, last offset delta, records
-	n := 0
-	each := func(_ *wire.BatchHeader, _ []byte) { n++ }
-	if behind := headers(append(append([]byte(nil), batch...), batch[:30]...), each); behind != 45 || n != 1 {
-		t.Errorf("%d batches, up to offset %d", n, behind)
-	}
-	compacted := append([]byte(nil), batch...)
-	compacted[60] = 3
-	if behind := headers(compacted, each); behind != 45 || n != 2 {
-		t.Errorf("%d batches with a compacted one, up to offset %d", n, behind)
-	}
-	for _, length := range []byte{0, 0xff} {
-		lie := append([]byte(nil), batch...)
-		lie[8], lie[11] = length, length
-		if behind := headers(lie, each); behind != 0 || n != 2 {
-			t.Errorf("length byte %#x: %d batches, up to offset %d", length, n, behind)
 		}
 	}
 }

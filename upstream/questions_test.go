@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -101,7 +102,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 				return nil, nil, false
 			}
 			resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-			resp.ErrorCode = 14 // COORDINATOR_LOAD_IN_PROGRESS
+			resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 			return resp, nil, true
 		})
 		cfg, _ := configFor(k.ListenAddrs()...)
@@ -113,7 +114,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 		k := fake.Start(t)
 		k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-			resp.ErrorCode = 15 // COORDINATOR_NOT_AVAILABLE
+			resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
 			return resp, nil, true
 		})
 		cfg, _ := configFor(k.ListenAddrs()...)

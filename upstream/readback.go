@@ -2,13 +2,10 @@ package upstream
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
-	"github.com/IBM/sarama"
-
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // Topics returns the partitions of all topics that Oncegate may see (needs Kafka 2.8). It passes
@@ -31,9 +28,6 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 	return all, nil
 }
 
-// mostPauses is how often ReadBack waits for the followers before it gives up.
-const mostPauses = 10
-
 // ReadBack reads a partition's log from an offset on, and calls each for every batch that all
 // in-sync replicas have. If the offset is negative, it begins with the records of the time since.
 // It ends once it has read everything that the leader had when ReadBack began. It returns the
@@ -45,31 +39,14 @@ func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from 
 	}
 	defer log.close()
 	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
-	end, err := log.offset(ctx, aReplica, newest)
+	end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
 	if err != nil {
 		return from, err
 	}
 	if from < 0 {
-		if from, err = log.offsetSince(ctx, since); err != nil {
+		if from, err = log.OffsetSince(ctx, since); err != nil {
 			return -1, err
 		}
 	}
-	for paused := 0; from < end; {
-		behind, err := log.committed(ctx, from, each)
-		if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records meanwhile
-			return -1, err
-		}
-		if err != nil {
-			return from, err
-		}
-		if behind > from {
-			from, paused = behind, 0
-			continue
-		}
-		if paused++; paused > mostPauses {
-			return from, fmt.Errorf("can't read %s/%d to its end: %w", topic, index, ErrNotCommitted)
-		}
-		sleep(ctx, searchPause)
-	}
-	return from, nil
+	return log.CatchUp(ctx, from, end, each)
 }

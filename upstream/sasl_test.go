@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
 )
@@ -72,12 +73,14 @@ func TestSASLErrors(t *testing.T) {
 	const wrong = "not-the-password"
 	kafka := saslKafka(t)
 	plainOnly := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
-		resp.ErrorCode, resp.SupportedMechanisms = 33, []string{"PLAIN", "GSSAPI"}
+		resp.ErrorCode, resp.SupportedMechanisms = wire.UnsupportedSASLMechanism, []string{"PLAIN", "GSSAPI"}
 	}, nil)
-	withoutSASL := answering(t, func(_ *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) { resp.ErrorCode = 34 }, nil)
+	withoutSASL := answering(t, func(_ *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
+		resp.ErrorCode = wire.IllegalSASLState
+	}, nil)
 	// The worst case: a broker that repeats what it was sent.
 	refusing := answering(t, nil, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
-		resp.ErrorCode = 58
+		resp.ErrorCode = wire.SASLAuthenticationFailed
 		resp.ErrorMessage = kmsg.StringPtr("no, not with " + string(bytes.ReplaceAll(req.SASLAuthBytes, []byte{0}, []byte{' '})))
 	})
 	password := func(m Mechanism, pass string) SASL {
@@ -260,7 +263,7 @@ func TestOAuthBearer(t *testing.T) {
 	got := make(chan string, 10)
 	addr := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
 		if req.Mechanism != "OAUTHBEARER" {
-			resp.ErrorCode = 33
+			resp.ErrorCode = wire.UnsupportedSASLMechanism
 		}
 	}, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 		got <- string(req.SASLAuthBytes)
@@ -293,7 +296,7 @@ func TestRefusedTokenIsForgotten(t *testing.T) {
 	t.Parallel()
 	addr := answering(t, nil, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 		if !bytes.Contains(req.SASLAuthBytes, []byte("token-2")) {
-			resp.ErrorCode = 58
+			resp.ErrorCode = wire.SASLAuthenticationFailed
 		}
 	})
 	asked := 0

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // replicasTimeout is the time that the followers get to acknowledge a batch.
@@ -52,7 +53,7 @@ func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [1
 		return false, err
 	}
 	defer log.close()
-	answer, err := log.ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
+	answer, err := log.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
 	if err != nil {
 		return false, err
 	}
@@ -66,7 +67,7 @@ func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [1
 // End returns the offset of a partition's next record. What is written from now on has this
 // offset or a later one.
 func (c *Cluster) End(topic string, index int32) (int64, error) {
-	offset, err := c.offsetAt(topic, index, newest)
+	offset, err := c.offsetAt(topic, index, logs.Newest)
 	if err != nil {
 		return 0, fmt.Errorf("can't get the end of %s/%d: %w", topic, index, err)
 	}

@@ -1,4 +1,7 @@
-package upstream
+// Package standin makes brokers that check no sequences look like brokers that do. The rest of Oncegate
+// does not see the difference. The core in dedup/emulate decides. Each connection to a broker has a
+// standIn, which carries out the decisions.
+package standin
 
 import (
 	"io"
@@ -9,24 +12,23 @@ import (
 	"syscall"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/oncegate/oncegate/dedup/emulate"
 )
 
-// Idempotence says who checks the sequences of producers.
-type Idempotence uint8
+// Config holds the settings of an Emulator.
+type Config struct {
+	ClientID string // of its own requests
+	// FailAmbiguous makes a batch fail if nobody can tell whether it is stored. Otherwise such a batch
+	// is written again.
+	FailAmbiguous bool
+	Log           *zap.Logger
+}
 
-// The answers to that.
-const (
-	ByBrokers  Idempotence = iota // the brokers do
-	ByOncegate                    // they don't, so Oncegate does
-	AskBrokers                    // the brokers are asked whether they do
-)
-
-// emulator makes brokers that check no sequences look like brokers that do. The rest of Oncegate
-// does not see the difference. The core in dedup/emulate decides. Each connection to a broker has a
-// standIn, which carries out the decisions.
-type emulator struct {
-	cfg     *Config
+// Emulator holds what all stand-ins know of producers and partitions.
+type Emulator struct {
+	cfg     Config
 	started time.Time
 	lastID  atomic.Int64 // the producer id that was given out last
 	// Producers with higher ids than forgotten have written nothing that isn't known, up to lastID.
@@ -34,7 +36,7 @@ type emulator struct {
 
 	mu         sync.Mutex
 	partitions map[place]*partition
-	earlier    map[leftSlot]int64 // see Dialer.Left
+	earlier    map[leftSlot]int64 // see Left
 }
 
 // place names a partition.
@@ -46,7 +48,7 @@ type place struct {
 // partition connects the core with its users. Only one of them has the turn, from the decision on a
 // batch to the broker's answer.
 type partition struct {
-	users int // requests that name it; guarded by emulator.mu
+	users int // requests that name it; guarded by Emulator.mu
 	turn  chan struct{}
 	core  emulate.Partition
 	open  bool  // the core knows the end of the log
@@ -54,8 +56,9 @@ type partition struct {
 	swept int64 // when idle producers were last forgotten
 }
 
-func newEmulator(cfg *Config) *emulator {
-	e := &emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), earlier: make(map[leftSlot]int64)}
+// New returns an emulator that knows no producer.
+func New(cfg Config) *Emulator {
+	e := &Emulator{cfg: cfg, started: time.Now(), partitions: make(map[place]*partition), earlier: make(map[leftSlot]int64)}
 	// Other processes give out ids for the same cluster. Numbers of 52 bits are exact in every
 	// language.
 	first := (1<<40 + rand.Int64N(1<<52-1<<41)) &^ 1
@@ -65,22 +68,22 @@ func newEmulator(cfg *Config) *emulator {
 }
 
 // now returns the time since the start, in milliseconds.
-func (e *emulator) now() int64 { return time.Since(e.started).Milliseconds() }
+func (e *Emulator) now() int64 { return time.Since(e.started).Milliseconds() }
 
 // newID returns a producer id for a client. It is even.
-func (e *emulator) newID() int64 { return e.lastID.Add(2) }
+func (e *Emulator) newID() int64 { return e.lastID.Add(2) }
 
-// leaseID returns a producer id for Oncegate's own stamps. It is odd, so a later process can tell it
+// LeaseID returns a producer id for Oncegate's own stamps. It is odd, so a later process can tell it
 // from a client's id.
-func (e *emulator) leaseID() int64 { return e.newID() - 1 }
+func (e *Emulator) LeaseID() int64 { return e.newID() - 1 }
 
 func isLeased(id int64) bool { return id%2 == 1 }
 
-// isNew reports whether a producer can't have written anything that isn't known.
-func (e *emulator) isNew(id int64) bool { return id > e.forgotten.Load() && id <= e.lastID.Load() }
+// IsNew reports whether a producer can't have written anything that isn't known.
+func (e *Emulator) IsNew(id int64) bool { return id > e.forgotten.Load() && id <= e.lastID.Load() }
 
 // partition returns what is known of a partition. The caller must call release.
-func (e *emulator) partition(at place) *partition {
+func (e *Emulator) partition(at place) *partition {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.partitions[at]
@@ -94,7 +97,7 @@ func (e *emulator) partition(at place) *partition {
 
 // release ends the use of the batches' partitions. It forgets those that no broker has confirmed:
 // clients can name partitions that don't exist.
-func (e *emulator) release(batches []checked) {
+func (e *Emulator) release(batches []checked) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for i := range batches {
@@ -112,8 +115,8 @@ type leftSlot struct {
 
 // Left records that an earlier process may have stored a batch of this producer with this timestamp.
 // Its retry may have a later one, and a search from there on would miss the batch.
-func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int64) {
-	e, slot := d.emulator, leftSlot{producerID, place{topic, index}}
+func (e *Emulator) Left(producerID int64, topic string, index int32, timestamp int64) {
+	slot := leftSlot{producerID, place{topic, index}}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old, ok := e.earlier[slot]; !ok || timestamp < old {
@@ -121,14 +124,8 @@ func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int
 	}
 }
 
-// SearchesByTime reports whether a retry of a producer's batch may be recognised only if it has
-// kept its timestamps. That is so if Oncegate checks the sequences, and does not know the producer.
-func (d *Dialer) SearchesByTime(producerID int64) bool {
-	return d.Emulates() && !d.emulator.isNew(producerID)
-}
-
 // since returns the earliest timestamp that a stored copy of a batch may have.
-func (e *emulator) since(c *checked) time.Time {
+func (e *Emulator) since(c *checked) time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old, ok := e.earlier[leftSlot{c.batch.ProducerID, c.at}]; ok && old < c.header.BaseTimestamp {
@@ -150,7 +147,7 @@ func idleTime(producers int) time.Duration {
 }
 
 // sweep forgets idle producers of a partition, at most once a second. The caller has the turn.
-func (e *emulator) sweep(p *partition) {
+func (e *Emulator) sweep(p *partition) {
 	const second = 1000
 	now := e.now()
 	if now < p.swept+second {
@@ -194,8 +191,8 @@ func (c *emulated) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// wrap puts a standIn before a broker.
-func (e *emulator) wrap(broker net.Conn) net.Conn {
+// Wrap puts a standIn before a broker.
+func (e *Emulator) Wrap(broker net.Conn) net.Conn {
 	near, far := net.Pipe()
 	s := newStandIn(e, far, broker)
 	go s.client.run()

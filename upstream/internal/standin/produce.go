@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // checked is a batch of a Produce request whose sequence Oncegate checks.
@@ -138,7 +139,7 @@ func reword(refusal sarama.KError) int16 {
 	case sarama.ErrUnknownTopicOrPartition, sarama.ErrTopicAuthorizationFailed, sarama.ErrInvalidTxnState:
 		return int16(refusal)
 	}
-	return int16(sarama.ErrNotLeaderForPartition) // the client looks for the leader, and tries again
+	return wire.NotLeaderOrFollower // the client looks for the leader, and tries again
 }
 
 // staleEnd is after how many milliseconds the end of a log is asked for again. Others write to it,
@@ -163,13 +164,13 @@ func (s *standIn) askEnds(batches []checked) error {
 			topics = append(topics, kmsg.ListOffsetsRequestTopic{Topic: c.at.topic})
 		}
 		last := &topics[len(topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: c.at.index, Timestamp: newest})
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: c.at.index, Timestamp: logs.Newest})
 		asked[c.at] = c.part
 	}
 	if len(asked) == 0 {
 		return nil
 	}
-	answer, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: aConsumer, Topics: topics})
+	answer, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: logs.AsConsumer, Topics: topics})
 	if err != nil {
 		return err
 	}
@@ -203,12 +204,12 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 		return 0, sarama.ErrInvalidTxnState
 	}
 	if s.isStale(c.part) {
-		end, err := log.offset(context.Background(), aConsumer, newest)
+		end, err := log.Offset(context.Background(), logs.AsConsumer, logs.Newest)
 		if err != nil {
 			// The core has to know of the batch, or the next one may overtake it. If the partition
 			// is not open yet, package dedup holds the next one back.
 			if c.part.open {
-				core.Submit(c.batch, s.isNew(c.batch.ProducerID), s.now())
+				core.Submit(c.batch, s.IsNew(c.batch.ProducerID), s.now())
 			}
 			return 0, err
 		}
@@ -216,9 +217,9 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 	}
 	s.sweep(c.part)
 	for {
-		v := core.Submit(c.batch, s.isNew(c.batch.ProducerID), s.now())
+		v := core.Submit(c.batch, s.IsNew(c.batch.ProducerID), s.now())
 		if (v.Kind == emulate.Answer || v.Kind == emulate.Search) && wire.SumBatch(c.records) != c.header.CRC {
-			c.refuse(int16(sarama.ErrInvalidMessage)) // in the log, it would look like another batch
+			c.refuse(wire.CorruptMessage) // in the log, it would look like another batch
 			return 0, nil
 		}
 		switch v.Kind {
@@ -263,7 +264,7 @@ func (s *standIn) holds(c *checked, log *logReader, v emulate.Verdict) (bool, er
 		return false, nil
 	}
 	// Everybody who may write may ask for the end of the log.
-	end, err := log.offset(context.Background(), aConsumer, newest)
+	end, err := log.Offset(context.Background(), logs.AsConsumer, logs.Newest)
 	return end > v.Offset, err
 }
 
@@ -283,7 +284,7 @@ const clocksDiffer = 10 * time.Second
 func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err error) {
 	from, began := v.Offset, s.now()
 	if from < 0 {
-		from, err = log.offsetSince(context.Background(), s.since(c).Add(-clocksDiffer))
+		from, err = log.OffsetSince(context.Background(), s.since(c).Add(-clocksDiffer))
 		if err != nil {
 			return err
 		}
@@ -291,7 +292,7 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 	found, err := log.search(v.Batch, from, c.contentOf(v.Batch), s.cfg.FailAmbiguous)
 	core := &c.part.core
 	switch {
-	case errors.Is(err, sarama.ErrTopicAuthorizationFailed), errors.Is(err, errTooMuch), err == nil && found.unmarked && found.offset < 0:
+	case errors.Is(err, sarama.ErrTopicAuthorizationFailed), errors.Is(err, logs.ErrTooMuch), err == nil && found.unmarked && found.offset < 0:
 		if core.GiveUp(v.Batch, s.now()); v.Batch == c.batch {
 			s.unclear(c, err)
 		}
@@ -311,7 +312,7 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 // settings say so. Otherwise the batch is written again.
 func (s *standIn) unclear(c *checked, err error) {
 	if s.cfg.FailAmbiguous {
-		c.refuse(codePolicyViolation)
+		c.refuse(wire.PolicyViolation) // after this error, clients don't send the batch again
 	}
 	s.cfg.Log.Warn("can't tell from the topic whether a batch is stored; UPSTREAM_AMBIGUOUS says what happens to it", zap.String("topic", c.at.topic), zap.Int32("partition", c.at.index), zap.Error(err))
 }
@@ -327,9 +328,6 @@ func (s *standIn) pause(d time.Duration) error {
 		return net.ErrClosed
 	}
 }
-
-// codePolicyViolation is an error after which clients don't send the batch again.
-const codePolicyViolation = 44
 
 // write sends the broker the batches that Oncegate has not answered itself, and tells the core what
 // became of them. It returns the answer for the client.

@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"sync/atomic"
@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -48,13 +49,13 @@ func TestEmulateSequenceUsedAgainBeforeARestart(t *testing.T) {
 	write(0, "b")
 	write(1, "c")
 	var err error
-	if p.conn, err = connect(t, NewDialer(lossy(k, new(atomic.Bool))), k.ListenAddrs()[0]); err != nil {
+	if p.conn, err = connect(t, lossy(new(atomic.Bool)), k.ListenAddrs()[0]); err != nil {
 		t.Fatal(err)
 	}
 	write(0, "b")
 	write(1, "c")
 	write(2, "d")
-	if got := stored(t, k); got != "a b c d" {
+	if got := fake.Stored(t, k); got != "a b c d" {
 		t.Errorf("stored %q", got)
 	}
 }

@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"testing"
@@ -11,12 +11,12 @@ import (
 // first batches are not looked for in the log.
 func TestNewProducerAfterAForgottenOne(t *testing.T) {
 	t.Parallel()
-	e := newEmulator(&Config{})
+	e := New(Config{})
 	p := e.partition(place{})
 	p.core.Stored(emulate.Batch{ProducerID: e.newID() + 1000}, 0, e.now())
 	e.started = e.started.Add(-25 * time.Hour)
 	e.sweep(p)
-	if isNew := e.isNew(e.newID()); p.core.Len() != 0 || !isNew {
+	if isNew := e.IsNew(e.newID()); p.core.Len() != 0 || !isNew {
 		t.Errorf("%d producers are left; the next one is new: %t", p.core.Len(), isNew)
 	}
 }

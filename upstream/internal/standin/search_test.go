@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"sync/atomic"
@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // leaderEnds lets the test say where the leader's own log of partition 0 ends. Consumers see less, if
@@ -17,7 +18,7 @@ import (
 func leaderEnds(k *kfake.Cluster, end func() int64) {
 	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
-		if asked := req.(*kmsg.ListOffsetsRequest); asked.ReplicaID != aReplica || asked.Topics[0].Partitions[0].Partition != 0 {
+		if asked := req.(*kmsg.ListOffsetsRequest); asked.ReplicaID != logs.AsReplica || asked.Topics[0].Partitions[0].Partition != 0 {
 			return nil, nil, false
 		}
 		r := req.ResponseKind().(*kmsg.ListOffsetsResponse)

@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"encoding/binary"
@@ -19,12 +19,12 @@ import (
 func TestEmulateClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	other, k := newByHand(t, 1)
-	e := other.conn.(*emulated).standIn.emulator
+	e := other.conn.(*emulated).standIn.Emulator
 	broker, err := net.Dial("tcp", k.ListenAddrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	deaf := &byHand{t: t, conn: e.wrap(broker), id: e.newID()}
+	deaf := &byHand{t: t, conn: e.Wrap(broker), id: e.newID()}
 	defer deaf.conn.Close()
 	for range 2 { // the first is being written, and the second waits
 		deaf.conn.(*emulated).standIn.client.Write(make([]byte, mostWaiting+1))
@@ -43,7 +43,7 @@ func TestEmulateForgetsMissingPartitions(t *testing.T) {
 	p.write(0, 0, 0)
 	p.write(0, kerr.UnknownTopicOrPartition.Code, 1, 2, 3)
 	p.write(1, 0, 0)
-	e := p.conn.(*emulated).standIn.emulator
+	e := p.conn.(*emulated).standIn.Emulator
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.partitions) != 1 {

@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"slices"
@@ -9,17 +9,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // A producer writes rarely, and others write more meanwhile than a search reads. Its batch is still
 // found if the answer gets lost.
 func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
 	t.Parallel()
-	for _, others := range []int{1, mostReads + 10} {
-		k := startPlain(t)
+	for _, others := range []int{1, logs.MostReads + 10} {
+		k := fake.StartPlain(t)
 		var lose, next atomic.Bool
 		k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			if fetch := req.(*kmsg.FetchRequest); fetch.MaxBytes == fetchBytes {
+			if fetch := req.(*kmsg.FetchRequest); fetch.MaxBytes == 1<<20 {
 				fetch.Topics[0].Partitions[0].PartitionMaxBytes = 1 // as if each batch had 1 MiB
 			}
 			return nil, nil, false
@@ -28,15 +31,15 @@ func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
 			lose.Store(next.Swap(false))
 			return nil, nil, false
 		})
-		d := NewDialer(lossy(k, &lose))
+		d := lossy(&lose)
 		client := through(t, d, k)
 		produce(t, client, "a")
 		direct := through(t, nil, k, kgo.Dialer(nil), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))
 		produce(t, direct, slices.Repeat([]string{"x"}, others)...)
-		d.emulator.started = d.emulator.started.Add(-time.Minute)
+		d.started = d.started.Add(-time.Minute)
 		next.Store(true)
 		produce(t, client, "b")
-		if n := strings.Count(stored(t, k), "b"); n != 1 {
+		if n := strings.Count(fake.Stored(t, k), "b"); n != 1 {
 			t.Errorf("behind %d other batches: stored %d times", others, n)
 		}
 	}

@@ -1,9 +1,8 @@
-package upstream
+package standin
 
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -11,12 +10,19 @@ import (
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // log returns the log of a partition. It is read over the standIn's own connection, and so with the
 // rights of the client if that has logged in itself.
 func (s *standIn) log(at place) *logReader {
-	return &logReader{ask: s.ask, topic: at.topic, index: at.index, patience: s.patience()}
+	return &logReader{logs.Reader{Ask: s.ask, Topic: at.topic, Index: at.index}, s.patience()}
+}
+
+// logReader searches a partition's log.
+type logReader struct {
+	logs.Reader
+	patience time.Duration // how long it waits for the followers
 }
 
 // mostPatience is how long a search waits for the followers. With too few of them, it would wait for
@@ -27,60 +33,14 @@ const mostPatience = 5 * time.Second
 // next ones hardly wait.
 func (s *standIn) patience() time.Duration {
 	if time.Since(s.waitedInVain) < time.Minute {
-		return notYetCommitted
+		return logs.NotYetCommitted
 	}
 	return mostPatience
 }
 
-// Sometimes a batch can't be read yet, because not all in-sync replicas have it. The log is then
-// read again after this time.
-const notYetCommitted = 50 * time.Millisecond
-
-// errTooMuch means that a batch may lie behind what was read.
-var errTooMuch = errors.New("there are too many records to look through")
-
-// mostReads is how often a search reads from the log, 1 MiB each time.
-const mostReads = 256
-
-// scan calls each for every batch from an offset on, until each returns false or the log ends. It
-// waits for batches that the leader has and that can't be read yet. If that takes too long, the error
-// is sarama.ErrNotEnoughReplicas. It returns the offset behind what was read.
-func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) (behind int64, err error) {
-	ctx := context.Background() // the end of the connection ends it
-	end, patience := int64(math.MaxInt64), r.patience
-	for reads := 0; ; {
-		current, err := r.offset(ctx, aReplica, newest)
-		if err != nil {
-			return from, err
-		}
-		// Others may keep writing, and then the followers never reach the current end.
-		end = min(end, current)
-		if from > end { // the log was cut off, or the topic was created again
-			return from, sarama.ErrOffsetOutOfRange
-		}
-		for more := true; ; {
-			behind, err := r.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) { more = more && each(h, raw) })
-			if err != nil || !more || behind >= end {
-				return behind, err
-			}
-			if behind == from {
-				if patience -= notYetCommitted; patience < 0 {
-					return behind, sarama.ErrNotEnoughReplicas
-				}
-				time.Sleep(notYetCommitted)
-				break // another leader may have a shorter log
-			}
-			if from = behind; reads == mostReads {
-				return behind, errTooMuch
-			}
-			reads++
-		}
-	}
-}
-
 // holds reports whether the log has a batch at an offset. content may be nil.
 func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there bool, err error) {
-	_, err = r.scan(offset, func(h *wire.BatchHeader, raw []byte) bool {
+	_, err = r.Scan(offset, r.patience, func(h *wire.BatchHeader, raw []byte) bool {
 		marked, unmarked := compare(b, content, h, raw)
 		there = h.BaseOffset == offset && (marked && !isUsedAgain(b, content, raw) || unmarked)
 		return false
@@ -104,7 +64,7 @@ type finding struct {
 func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual bool) (found finding, err error) {
 	found = finding{offset: -1, last: b.Last}
 	each := func(h *wire.BatchHeader, raw []byte) bool {
-		if !orEqual && !isMarked(h, b) {
+		if !orEqual && !logs.IsMarked(h, b) {
 			return true
 		}
 		marked, unmarked := compare(b, content, h, raw)
@@ -116,11 +76,11 @@ func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual 
 		}
 		return !marked || isUsedAgain(b, content, raw) // then its own copy may lie further on
 	}
-	found.behind, err = r.scan(from, each)
+	found.behind, err = r.Scan(from, r.patience, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
 		found.behind = -1
-		if from, err = r.offset(context.Background(), aConsumer, oldest); err == nil {
-			found.behind, err = r.scan(from, each)
+		if from, err = r.Offset(context.Background(), logs.AsConsumer, logs.Oldest); err == nil {
+			found.behind, err = r.Scan(from, r.patience, each)
 		}
 	}
 	return found, err
@@ -129,7 +89,7 @@ func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual 
 // compare reports whether a stored batch has the mark of b, or has no mark at all and the records in
 // content. Some brokers don't keep marks.
 func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (marked, unmarked bool) {
-	if isMarked(h, b) {
+	if logs.IsMarked(h, b) {
 		return true, false
 	}
 	if h.ProducerID >= 0 || h.BaseSequence >= 0 {
@@ -151,10 +111,4 @@ func isUsedAgain(b emulate.Batch, content, raw []byte) bool {
 	}
 	same, known := records.Same(content, raw)
 	return known && !same
-}
-
-// isMarked reports whether a stored batch has the mark of b.
-func isMarked(h *wire.BatchHeader, b emulate.Batch) bool {
-	epoch, sequence := b.Mark()
-	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
 }

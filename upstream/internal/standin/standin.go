@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"bufio"
@@ -22,7 +22,7 @@ import (
 // standIn answers for a broker what the broker doesn't know, and passes on everything else. Like a
 // broker, it handles one request of a connection at a time.
 type standIn struct {
-	*emulator
+	*Emulator
 	client *outflow // the rest of Oncegate
 	broker net.Conn
 	asked  *bufio.Reader // reads from the client
@@ -50,9 +50,9 @@ type standIn struct {
 	received []byte // the broker's last answer, without its length
 }
 
-func newStandIn(e *emulator, client, broker net.Conn) *standIn {
+func newStandIn(e *Emulator, client, broker net.Conn) *standIn {
 	return &standIn{
-		emulator: e, client: newOutflow(client), broker: broker, asked: bufio.NewReader(client), told: bufio.NewReader(broker),
+		Emulator: e, client: newOutflow(client), broker: broker, asked: bufio.NewReader(client), told: bufio.NewReader(broker),
 		arrived: make(chan struct{}), taken: make(chan struct{}), done: make(chan struct{}), left: make(chan struct{}),
 	}
 }
@@ -280,7 +280,7 @@ func (s *standIn) initProducer(h *wire.RequestHeader, request []byte) error {
 	}
 	r := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	if req.TransactionalID != nil {
-		r.ErrorCode = codeClusterAuthorizationFailed
+		r.ErrorCode = giveUp
 	} else {
 		r.ProducerID = s.newID()
 	}
@@ -289,9 +289,9 @@ func (s *standIn) initProducer(h *wire.RequestHeader, request []byte) error {
 
 const (
 	noTransactions = "this Kafka cluster has no idempotence of its own, and Oncegate can't replace transactions (UPSTREAM_IDEMPOTENCE)"
-	// codeClusterAuthorizationFailed is the one error after which every client gives up at once. The
+	// giveUp is the one error after which every client gives up at once. The
 	// Java client and librdkafka then show the message.
-	codeClusterAuthorizationFailed = 31
+	giveUp = wire.ClusterAuthorizationFailed
 )
 
 // refuseTransactions returns the answer to a producer that looks for its transaction coordinator,
@@ -305,10 +305,10 @@ func refuseTransactions(h *wire.RequestHeader, request []byte) kmsg.Response {
 	}
 	why := noTransactions
 	r := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
-	r.NodeID, r.ErrorCode, r.ErrorMessage = -1, codeClusterAuthorizationFailed, &why
+	r.NodeID, r.ErrorCode, r.ErrorMessage = -1, giveUp, &why
 	for _, key := range req.CoordinatorKeys {
 		one := kmsg.NewFindCoordinatorResponseCoordinator()
-		one.Key, one.NodeID, one.ErrorCode, one.ErrorMessage = key, -1, codeClusterAuthorizationFailed, &why
+		one.Key, one.NodeID, one.ErrorCode, one.ErrorMessage = key, -1, giveUp, &why
 		r.Coordinators = append(r.Coordinators, one)
 	}
 	return r

@@ -1,4 +1,4 @@
-package upstream
+package standin
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
@@ -24,10 +25,10 @@ func TestEmulateWithOtherFetchVersions(t *testing.T) {
 	for name, offered := range map[string]kmsg.ApiVersionsResponseApiKey{"old": {MaxVersion: 6}, "new": {MinVersion: 11, MaxVersion: 13}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			k := startPlain(t)
+			k := fake.StartPlain(t)
 			var lose atomic.Bool
-			d := NewDialer(lossy(k, &lose))
-			greeting, err := d.Greet(t.Context(), k.ListenAddrs()[0])
+			d := lossy(&lose)
+			greeting, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), through(t, nil, k, kgo.Dialer(nil)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +54,7 @@ func TestEmulateWithOtherFetchVersions(t *testing.T) {
 			produce(t, client, "a")
 			lose.Store(true)
 			produce(t, client, "b", "c")
-			if got := stored(t, k); got != "a b c" || refused.Load() > 0 {
+			if got := fake.Stored(t, k); got != "a b c" || refused.Load() > 0 {
 				t.Errorf("stored %q, after %d requests in a version that isn't offered", got, refused.Load())
 			}
 		})
@@ -63,7 +64,7 @@ func TestEmulateWithOtherFetchVersions(t *testing.T) {
 // byHand is a producer whose batches the test numbers.
 type byHand struct {
 	t      *testing.T
-	dialer *Dialer
+	dialer *dialer
 	conn   net.Conn
 	id     int64
 	value  string // of each record
@@ -73,12 +74,12 @@ type byHand struct {
 func newByHand(t *testing.T, partitions int32) (*byHand, *kfake.Cluster) {
 	t.Helper()
 	k := fake.Start(t, kfake.SeedTopics(partitions, "orders"))
-	d := NewDialer(lossy(k, new(atomic.Bool)))
+	d := lossy(new(atomic.Bool))
 	conn, err := connect(t, d, k.ListenAddrs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &byHand{t: t, dialer: d, conn: conn, id: d.emulator.newID()}, k
+	return &byHand{t: t, dialer: d, conn: conn, id: d.newID()}, k
 }
 
 // request returns a request with a record for each partition.
@@ -113,10 +114,7 @@ func (p *byHand) write(sequence int32, want int16, partitions ...int32) (offset 
 func TestEmulateOtherRecordsInASlot(t *testing.T) {
 	t.Parallel()
 	p, _ := newByHand(t, 1)
-	leased, _, err := NewCluster(Config{}, p.dialer).LeaseProducerID("")
-	if err != nil {
-		t.Fatal(err)
-	}
+	leased := p.dialer.LeaseID()
 	for id, further := range map[int64]int64{leased: 0, p.id: 1} {
 		p.id, p.value = id, "a"
 		first := p.write(0, 0, 0)
@@ -189,7 +187,7 @@ func TestEmulateNoGapWithoutTheEnd(t *testing.T) {
 	t.Parallel()
 	p, k := newByHand(t, 1)
 	p.write(0, 0, 0)
-	e := p.conn.(*emulated).standIn.emulator
+	e := p.conn.(*emulated).standIn.Emulator
 	e.started = e.started.Add(-2 * staleEnd * time.Millisecond)
 	p.id = 7 // forgotten, or from an earlier process
 	refuseEnd(k)
@@ -205,7 +203,7 @@ func TestEmulateNoGapAfterAPause(t *testing.T) {
 	t.Parallel()
 	p, _ := newByHand(t, 1)
 	p.write(0, 0, 0)
-	e := p.conn.(*emulated).standIn.emulator
+	e := p.conn.(*emulated).standIn.Emulator
 	e.started = e.started.Add(-time.Hour)
 	p.write(2, kerr.OutOfOrderSequenceNumber.Code, 0)
 	p.write(1, 0, 0)

@@ -1,0 +1,33 @@
+package logs
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+)
+
+// ErrNotCommitted means that a batch can't be read yet.
+var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
+
+// ErrTooMuch means that a batch may lie behind what was read.
+var ErrTooMuch = errors.New("there are too many records to look through")
+
+// IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
+// restart. Such a search says nothing, however often it fails.
+func IsTemporary(err error) bool {
+	var failed *dial.Error
+	return errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) || slices.ContainsFunc([]error{
+		ErrNotCommitted, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
+		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
+	}, func(one error) bool { return errors.Is(err, one) })
+}
+
+// IsFinal reports whether a broker has refused a question in a way that asking again won't change.
+func IsFinal(err error) bool {
+	var code sarama.KError
+	return errors.As(err, &code) && !kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
+}
