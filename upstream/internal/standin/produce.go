@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
@@ -383,14 +384,19 @@ func (s *standIn) learn(batches []checked) {
 	}
 	for i := range batches {
 		c := &batches[i]
-		switch t := told[c.i]; {
-		case c.own != nil:
-		case t == nil:
+		if c.own != nil {
+			continue
+		}
+		t := told[c.i]
+		if t == nil {
 			c.part.core.Lost(c.batch, false, s.now())
-		case t.ErrorCode == 0 && t.BaseOffset >= 0:
-			c.part.core.Stored(c.batch, t.BaseOffset, s.now())
+			continue
+		}
+		switch m := meaning.Of(meaning.Answer{Code: t.ErrorCode, Offset: t.BaseOffset}); {
+		case m.Outcome == meaning.Stored && m.Offset >= 0: // the core needs to know where
+			c.part.core.Stored(c.batch, m.Offset, s.now())
 			c.part.seen = s.now()
-		case !wire.NeverStored(t.ErrorCode):
+		case m.Outcome != meaning.Refused:
 			c.part.core.Lost(c.batch, true, s.now())
 		}
 	}
