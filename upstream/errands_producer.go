@@ -9,9 +9,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // LastBatch is what a partition's leader knows of a producer's newest batch. Not all in-sync
@@ -52,50 +50,14 @@ func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatc
 	return last, nil
 }
 
-// Limits of LastBatches.
-const (
-	lastBatches = 10 // twice as many as a producer has in flight
-	// It reads so many of the partition's last records, and then stepUp times as many each time.
-	firstStep = 256
-	stepUp    = 4
-)
-
 // LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader
 // has, until it has enough of them. It stops at the first record with a timestamp not before since,
 // unless that is the zero time, and when the next step would read more than most bytes.
 func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Time, most int) (batches [][]byte, err error) {
 	brokersTime := false
-	read := func(log *leaderLog) error {
-		end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
-		if err != nil && !IsTemporary(err) { // not every service tells
-			end, err = log.Offset(ctx, logs.AsConsumer, logs.Newest)
-		}
-		if err != nil {
-			return err
-		}
-		var from int64
-		if since.IsZero() {
-			from, err = log.Offset(ctx, logs.AsConsumer, logs.Oldest)
-		} else {
-			from, err = log.OffsetSince(ctx, since)
-		}
-		if err != nil {
-			return err
-		}
-		for step := int64(firstStep); ; step *= stepUp {
-			batches = nil
-			bytes, hasFirst := 0, false
-			err := log.UpTo(ctx, max(from, end-step), end, func(h *wire.BatchHeader, raw []byte) {
-				bytes += len(raw)
-				if brokersTime = brokersTime || h.LogAppendTime(); h.ProducerID == producerID && !h.Transactional() {
-					batches = append(batches[max(0, len(batches)+1-lastBatches):], raw)
-					hasFirst = hasFirst || h.BaseSequence == 0 && h.ProducerEpoch == 0
-				}
-			})
-			if err != nil || end-step <= from || hasFirst || len(batches) == lastBatches || bytes*stepUp > most {
-				return err
-			}
-		}
+	read := func(log *leaderLog) (err error) {
+		batches, brokersTime, err = log.LastBatches(ctx, producerID, since, most)
+		return err
 	}
 	if err = e.run(ctx, read); err == nil && brokersTime && !since.IsZero() { // since may be from another clock
 		since = since.Add(-searchSlack)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // The log is read from a given time on, and its batches come with their headers.
@@ -46,7 +47,7 @@ func TestLogIsRead(t *testing.T) {
 	}
 	defer log.close()
 	var seen []string
-	from, err := log.Read(t.Context(), 2*size, batches*size, 10, func(h *wire.BatchHeader, _ []byte) {
+	from, err := log.Read(t.Context(), logs.Span{From: 2 * size, End: logs.ToCommitted}, func(h *wire.BatchHeader, _ []byte) {
 		seen = append(seen, fmt.Sprintf("%d..%d@%d", h.BaseSequence, h.LastSequence(), h.BaseOffset))
 	})
 	if err != nil {
@@ -61,7 +62,7 @@ func TestLogIsRead(t *testing.T) {
 	}{{"orders", 1000}, {"nobody's", 0}} {
 		log, err := c.readLog(t.Context(), where.topic, 0)
 		if err == nil {
-			err = log.UpTo(t.Context(), where.from, where.from+1, func(_ *wire.BatchHeader, _ []byte) { t.Error("got a batch, want none") })
+			_, err = log.Read(t.Context(), logs.Span{From: where.from, End: logs.ToCommitted}, func(_ *wire.BatchHeader, _ []byte) { t.Error("got a batch, want none") })
 			log.close()
 		}
 		if err == nil || !strings.Contains(err.Error(), where.topic+"/0") {

@@ -2,11 +2,9 @@ package upstream
 
 import (
 	"context"
-	"fmt"
-	"strings"
+	"errors"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/logs"
@@ -27,22 +25,7 @@ func IsFinal(err error) bool { return logs.IsFinal(err) }
 // Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
 // topic). told is false if the broker does not say.
 func (v *LogView) Compacts(ctx context.Context) (compacts, told bool, err error) {
-	const policy = "cleanup.policy"
-	answer, err := v.r.Ask(ctx, AboutSettings([]string{v.r.Topic}, policy))
-	if err != nil {
-		return false, false, err
-	}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
-		if err := sarama.KError(r.ErrorCode); r.ErrorCode != 0 && !IsFinal(err) {
-			return false, false, fmt.Errorf("can't get the settings of %s: %w", v.r.Topic, err)
-		}
-		for _, one := range r.Configs {
-			if one.Name == policy && one.Value != nil {
-				return strings.Contains(*one.Value, "compact"), true, nil
-			}
-		}
-	}
-	return false, false, nil
+	return v.r.Compacts(ctx)
 }
 
 // Start returns the offset of the log's first record. Everybody who may write may ask for it.
@@ -52,7 +35,8 @@ func (v *LogView) Start(ctx context.Context) (int64, error) { return v.r.Start(c
 // broker tells that: with acks=1, such records are acknowledged.
 func (v *LogView) End(ctx context.Context) (int64, error) { return v.r.End(ctx) }
 
-// HeaderAt returns the header of the batch that holds an offset, nil if the log has none.
+// HeaderAt returns the header of the batch that holds an offset, nil if the broker does not send
+// it at once.
 func (v *LogView) HeaderAt(ctx context.Context, offset int64) (header *wire.BatchHeader, err error) {
 	return v.r.HeaderAt(ctx, offset)
 }
@@ -61,5 +45,12 @@ func (v *LogView) HeaderAt(ctx context.Context, offset int64) (header *wire.Batc
 // It reads at least once, and stops at end or after so many reads of 1 MiB. It skips what Kafka has
 // deleted. If the followers lag behind end, the error is ErrNotCommitted.
 func (v *LogView) Read(ctx context.Context, from, end int64, reads int, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-	return v.r.Read(ctx, from, end, reads, each)
+	if reads <= 0 {
+		return from, nil
+	}
+	behind, err = v.r.Read(ctx, logs.Span{From: from, End: max(0, end), Reads: reads, Patience: logs.UsualPatience, SkipDeleted: true}, each)
+	if errors.Is(err, logs.ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) {
+		err = nil
+	}
+	return behind, err
 }

@@ -2,7 +2,10 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/logs"
@@ -48,5 +51,12 @@ func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from 
 			return -1, err
 		}
 	}
-	return log.CatchUp(ctx, from, end, each)
+	if from >= end {
+		return from, nil
+	}
+	behind, err = log.Read(ctx, logs.Span{From: from, End: end, Patience: logs.UsualPatience}, each)
+	if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records meanwhile
+		return -1, err
+	}
+	return behind, err
 }

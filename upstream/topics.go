@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // overview is what a refresh learns.
@@ -120,13 +121,7 @@ func (c *Cluster) AskName(id [16]byte) error {
 
 // AboutSettings returns a request for some settings of topics.
 func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsRequest {
-	const aTopic = 2
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Version = 1 // Kafka 4 accepts no older one
-	for _, topic := range topics {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: aTopic, ResourceName: topic, ConfigNames: names})
-	}
-	return req
+	return logs.AboutSettings(topics, names...)
 }
 
 // Compacts reports whether a topic is compacted: then an older value of a key may replace a

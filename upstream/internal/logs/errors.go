@@ -13,6 +13,9 @@ import (
 // ErrNotCommitted means that a batch can't be read yet.
 var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
 
+// ErrWithheld means that a broker has records, and has not sent them in time.
+var ErrWithheld = errors.New("the broker has not sent records that it has; its remote storage may be slow")
+
 // ErrTooMuch means that a batch may lie behind what was read.
 var ErrTooMuch = errors.New("there are too many records to look through")
 
@@ -21,7 +24,7 @@ var ErrTooMuch = errors.New("there are too many records to look through")
 func IsTemporary(err error) bool {
 	var failed *dial.Error
 	return errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) || slices.ContainsFunc([]error{
-		ErrNotCommitted, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
+		ErrNotCommitted, ErrWithheld, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
 		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
 	}, func(one error) bool { return errors.Is(err, one) })
 }

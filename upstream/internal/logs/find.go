@@ -24,49 +24,36 @@ const (
 // have; if they lag, the error is ErrNotCommitted.
 func (r *Reader) Find(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
 	end := int64(-1) // of the leader's log, when the search first reached the end of what can be read
-	for attempt, reads := 0, 0; attempt < searchAttempts; reads++ {
-		if reads == searchReads {
-			return 0, nil, nil
-		}
-		before := r.end
-		behind, err := r.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
+	span := Span{From: from, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return batch != nil }}
+	for attempt := 0; attempt < searchAttempts; {
+		before := r.committed
+		span.From, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
 			if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first || IsMarked(h, emulate.Batch{ProducerID: producerID, Epoch: epoch, First: first}) {
 				offset, batch = h.BaseOffset, raw
 			}
 		})
-		if errors.Is(err, sarama.ErrOffsetOutOfRange) {
-			start, err := r.Offset(ctx, AsConsumer, Oldest)
-			if err != nil || start <= from { // the log ends before this offset
-				return 0, nil, err
-			}
-			from = start // Kafka has deleted the records before it
-			continue
+		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before from
+			return 0, nil, nil
 		}
 		if err != nil || batch != nil {
 			return offset, batch, err
-		}
-		atEnd := behind == from || behind >= r.end // though others may keep writing
-		if from = behind; !atEnd {
-			continue
 		}
 		if end < 0 {
 			if end, err = r.Offset(ctx, AsReplica, Newest); IsTemporary(err) || ctx.Err() != nil { // not every service tells
 				return 0, nil, cmp.Or(err, ctx.Err())
 			}
 		}
-		if catchingUp := before < r.end && r.end < end; !catchingUp {
+		if catchingUp := before < r.committed && r.committed < end; !catchingUp {
 			attempt++
 		}
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
 			break
 		}
-		select {
-		case <-time.After(searchPause):
-		case <-ctx.Done():
-			return 0, nil, ctx.Err()
+		if err := sleep(ctx, searchPause); err != nil {
+			return 0, nil, err
 		}
 	}
-	if r.end < end {
+	if r.committed < end {
 		return 0, nil, ErrNotCommitted
 	}
 	return 0, nil, nil
@@ -74,25 +61,68 @@ func (r *Reader) Find(ctx context.Context, producerID int64, epoch int16, first 
 
 // Glance looks for a batch as Find does, but does not wait for it.
 func (r *Reader) Glance(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	for range searchReads {
-		behind, err := r.committed(ctx, from, func(h *wire.BatchHeader, raw []byte) {
-			if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first {
-				offset, batch = h.BaseOffset, raw
-			}
-		})
-		if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records
-			return r.Find(ctx, producerID, epoch, first, from)
+	span := Span{From: from, End: ToCommitted, Reads: searchReads, Until: func() bool { return batch != nil }}
+	from, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
+		if h.ProducerID == producerID && h.ProducerEpoch == epoch && h.BaseSequence == first {
+			offset, batch = h.BaseOffset, raw
 		}
-		if err != nil || batch != nil || behind == from || behind >= r.end {
-			return offset, batch, err
-		}
-		from = behind
+	})
+	switch {
+	case errors.Is(err, sarama.ErrOffsetOutOfRange): // Kafka has deleted these records
+		return r.Find(ctx, producerID, epoch, first, from)
+	case errors.Is(err, ErrTooMuch):
+		return 0, nil, nil
 	}
-	return 0, nil, nil
+	return offset, batch, err
 }
 
 // IsMarked reports whether a stored batch has the mark of b.
 func IsMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	epoch, sequence := b.Mark()
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
+}
+
+// Limits of LastBatches.
+const (
+	lastBatches = 10 // twice as many as a producer has in flight
+	// It reads so many of the partition's last records, and then stepUp times as many each time.
+	firstStep = 256
+	stepUp    = 4
+)
+
+// LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader
+// has, until it has enough of them. It stops at the first record with a timestamp not before since,
+// unless that is the zero time, and when the next step would read more than most bytes. brokersTime
+// reports whether a batch that it has read has the broker's timestamp.
+func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.Time, most int) (batches [][]byte, brokersTime bool, err error) {
+	end, err := r.Offset(ctx, AsReplica, Newest)
+	if err != nil && !IsTemporary(err) { // not every service tells
+		end, err = r.Offset(ctx, AsConsumer, Newest)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	var from int64
+	if since.IsZero() {
+		from, err = r.Start(ctx)
+	} else {
+		from, err = r.OffsetSince(ctx, since)
+	}
+	if err != nil || from >= end {
+		return nil, false, err
+	}
+	for step := int64(firstStep); ; step *= stepUp {
+		batches = nil
+		bytes, hasFirst := 0, false
+		_, err := r.Read(ctx, Span{From: max(from, end-step), End: end, Patience: UsualPatience}, func(h *wire.BatchHeader, raw []byte) {
+			bytes += len(raw)
+			if brokersTime = brokersTime || h.LogAppendTime(); h.ProducerID == producerID && !h.Transactional() {
+				batches = append(batches[max(0, len(batches)+1-lastBatches):], raw)
+				hasFirst = hasFirst || h.BaseSequence == 0 && h.ProducerEpoch == 0
+			}
+		})
+		if err != nil || end-step <= from || hasFirst || len(batches) == lastBatches || bytes*stepUp > most {
+			return batches, brokersTime, err
+		}
+	}
 }

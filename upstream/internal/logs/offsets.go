@@ -17,12 +17,21 @@ const (
 	AsReplica  = 0
 )
 
+// firstLocal asks for the first record that is not only in remote storage (KIP-405).
+const (
+	firstLocal     = -4 // instead of a time
+	withFirstLocal = 8  // the version of ListOffsets
+)
+
 // Offset returns the offset of the first record with a timestamp not before at, −1 if there is
 // none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
 // replicas have, for a replica all that the leader has.
 func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID = 1, replica // Kafka 0.10.1
+	if at == firstLocal {
+		req.Version = withFirstLocal
+	}
 	part := kmsg.NewListOffsetsRequestTopicPartition()
 	part.Partition, part.Timestamp = r.Index, at
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}}

@@ -1,10 +1,14 @@
 // Package logs reads a partition's log from its leader, over a connection that the caller has.
+//
+// Read is the one loop that walks through a log, and decides where it ends. The searches call it.
 package logs
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -24,127 +28,172 @@ type Reader struct {
 	// Fetch is the version of Fetch that the broker offers. If it is 0, the first read asks.
 	Fetch int16
 
-	end int64 // where the part that all in-sync replicas have ended at the last read
+	committed int64         // where the part that all in-sync replicas have ended at the last read (the high watermark)
+	wait      time.Duration // how long the broker may take for records below that; see next
 }
 
-// fetchBytes is how much of a log is read at once.
-const fetchBytes = 1 << 20
-
-// fetchVersion returns a version of Fetch that the broker offers. At another one, it would close the
-// connection.
-func (r *Reader) fetchVersion(ctx context.Context) (int16, error) {
-	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
-	answer, err := r.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
-	if err != nil {
-		return 0, err
-	}
-	for _, k := range answer.(*kmsg.ApiVersionsResponse).ApiKeys {
-		if k.ApiKey == int16(kmsg.Fetch) {
-			return min(max(best, k.MinVersion), k.MaxVersion), nil
-		}
-	}
-	return best, nil
+// Span says which part of a log is read.
+type Span struct {
+	From     int64
+	End      int64         // an offset, ToCommitted or ToLeadersEnd
+	Reads    int           // how often 1 MiB is read at most; 0 for no limit
+	Patience time.Duration // how long followers that make no progress are waited for
+	// SkipDeleted makes the reader go on at the log's start if Kafka has deleted the next record.
+	SkipDeleted bool
+	// Until is asked after each read, and ends the reading if it reports true. It may be nil.
+	Until func() bool
 }
 
-// committed reads batches from an offset on, at most 1 MiB or one batch, and calls each for
-// every one (Fetch; needs READ on the topic). It reads only what all in-sync replicas have. It
-// returns the offset behind the last batch, or from if there is none. After an error that
-// is not the broker's own, the reader can't be used any more.
-func (r *Reader) committed(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-	fail := func(err error) (int64, error) {
-		return from, fmt.Errorf("can't read %s/%d at offset %d: %w", r.Topic, r.Index, from, err)
+// Values of Span.End.
+const (
+	// ToCommitted is the end of what all in-sync replicas have at the last read.
+	ToCommitted = -1
+	// ToLeadersEnd is the end of what the leader has now. Others may keep writing, and then the followers
+	// never reach a later end.
+	ToLeadersEnd = -2
+)
+
+const (
+	// Pause is the time after which the log is read again if the followers lag.
+	Pause = 50 * time.Millisecond
+	// UsualPatience is enough for followers that work.
+	UsualPatience = time.Second
+)
+
+// Read calls each for the batches of a span (Fetch; needs READ on the topic). It reads at least once,
+// and only what all in-sync replicas have. each may also get batches behind the span's end.
+//
+// It returns the offset behind the last batch, also with an error: the caller can go on from there.
+// Without an error, and unless Until has ended it, the span has no further batch. The errors include
+// ErrNotCommitted, ErrWithheld, ErrTooMuch, and sarama.ErrOffsetOutOfRange if the log does not have
+// the offset. After an error of the connection, the reader can't be used any more.
+func (r *Reader) Read(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+	if behind, err = r.walk(ctx, s, each); err != nil {
+		err = fmt.Errorf("can't read %s/%d at offset %d: %w", r.Topic, r.Index, behind, err)
 	}
-	if r.Fetch == 0 {
-		if r.Fetch, err = r.fetchVersion(ctx); err != nil {
-			return fail(err)
-		}
+	return behind, err
+}
+
+func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (from int64, err error) {
+	from, end := s.From, s.End
+	if end < 0 {
+		end = math.MaxInt64
 	}
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = r.Fetch
-	req.MaxBytes, req.SessionEpoch = fetchBytes, -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.Index, from, fetchBytes
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	answer, err := r.withinQuota(ctx, req)
-	if err != nil {
-		return fail(err)
-	}
-	for _, t := range answer.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic != r.Topic || p.Partition != r.Index {
-				continue
+	var lagging time.Time // since when the followers have made no progress; zero if they don't lag
+	for reads := 0; ; {
+		// After a pause, another leader may have a shorter log.
+		if s.End == ToLeadersEnd && (reads == 0 || !lagging.IsZero()) {
+			current, err := r.Offset(ctx, AsReplica, Newest)
+			if err != nil {
+				return from, err
 			}
-			if p.ErrorCode != 0 {
-				return fail(sarama.KError(p.ErrorCode))
+			if end = min(end, current); from > end { // the log was cut off, or the topic was created again
+				return from, sarama.ErrOffsetOutOfRange
 			}
-			r.end = p.HighWatermark
-			return max(from, headers(p.RecordBatches, each)), nil
+		}
+		behind, err := r.next(ctx, from, each)
+		if s.SkipDeleted && errors.Is(err, sarama.ErrOffsetOutOfRange) {
+			behind, err = r.skipDeleted(ctx, from)
+		} else if s.End == ToCommitted {
+			end = r.committed
+		}
+		switch {
+		case err != nil:
+			return from, err
+		case behind >= end, s.Until != nil && s.Until():
+			return behind, nil
+		case behind > from:
+			from, lagging = behind, time.Time{}
+			if reads++; reads == s.Reads {
+				return from, ErrTooMuch
+			}
+		case r.committed >= end: // compaction has removed the rest
+			return from, nil
+		case !lagging.IsZero() && time.Since(lagging) >= s.Patience:
+			return from, ErrNotCommitted
+		default:
+			lagging = cmp.Or(lagging, time.Now())
+			if err := sleep(ctx, Pause); err != nil {
+				return from, err
+			}
 		}
 	}
-	return fail(sarama.ErrIncompleteResponse)
 }
 
-// quotaWindow is a little more than the time over which Kafka measures a quota by default.
-const quotaWindow = 12 * time.Second
+// skipDeleted returns the log's start, if that is the reason why the log does not have an offset.
+func (r *Reader) skipDeleted(ctx context.Context, from int64) (int64, error) {
+	start, err := r.Start(ctx)
+	if err == nil && start <= from { // the log ends before from
+		err = sarama.ErrOffsetOutOfRange
+	}
+	return start, err
+}
 
-// withinQuota sends a Fetch request. A reader that is over its quota gets an answer without topics
-// (KIP-219), so it asks again. The broker itself delays that request.
-func (r *Reader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	for began := time.Now(); ; time.Sleep(searchPause) {
-		answer, err := r.Ask(ctx, req)
+// How long a broker may take for records that it has not sent at once. The time doubles.
+const (
+	firstWait = 500 * time.Millisecond // as consumers wait by default
+	lastWait  = 4 * time.Second
+)
+
+// next reads the next batches, and returns the offset behind them. It returns from only if there is
+// no batch between from and r.committed.
+//
+// So an empty answer below the high watermark is not the end. Kafka 3.6 and 3.7 give one if remote
+// storage takes longer than the request waits, and later versions after a time of their own. The
+// request is then repeated with a longer wait, which the reader keeps.
+func (r *Reader) next(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+	for checked := false; ; {
+		var wait time.Duration
+		if from < r.committed { // at the end, the broker would wait for new records
+			wait = r.wait
+		}
+		batches, err := r.fetch(ctx, from, wait)
 		if err != nil {
-			return nil, err
+			return from, err
 		}
-		if told := answer.(*kmsg.FetchResponse); len(told.Topics) > 0 || told.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
-			return told, nil
+		if behind = max(from, headers(batches, each)); behind > from || from >= r.committed {
+			return behind, nil
 		}
-	}
-}
-
-// headers calls each for every complete batch, and returns the offset behind the last one.
-func headers(batches []byte, each func(*wire.BatchHeader, []byte)) (behind int64) {
-	const before = 12 // size of the base offset and the length, which the length doesn't include
-	for len(batches) >= before {
-		size := before + int64(int32(binary.BigEndian.Uint32(batches[8:])))
-		if size <= before || size > int64(len(batches)) {
-			break // a broker may cut off the last batch
-		}
-		behind = int64(binary.BigEndian.Uint64(batches)) + 1
-		// Compaction removes records, so the count may be too low.
-		if h, problem := wire.PeekBatch(batches[:size]); problem == wire.BatchOK || problem == wire.BatchBadCount && h.LastOffsetDelta >= 0 {
-			behind += int64(h.LastOffsetDelta)
-			each(&h, batches[:size])
-		}
-		batches = batches[size:]
-	}
-	return behind
-}
-
-// HeaderAt returns the header of the batch that holds an offset, nil if the log has none.
-func (r *Reader) HeaderAt(ctx context.Context, offset int64) (header *wire.BatchHeader, err error) {
-	version, err := r.fetchVersion(ctx)
-	if err != nil {
-		return nil, err
-	}
-	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.Version, req.MaxBytes = version, 1 // a broker sends the first batch, however large it is
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.Index, offset, 1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	answer, err := r.Ask(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range answer.(*kmsg.FetchResponse).Topics {
-		for _, p := range t.Partitions {
-			if code := sarama.KError(p.ErrorCode); code != sarama.ErrNoError && code != sarama.ErrOffsetOutOfRange {
-				return nil, code
+		if wait > 0 && len(batches) == 0 && !checked {
+			if gone, err := r.mayBeCompactedAway(ctx, from); gone || err != nil {
+				return from, err
 			}
-			headers(p.RecordBatches, func(h *wire.BatchHeader, _ []byte) {
-				if h.BaseOffset <= offset {
-					header = h
-				}
-			})
+			checked = true
+		}
+		if wait >= lastWait {
+			return from, ErrWithheld
+		}
+		r.wait = max(r.wait, 2*wait, firstWait)
+	}
+}
+
+// mayBeCompactedAway reports whether compaction explains an empty answer: it may remove the last
+// batches of a log. Only what the broker tells can rule that out.
+func (r *Reader) mayBeCompactedAway(ctx context.Context, from int64) (bool, error) {
+	offered, err := r.offered(ctx)
+	if err != nil {
+		return false, err
+	}
+	if offered[kmsg.ListOffsets].MaxVersion >= withFirstLocal {
+		switch local, err := r.Offset(ctx, AsConsumer, firstLocal); {
+		case err == nil && from < local: // Kafka does not compact topics with remote storage
+			return false, nil
+		case err != nil && !IsFinal(err):
+			return false, err
 		}
 	}
-	return header, nil
+	if offered[kmsg.DescribeConfigs].MaxVersion < settingsVersion {
+		return true, nil
+	}
+	compacts, told, err := r.Compacts(ctx)
+	return err == nil && (compacts || !told), err
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
 }

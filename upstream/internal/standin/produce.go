@@ -88,8 +88,8 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (answer []byte, wa
 			continue
 		}
 		later, err := s.decide(c)
-		if errors.Is(err, sarama.ErrNotEnoughReplicas) {
-			s.waitedInVain = time.Now()
+		if errors.Is(err, logs.ErrNotCommitted) || errors.Is(err, logs.ErrWithheld) {
+			s.waitedInVain, err = time.Now(), sarama.ErrNotEnoughReplicas
 		}
 		var refusal sarama.KError
 		if errors.As(err, &refusal) {

@@ -11,14 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // A producer writes rarely, and others write more meanwhile than a search reads. Its batch is still
 // found if the answer gets lost.
 func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
 	t.Parallel()
-	for _, others := range []int{1, logs.MostReads + 10} {
+	for _, others := range []int{1, mostReads + 10} {
 		k := fake.StartPlain(t)
 		var lose, next atomic.Bool
 		k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -33,14 +33,26 @@ const mostPatience = 5 * time.Second
 // next ones hardly wait.
 func (s *standIn) patience() time.Duration {
 	if time.Since(s.waitedInVain) < time.Minute {
-		return logs.NotYetCommitted
+		return logs.Pause
 	}
 	return mostPatience
 }
 
+// mostReads is how often a search reads from the log, 1 MiB each time.
+const mostReads = 256
+
+// scan calls each for every batch from an offset on, until each returns false or the leader's log ends.
+// It returns the offset behind what was read.
+func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) (behind int64, err error) {
+	done := false
+	span := logs.Span{From: from, End: logs.ToLeadersEnd, Reads: mostReads, Patience: r.patience, Until: func() bool { return done }}
+	// The end of the connection ends the reading.
+	return r.Read(context.Background(), span, func(h *wire.BatchHeader, raw []byte) { done = done || !each(h, raw) })
+}
+
 // holds reports whether the log has a batch at an offset. content may be nil.
 func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there bool, err error) {
-	_, err = r.Scan(offset, r.patience, func(h *wire.BatchHeader, raw []byte) bool {
+	_, err = r.scan(offset, func(h *wire.BatchHeader, raw []byte) bool {
 		marked, unmarked := compare(b, content, h, raw)
 		there = h.BaseOffset == offset && (marked && !isUsedAgain(b, content, raw) || unmarked)
 		return false
@@ -76,11 +88,11 @@ func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual 
 		}
 		return !marked || isUsedAgain(b, content, raw) // then its own copy may lie further on
 	}
-	found.behind, err = r.Scan(from, r.patience, each)
+	found.behind, err = r.scan(from, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
 		found.behind = -1
 		if from, err = r.Offset(context.Background(), logs.AsConsumer, logs.Oldest); err == nil {
-			found.behind, err = r.Scan(from, r.patience, each)
+			found.behind, err = r.scan(from, each)
 		}
 	}
 	return found, err

@@ -9,7 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
@@ -84,5 +86,19 @@ func TestEmulateSearchOverQuota(t *testing.T) {
 	})
 	if p.write(0, 0, 0); k.PartitionInfo("orders", 0).HighWatermark != 1 {
 		t.Error("the retry was stored again")
+	}
+}
+
+// A stored batch has moved to remote storage. Its retry is not stored again. While that storage
+// hangs, the client has to try again.
+func TestEmulateSearchInRemoteStorage(t *testing.T) {
+	t.Parallel()
+	for takes, want := range map[time.Duration]int16{0: wire.None, time.Second: wire.None, time.Hour: wire.NotLeaderOrFollower} {
+		p, k := newByHand(t, 1)
+		p.write(0, 0, 0)
+		fake.Tier(k, 1, takes)
+		if p.write(0, want, 0); k.PartitionInfo("orders", 0).HighWatermark != 1 {
+			t.Errorf("reading takes %v: the retry was stored again", takes)
+		}
 	}
 }

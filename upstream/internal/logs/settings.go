@@ -1,0 +1,45 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// settingsVersion is the version of DescribeConfigs. Kafka 4 accepts no older one.
+const settingsVersion = 1
+
+// AboutSettings returns a request for some settings of topics.
+func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsRequest {
+	const aTopic = 2
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version = settingsVersion
+	for _, topic := range topics {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: aTopic, ResourceName: topic, ConfigNames: names})
+	}
+	return req
+}
+
+// Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
+// topic). told is false if the broker does not say.
+func (r *Reader) Compacts(ctx context.Context) (compacts, told bool, err error) {
+	const policy = "cleanup.policy"
+	answer, err := r.Ask(ctx, AboutSettings([]string{r.Topic}, policy))
+	if err != nil {
+		return false, false, err
+	}
+	for _, resource := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+		if err := sarama.KError(resource.ErrorCode); resource.ErrorCode != 0 && !IsFinal(err) {
+			return false, false, fmt.Errorf("can't get the settings of %s: %w", r.Topic, err)
+		}
+		for _, one := range resource.Configs {
+			if one.Name == policy && one.Value != nil {
+				return strings.Contains(*one.Value, "compact"), true, nil
+			}
+		}
+	}
+	return false, false, nil
+}

@@ -1,0 +1,132 @@
+package upstream
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+)
+
+// written is a log with three batches of one producer, each with one record.
+type written struct {
+	kafka    *kfake.Cluster
+	cluster  *Cluster
+	errand   Errand
+	producer int64
+}
+
+func writeLog(t *testing.T, policy string) *written {
+	t.Helper()
+	w := &written{kafka: fake.Start(t)}
+	if err := w.kafka.CreateTopic("orders", 1, map[string]string{"cleanup.policy": policy}); err != nil {
+		t.Fatal(err)
+	}
+	cfg, _ := configFor(w.kafka.ListenAddrs()...)
+	w.cluster = run(t, cfg)
+	errands := new(Errands)
+	t.Cleanup(errands.Close)
+	w.errand = errands.To(w.cluster, "orders", 0)
+	client := fake.Through(t, dial.TCP, w.kafka)
+	var err error
+	for range 3 {
+		if err = client.ProduceSync(t.Context(), kgo.KeyStringRecord("k", "v")).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if w.producer, _, err = client.ProducerID(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// hideSettings refuses to tell the settings of topics, as for a user without DESCRIBE_CONFIGS.
+func (w *written) hideSettings() {
+	w.kafka.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		w.kafka.KeepControl()
+		r := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		r.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: wire.TopicAuthorizationFailed}}
+		return r, nil, true
+	})
+}
+
+// readers has every way to read a log. Each reports whether it has seen the last batch.
+var readers = map[string]func(*testing.T, *written) (seen bool, err error){
+	"ReadBack": func(t *testing.T, w *written) (seen bool, err error) {
+		_, err = w.cluster.ReadBack(t.Context(), "orders", 0, 0, time.Time{}, func(h *wire.BatchHeader, _ []byte) { seen = h.BaseOffset == 2 })
+		return seen, err
+	},
+	"FindBatch": func(t *testing.T, w *written) (bool, error) {
+		_, batch, err := w.cluster.FindBatch(t.Context(), "orders", 0, w.producer, 0, 2, 0, time.Time{})
+		return batch != nil, err
+	},
+	"Glance": func(t *testing.T, w *written) (bool, error) {
+		_, batch, err := w.errand.Glance(t.Context(), w.producer, 0, 2, 0)
+		return batch != nil, err
+	},
+	"LastBatches": func(t *testing.T, w *written) (bool, error) {
+		batches, err := w.errand.LastBatches(t.Context(), w.producer, time.Time{}, 1<<20)
+		return len(batches) == 3, err
+	},
+	"LogView": func(t *testing.T, w *written) (seen bool, err error) {
+		d := w.cluster.dialer
+		conn, err := connect(t, d, w.kafka.ListenAddrs()[0])
+		if err != nil {
+			return false, err
+		}
+		ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return d.Ask(ctx, conn, req) }
+		_, err = ViewLog(ask, "orders", 0).Read(t.Context(), 0, 3, 10, func(h *wire.BatchHeader, _ []byte) { seen = h.BaseOffset == 2 })
+		return seen, err
+	},
+}
+
+// A broker may answer without records below the high watermark. All readers take that for the end of
+// the log only if compaction may have removed the rest.
+func TestEmptyAnswerBelowTheHighWatermark(t *testing.T) {
+	t.Parallel()
+	const seen, nothing, later = "the batch is seen", "the log has ended", "try again later"
+	always := func(int64, time.Duration) bool { return true }
+	for _, c := range []struct {
+		name, policy string
+		prepare      func(*written)
+		want         string
+	}{
+		{"control", "delete", func(*written) {}, seen},
+		{"remote storage", "delete", func(w *written) { fake.Tier(w.kafka, 3, time.Millisecond) }, seen},
+		{"slow remote storage", "delete", func(w *written) { fake.Tier(w.kafka, 3, 3*time.Second) }, seen},
+		{"slow remote storage, hidden settings", "delete", func(w *written) { w.hideSettings(); fake.Tier(w.kafka, 3, 3*time.Second) }, seen},
+		{"remote storage hangs", "delete", func(w *written) { w.hideSettings(); fake.Tier(w.kafka, 3, time.Hour) }, later},
+		{"no reason", "delete", func(w *written) { fake.Withhold(w.kafka, always) }, later},
+		{"compacted, and needs a wait", "compact", func(w *written) {
+			fake.Withhold(w.kafka, func(_ int64, wait time.Duration) bool { return wait == 0 })
+		}, seen},
+		{"compacted away", "compact", func(w *written) { fake.Withhold(w.kafka, always) }, nothing},
+		{"compacted away, hidden settings", "compact", func(w *written) { w.hideSettings(); fake.Withhold(w.kafka, always) }, nothing},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			w := writeLog(t, c.policy)
+			c.prepare(w)
+			for name, read := range readers {
+				got := nothing
+				switch found, err := read(t, w); {
+				case IsTemporary(err):
+					got = later
+				case err != nil:
+					got = err.Error()
+				case found:
+					got = seen
+				}
+				if got != c.want {
+					t.Errorf("%s: %s; want: %s", name, got, c.want)
+				}
+			}
+		})
+	}
+}
