@@ -9,7 +9,6 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/upstream/internal/dial"
 	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
@@ -55,18 +54,7 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 			return 0, nil, err
 		}
 	}
-	search := func() (int64, []byte, error) {
-		log, err := c.readLog(ctx, topic, index)
-		if err != nil {
-			return 0, nil, err
-		}
-		defer log.close()
-		return log.Find(ctx, producerID, epoch, first, from)
-	}
-	if offset, batch, err = search(); dial.Closed(err) {
-		return search() // this shows whether the leader has stopped, or closes the connection every time
-	}
-	return offset, batch, err
+	return c.errand(topic, index).FindBatch(ctx, producerID, epoch, first, from, since)
 }
 
 // FindBatchBy does the same as FindBatch, but with the rights of somebody else. ask must ask

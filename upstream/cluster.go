@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // Broker is a broker as Kafka's metadata describes it.
@@ -23,7 +25,7 @@ type Broker struct {
 type Cluster struct {
 	cfg       Config
 	dialer    *Dialer
-	reach     *reach
+	reach     *dial.Reach
 	refresh   chan struct{}
 	ready     chan struct{}
 	readyOnce sync.Once
@@ -60,7 +62,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 	return &Cluster{
 		life: life, end: end,
 		cfg: cfg, dialer: dialer, err: errNotReady, silent: time.Now(),
-		reach:   newReach(cfg.Log),
+		reach:   dial.NewReach(cfg.Log),
 		refresh: make(chan struct{}, 1),
 		ready:   make(chan struct{}),
 		started: time.Now(),
@@ -224,7 +226,7 @@ func (c *Cluster) note(err error) {
 	switch {
 	case err == nil:
 		c.readyOnce.Do(func() { close(c.ready) })
-		c.reach.answered()
+		c.reach.Answered()
 		if before != nil && !c.Guarded() {
 			c.cfg.Log.Info("Kafka answers", zap.Any("brokers", c.Brokers()))
 		}
@@ -265,7 +267,7 @@ func (c *Cluster) take(brokers []Broker) (changed bool) {
 	c.brokers = brokers
 	c.mu.Unlock()
 	if changed {
-		c.reach.keep(c.addresses())
+		c.reach.Keep(c.addresses())
 	}
 	return changed
 }
@@ -284,5 +286,5 @@ func (c *Cluster) addresses() []string {
 
 func (c *Cluster) close() {
 	c.end()
-	c.links.close()
+	c.links.idle.Close()
 }

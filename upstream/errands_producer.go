@@ -23,31 +23,34 @@ type LastBatch struct {
 // LastBatch asks about a producer (DescribeProducers, KIP-664, Kafka 2.8; needs READ on the topic).
 // It returns nil if the leader knows no batch of it.
 func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatch, err error) {
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: e.topic, Partitions: []int32{e.index}}}
 	err = e.run(ctx, func(log *leaderLog) error {
-		answer, err := log.Ask(ctx, req)
-		if err != nil {
-			return err
+		p, err := log.Producer(ctx, producerID)
+		if p != nil && p.LastSequence >= 0 {
+			last = &LastBatch{int16(p.ProducerEpoch), p.LastSequence, p.LastTimestamp}
 		}
-		told := answer.(*kmsg.DescribeProducersResponse).Topics
-		if len(told) != 1 || len(told[0].Partitions) != 1 {
-			return sarama.ErrIncompleteResponse
-		}
-		if code := told[0].Partitions[0].ErrorCode; code != 0 {
-			return sarama.KError(code)
-		}
-		for _, p := range told[0].Partitions[0].ActiveProducers {
-			if p.ProducerID == producerID && p.LastSequence >= 0 {
-				last = &LastBatch{int16(p.ProducerEpoch), p.LastSequence, p.LastTimestamp}
-			}
-		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("can't ask %s/%d about a producer: %w", e.topic, e.index, err)
 	}
 	return last, nil
+}
+
+// MayHaveForgotten reports whether a partition's leader may have forgotten a producer's batch
+// that ends with sequence last. That is so if the leader remembers a newer batch, or doesn't
+// tell what it remembers (DescribeProducers, KIP-664, Kafka 2.8; needs READ on the topic).
+func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int32, producerID int64, epoch int16, last int32) bool {
+	var known *kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+	err := c.errand(topic, index).runOnce(ctx, func(log *leaderLog) (err error) {
+		known, err = log.Producer(ctx, producerID)
+		return err
+	})
+	if err != nil || known == nil {
+		return true
+	}
+	// Sequences wrap. A sequence is newer if it lies less than half of all sequences ahead.
+	ahead := uint32(known.LastSequence-last) & (1<<31 - 1)
+	return known.ProducerEpoch == int32(epoch) && ahead > 0 && ahead < 1<<30
 }
 
 // LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader

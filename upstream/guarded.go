@@ -75,7 +75,7 @@ func (c *Cluster) knock() error {
 	for _, addr := range c.addresses() {
 		err := c.probe(addr)
 		if c.life.Err() == nil {
-			c.reach.probed(addr, err)
+			c.reach.Probed(addr, err)
 		}
 		if err == nil {
 			return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/internal/pool"
 )
 
 // link is one of Oncegate's own connections to a broker. Only one goroutine has it at a time,
@@ -62,11 +64,13 @@ func (l *link) cut() {
 	l.conn.Close()
 }
 
-func (l *link) close() {
+// Close closes the connection, and waits for sarama.
+func (l *link) Close() error {
 	l.cut()
 	if l.broker != nil {
 		l.broker.Close()
 	}
+	return nil
 }
 
 // loginEnds notes when the broker will end the link's login, zero for never.
@@ -119,13 +123,13 @@ func (l *link) belongsTo(ctx context.Context, wanted string) error {
 // mostLinks is how many links lead to one address at the same time. Further questions wait.
 const mostLinks = 4
 
-// links holds the links that nobody uses just now.
+// links holds the links that nobody uses just now, and counts the others.
 type links struct {
-	mu     sync.Mutex
-	idle   []*link
-	room   map[string]chan struct{} // by address; has an element for each link in use
-	home   string                   // the address that has answered last
-	closed bool
+	idle pool.Idle[*link]
+
+	mu   sync.Mutex
+	room map[string]chan struct{} // by address; has an element for each link in use
+	home string                   // the address that has answered last
 }
 
 // enter waits until a question may go to addr. The caller must call leave.
@@ -145,53 +149,12 @@ func (ls *links) enter(ctx context.Context, addr string) (leave func(), err erro
 	}
 }
 
-// take returns the idle link to addr that was used last, nil if there is none.
-func (ls *links) take(addr string) *link {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for i, l := range slices.Backward(ls.idle) {
-		if l.addr == addr {
-			ls.idle = slices.Delete(ls.idle, i, i+1)
-			return l
-		}
-	}
-	return nil
-}
-
-func (ls *links) put(l *link) {
-	ls.mu.Lock()
-	closed := ls.closed
-	if !closed {
-		ls.idle = append(ls.idle, l)
-	}
-	ls.mu.Unlock()
-	if closed {
-		l.close()
-	}
-}
-
 // trim closes the idle links, but for the keep that were used last.
 func (ls *links) trim(keep int) {
 	ls.mu.Lock()
-	n := max(0, len(ls.idle)-keep)
-	surplus := slices.Clone(ls.idle[:n])
-	ls.idle = slices.Delete(ls.idle, 0, n)
-	for addr, room := range ls.room {
-		if len(room) == 0 {
-			delete(ls.room, addr)
-		}
-	}
+	maps.DeleteFunc(ls.room, func(_ string, room chan struct{}) bool { return len(room) == 0 })
 	ls.mu.Unlock()
-	for _, l := range surplus {
-		l.close()
-	}
-}
-
-func (ls *links) close() {
-	ls.mu.Lock()
-	ls.closed = true
-	ls.mu.Unlock()
-	ls.trim(0)
+	ls.idle.Trim(keep)
 }
 
 // open returns a new link. It connects and logs in in the same way as the data path.
@@ -232,15 +195,15 @@ func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, q questi
 		return answer, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
 	}
 	defer leave()
-	if l := c.links.take(addr); l != nil {
+	if l, ok := c.links.idle.Take(addr); ok {
 		if answer, err = askOver(attempt, c, wanted, l, q); err == nil || dial.TimedOut(err) || attempt.Err() != nil {
 			return answer, err
 		}
 		// The broker has ended the idle link, or the address has led elsewhere.
 	}
 	l, err := c.open(attempt, addr)
-	if ctx.Err() == nil && !isAfterConnecting(err) {
-		c.reach.connected(addr, err)
+	if ctx.Err() == nil && !dial.IsAfterConnecting(err) {
+		c.reach.Connected(addr, err)
 	}
 	if err != nil {
 		return answer, err
@@ -258,10 +221,10 @@ func askOver[T any](ctx context.Context, c *Cluster, wanted string, l *link, q q
 		answer, err = q(ctx, l)
 	}
 	if stop() && err == nil {
-		c.links.put(l)
+		c.links.idle.Put(l.addr, l)
 		return answer, nil
 	}
-	l.close()
+	l.Close()
 	switch {
 	case err == nil || errors.Is(err, ErrOtherCluster):
 		return answer, err
@@ -300,7 +263,7 @@ func askSome[T any](ctx context.Context, c *Cluster, wanted string, begin whom, 
 	if known == 1 { // it may be only one connection that hangs
 		all, from, try = []string{all[0], all[0]}, 0, untilFailure(try)
 	}
-	answer, n, errs := first(ctx, all, from, try, func(T) {})
+	answer, n, errs := dial.First(ctx, all, from, try, func(T) {})
 	if errs != nil {
 		return answer, c.unanswered(ctx, errs[:max(1, known)])
 	}

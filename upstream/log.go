@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -70,65 +69,3 @@ func (c *Cluster) offsetAt(topic string, index int32, at int64) (offset int64, e
 
 // Ask sends a request to a broker and returns the answer.
 type Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
-
-// leaderLog is a partition's log, and the connection over which it is read.
-type leaderLog struct {
-	logs.Reader
-	conn net.Conn
-}
-
-func (l *leaderLog) close() { l.conn.Close() }
-
-// readLog connects to the leader of a partition. The caller must call close.
-func (c *Cluster) readLog(ctx context.Context, topic string, index int32) (*leaderLog, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*c.cfg.DialTimeout)
-	defer cancel()
-	addr, err := c.leaderAddr(topic, index)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := c.dialer.Dial(ctx, addr)
-	if err != nil {
-		return nil, fmt.Errorf("can't read %s/%d: %w", topic, index, err)
-	}
-	ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-		ctx, cancel := context.WithTimeout(ctx, 2*c.cfg.DialTimeout)
-		defer cancel()
-		answer, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
-		if err != nil {
-			return nil, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
-		}
-		return answer, nil
-	}
-	return &leaderLog{logs.Reader{Ask: ask, Topic: topic, Index: index}, conn}, nil
-}
-
-// MayHaveForgotten reports whether a partition's leader may have forgotten a producer's batch
-// that ends with sequence last. That is so if the leader remembers a newer batch, or doesn't
-// tell what it remembers (DescribeProducers, KIP-664, Kafka 2.8; needs READ on the topic).
-func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int32, producerID int64, epoch int16, last int32) bool {
-	log, err := c.readLog(ctx, topic, index)
-	if err != nil {
-		return true
-	}
-	defer log.close()
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{index}}}
-	answer, err := log.Ask(ctx, req)
-	if err != nil {
-		return true
-	}
-	for _, t := range answer.(*kmsg.DescribeProducersResponse).Topics {
-		for _, p := range t.Partitions {
-			for _, known := range p.ActiveProducers {
-				if known.ProducerID == producerID {
-					// Sequences wrap. A sequence is newer if it lies less than half of all
-					// sequences ahead.
-					ahead := uint32(known.LastSequence-last) & (1<<31 - 1)
-					return known.ProducerEpoch == int32(epoch) && ahead > 0 && ahead < 1<<30
-				}
-			}
-		}
-	}
-	return true
-}

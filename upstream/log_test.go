@@ -41,13 +41,15 @@ func TestLogIsRead(t *testing.T) {
 			t.Errorf("since %v: offset %d, %v, want %d", since, got, err, want)
 		}
 	}
-	log, err := c.readLog(t.Context(), "orders", 0)
-	if err != nil {
-		t.Fatal(err)
+	read := func(topic string, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+		err = c.errand(topic, 0).run(t.Context(), func(log *leaderLog) error {
+			behind, err = log.Read(t.Context(), logs.Span{From: from, End: logs.ToCommitted}, each)
+			return err
+		})
+		return behind, err
 	}
-	defer log.close()
 	var seen []string
-	from, err := log.Read(t.Context(), logs.Span{From: 2 * size, End: logs.ToCommitted}, func(h *wire.BatchHeader, _ []byte) {
+	from, err := read("orders", 2*size, func(h *wire.BatchHeader, _ []byte) {
 		seen = append(seen, fmt.Sprintf("%d..%d@%d", h.BaseSequence, h.LastSequence(), h.BaseOffset))
 	})
 	if err != nil {
@@ -60,11 +62,7 @@ func TestLogIsRead(t *testing.T) {
 		topic string
 		from  int64
 	}{{"orders", 1000}, {"nobody's", 0}} {
-		log, err := c.readLog(t.Context(), where.topic, 0)
-		if err == nil {
-			_, err = log.Read(t.Context(), logs.Span{From: where.from, End: logs.ToCommitted}, func(_ *wire.BatchHeader, _ []byte) { t.Error("got a batch, want none") })
-			log.close()
-		}
+		_, err := read(where.topic, where.from, func(*wire.BatchHeader, []byte) { t.Error("got a batch, want none") })
 		if err == nil || !strings.Contains(err.Error(), where.topic+"/0") {
 			t.Errorf("%v: %v", where, err)
 		}

@@ -36,11 +36,15 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 // It ends once it has read everything that the leader had when ReadBack began. It returns the
 // offset behind the last batch, also with an error: then it can go on from there.
 func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-	log, err := c.readLog(ctx, topic, index)
-	if err != nil {
-		return from, err
-	}
-	defer log.close()
+	behind = from
+	err = c.errand(topic, index).runOnce(ctx, func(log *leaderLog) (err error) {
+		behind, err = log.readBack(ctx, from, since, each)
+		return err
+	})
+	return behind, err
+}
+
+func (log *leaderLog) readBack(ctx context.Context, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
 	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
 	end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
 	if err != nil {

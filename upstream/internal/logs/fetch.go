@@ -14,9 +14,9 @@ import (
 // fetchBytes is how much of a log is read at once.
 const fetchBytes = 1 << 20
 
-// offered asks which versions of requests the broker knows. At another one, it would close the
+// Offered asks which versions of requests the broker knows. At another one, it would close the
 // connection.
-func (r *Reader) offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResponseApiKey, error) {
+func (r *Reader) Offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResponseApiKey, error) {
 	answer, err := r.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (r *Reader) offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResp
 func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.FetchRequest, error) {
 	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
 	if r.Fetch == 0 {
-		offered, err := r.offered(ctx)
+		offered, err := r.Offered(ctx)
 		if err != nil {
 			return nil, err
 		}

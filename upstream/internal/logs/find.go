@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -80,6 +81,30 @@ func (r *Reader) Glance(ctx context.Context, producerID int64, epoch int16, firs
 func IsMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	epoch, sequence := b.Mark()
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
+}
+
+// Producer returns what the leader knows of a producer, nil for nothing (DescribeProducers, KIP-664,
+// Kafka 2.8; needs READ on the topic).
+func (r *Reader) Producer(ctx context.Context, id int64) (*kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error) {
+	req := kmsg.NewPtrDescribeProducersRequest()
+	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: r.Topic, Partitions: []int32{r.Index}}}
+	answer, err := r.Ask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	told := answer.(*kmsg.DescribeProducersResponse).Topics
+	if len(told) != 1 || len(told[0].Partitions) != 1 {
+		return nil, sarama.ErrIncompleteResponse
+	}
+	if code := told[0].Partitions[0].ErrorCode; code != wire.None {
+		return nil, sarama.KError(code)
+	}
+	for _, p := range told[0].Partitions[0].ActiveProducers {
+		if p.ProducerID == id {
+			return &p, nil
+		}
+	}
+	return nil, nil
 }
 
 // Limits of LastBatches.

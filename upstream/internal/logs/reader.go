@@ -170,7 +170,7 @@ func (r *Reader) next(ctx context.Context, from int64, each func(*wire.BatchHead
 // mayBeCompactedAway reports whether compaction explains an empty answer: it may remove the last
 // batches of a log. Only what the broker tells can rule that out.
 func (r *Reader) mayBeCompactedAway(ctx context.Context, from int64) (bool, error) {
-	offered, err := r.offered(ctx)
+	offered, err := r.Offered(ctx)
 	if err != nil {
 		return false, err
 	}
