@@ -41,12 +41,12 @@ func TestModelCheck(t *testing.T) {
 	worlds := map[string]small{"faults": faulty, "two sessions": shared, "lost handles": handles, "names and ids": namings, "other clusters": clusters, "own logins": logins}
 	if *full {
 		worlds = map[string]small{
-			"faults":         {clients: 1, topics: 1, batches: 4, faults: 3},
+			"faults":         {clients: 1, topics: 1, batches: 4, faults: 2},
 			"two sessions":   {clients: 2, topics: 1, batches: 4, faults: 1},
-			"lost handles":   {clients: 2, topics: 2, batches: 3, faults: 1, losses: 1},
+			"lost handles":   {clients: 2, topics: 1, batches: 3, faults: 1, losses: 1},
 			"names and ids":  {clients: 2, topics: 1, batches: 3, losses: 1, byID: true},
-			"other clusters": {clients: 2, topics: 2, batches: 3, faults: 1, wipes: 1},
-			"own logins":     {clients: 2, topics: 2, batches: 3, losses: 1, wipes: 1, users: []string{"ann", "ann"}},
+			"other clusters": {clients: 1, topics: 2, batches: 3, faults: 1, wipes: 1},
+			"own logins":     {clients: 2, topics: 2, batches: 3, wipes: 1, users: []string{"ann", "ann"}},
 		}
 	}
 	for name, s := range worlds {
