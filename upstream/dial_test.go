@@ -23,7 +23,7 @@ func TestTLS(t *testing.T) {
 	addr := fake.Start(t, kfake.TLS(server)).ListenAddrs()[0]
 	cert, key := ca.Issue(t, "client", time.Now().Add(time.Hour))
 
-	cfg, _ := configFor(addr)
+	cfg, _ := configFor(t, addr)
 	cfg.TLS = &TLS{CAFile: ca.CAFile(), CertFile: cert, KeyFile: key, ServerName: "kafka.test"}
 	if err := cfg.Check(); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestTLS(t *testing.T) {
 
 func TestCheckReportsEverything(t *testing.T) {
 	t.Parallel()
-	cfg, _ := configFor()
+	cfg, _ := configFor(t)
 	cfg.TLS = &TLS{CAFile: "/nowhere/ca.pem", CertFile: "/nowhere/cert.pem"}
 	cfg.SASL = SASL{Mechanism: ScramSHA256}
 	err := cfg.Check()

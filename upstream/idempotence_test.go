@@ -23,7 +23,7 @@ func TestEmulate(t *testing.T) {
 	for name, opts := range map[string][]kfake.Opt{"refused": nil, "unknown": {kfake.MaxVersions(old)}} {
 		t.Run(name, func(t *testing.T) {
 			k := fake.StartPlain(t, opts...)
-			cfg, logs := configFor(k.ListenAddrs()...)
+			cfg, logs := configFor(t, k.ListenAddrs()...)
 			cfg.Idempotence = AskBrokers
 			client := fake.Through(t, NewDialer(cfg).Dial, k)
 			for _, value := range []string{"a", "b", "c"} {
@@ -45,7 +45,7 @@ func TestEmulate(t *testing.T) {
 func TestDontEmulate(t *testing.T) {
 	t.Parallel()
 	k := fake.Start(t)
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	cfg.Idempotence = AskBrokers
 	d := NewDialer(cfg)
 	conn, err := connect(t, d, k.ListenAddrs()[0])
@@ -63,7 +63,7 @@ func TestEmulateOnlyOnProof(t *testing.T) {
 		k.KeepControl()
 		return nil, errors.New("stopping"), true
 	})
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	cfg.Idempotence = AskBrokers
 	d := NewDialer(cfg)
 	if _, err := connect(t, d, k.ListenAddrs()[0]); err != nil || d.Emulates() {

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
@@ -64,7 +63,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Setenv("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE")
 			t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong-one")
-			cfg, _ := configFor(c.addr)
+			cfg, _ := configFor(t, c.addr)
 			cfg.TLS, cfg.SASL = c.tls, c.sasl
 			cluster := NewCluster(cfg, NewDialer(cfg))
 			defer cluster.close()
@@ -83,24 +82,34 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			if learnt != nil || len(cluster.Brokers()) != 1 {
 				t.Fatalf("brokers %v, %v", cluster.Brokers(), learnt)
 			}
-			conn, err := connect(t, cluster.dialer, c.addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if n := fake.BrokersOver(t, conn); n != 1 {
-				t.Errorf("%d brokers", n)
-			}
+			// A machine may be so slow that the session ends before the request.
+			eventually(t, "an answer within a session", func() bool {
+				began := time.Now()
+				conn, err := connect(t, cluster.dialer, c.addr)
+				if err != nil {
+					t.Fatal(err)
+				}
+				answer, err := dial.RoundTrip(t.Context(), conn, "raw", &kmsg.MetadataRequest{Version: 9})
+				if err != nil && time.Since(began) < sessions {
+					t.Fatalf("no answer to a raw Metadata request: %v", err)
+				}
+				if err == nil && len(answer.(*kmsg.MetadataResponse).Brokers) != 1 {
+					t.Errorf("brokers %v", answer.(*kmsg.MetadataResponse).Brokers)
+				}
+				return err == nil
+			})
 		})
 	}
 
 	t.Run("session", func(t *testing.T) {
-		cfg, _ := configFor(secure)
+		cfg, _ := configFor(t, secure)
 		cfg.TLS, cfg.SASL = trusted, password(Plain, secret)
 		cluster := NewCluster(cfg, NewDialer(cfg))
 		defer cluster.close()
 		if err := cluster.learn(); err != nil {
 			t.Fatal(err)
 		}
+		earliest := time.Now().Add(sessions)
 		conn, err := connect(t, cluster.dialer, secure)
 		if err != nil {
 			t.Fatal(err)
@@ -109,15 +118,21 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 		if !ok {
 			t.Fatalf("Dial returned a %T", conn)
 		}
-		if left := time.Until(s.Ends); left > sessions || left < sessions-time.Second {
-			t.Errorf("the session ends in %v, want %v", left, sessions)
+		if s.Ends.Before(earliest) || time.Until(s.Ends) > sessions {
+			t.Errorf("the session ends in %v, want %v", time.Until(s.Ends), sessions)
 		}
-		time.Sleep(time.Until(s.Ends) - 300*time.Millisecond)
-		fake.BrokersOver(t, conn)
-		time.Sleep(time.Until(s.Ends) + 300*time.Millisecond)
-		if _, err := dial.RoundTrip(t.Context(), conn, "test", kmsg.NewPtrMetadataRequest()); err == nil {
-			t.Error("the broker still answers after the session's end")
-		}
+		const rounded = 2 * time.Millisecond // Kafka counts whole milliseconds
+		eventually(t, "the broker ends the session", func() bool {
+			sent := time.Now()
+			_, err := dial.RoundTrip(t.Context(), conn, "test", kmsg.NewPtrMetadataRequest())
+			if err == nil && sent.Sub(s.Ends) > rounded {
+				t.Fatal("the broker still answers after the session's end")
+			}
+			if err != nil && time.Until(earliest) > rounded {
+				t.Fatalf("%v before the session's end: %v", time.Until(earliest), err)
+			}
+			return err != nil
+		})
 		// Cluster's own connections log in again by themselves.
 		if err := cluster.learn(); err != nil {
 			t.Error(err)
@@ -130,7 +145,7 @@ func TestRealKafkaAnswers(t *testing.T) {
 	k := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 2, Controllers: 1})
 	const topic = "orders"
 	k.CreateTopic(t, topic, 1, nil)
-	cfg, _ := configFor(k.Bootstrap()...)
+	cfg, _ := configFor(t, k.Bootstrap()...)
 	told := make(chan [16]byte, 100)
 	c := run(t, cfg, func(c *Cluster) {
 		c.Watch(topic)

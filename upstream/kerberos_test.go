@@ -30,7 +30,7 @@ func TestRealKerberos(t *testing.T) {
 		{"another mechanism", SASL{Mechanism: Plain, User: user, Password: FixedSecret("wrong-one")}, "one that it offers: GSSAPI"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg, _ := configFor(addr)
+			cfg, _ := configFor(t, addr)
 			cfg.SASL = c.sasl
 			cluster := NewCluster(cfg, NewDialer(cfg))
 			defer cluster.close()

@@ -14,16 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // dials counts Oncegate's own connections.
 type dials struct{ all, open atomic.Int32 }
 
 func countDials(cfg *Config) *dials {
-	d := new(dials)
+	d, network := new(dials), cfg.Network
 	cfg.Network = func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := dial.TCP(ctx, addr)
+		conn, err := network(ctx, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -75,105 +74,108 @@ func askedFor(k *kfake.Cluster, each func()) (all func() [][]string) {
 
 // An idle Oncegate asks for no topic, and keeps one connection, however many brokers there are.
 func TestIdleLoad(t *testing.T) {
-	t.Parallel()
-	k := fake.Start(t, kfake.NumBrokers(5), kfake.SeedTopics(1, "orders"))
-	asked := askedFor(k, nil)
-	cfg, _ := configFor(k.ListenAddrs()...)
-	cfg.RefreshInterval = 5 * time.Millisecond
-	d := countDials(&cfg)
-	c := run(t, cfg)
-	eventually(t, "many refreshes", func() bool { return len(asked()) >= 40 })
-	if names := slices.Concat(asked()...); len(names) > 0 {
-		t.Errorf("it asks for %v", slices.Compact(names))
-	}
-	eventually(t, "one connection", func() bool { return d.open.Load() == 1 })
-
-	for range 5 { // each time another broker is asked
-		if _, err := c.leaderAddr("orders", 0); err != nil {
-			t.Fatal(err)
+	fake.InBubble(t, func(t *testing.T) {
+		k := fake.Start(t, kfake.NumBrokers(5), kfake.SeedTopics(1, "orders"))
+		asked := askedFor(k, nil)
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		cfg.RefreshInterval = 5 * time.Millisecond
+		d := countDials(&cfg)
+		c := run(t, cfg)
+		eventually(t, "many refreshes", func() bool { return len(asked()) >= 40 })
+		if names := slices.Concat(asked()...); len(names) > 0 {
+			t.Errorf("it asks for %v", slices.Compact(names))
 		}
-	}
-	if n := d.all.Load(); n < 2 {
-		t.Fatalf("the control has opened only %d connections", n)
-	}
-	eventually(t, "one connection again", func() bool { return d.open.Load() == 1 })
+		eventually(t, "one connection", func() bool { return d.open.Load() == 1 })
+
+		for range 5 { // each time another broker is asked
+			if _, err := c.leaderAddr("orders", 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := d.all.Load(); n < 2 {
+			t.Fatalf("the control has opened only %d connections", n)
+		}
+		eventually(t, "one connection again", func() bool { return d.open.Load() == 1 })
+	})
 }
 
 // A refresh asks for a topic only while it is in use, and again when it is used again.
 func TestUnusedTopicsAreNotAskedFor(t *testing.T) {
-	t.Parallel()
-	k := fake.Start(t, kfake.SeedTopics(1, "busy", "once"))
-	cfg, _ := configFor(k.ListenAddrs()...)
-	cfg.RefreshInterval = 10 * time.Millisecond
-	var asked func() [][]string
-	c := run(t, cfg, func(c *Cluster) {
-		asked = askedFor(k, func() { c.Watch("busy") })
-		c.Watch("once")
-	})
-	wasAsked := func(from int, names ...string) func() bool {
-		return func() bool {
-			return slices.ContainsFunc(asked()[from:], func(one []string) bool { return slices.Equal(one, names) })
+	fake.InBubble(t, func(t *testing.T) {
+		k := fake.Start(t, kfake.SeedTopics(1, "busy", "once"))
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		cfg.RefreshInterval = 10 * time.Millisecond
+		var asked func() [][]string
+		c := run(t, cfg, func(c *Cluster) {
+			asked = askedFor(k, func() { c.Watch("busy") })
+			c.Watch("once")
+		})
+		wasAsked := func(from int, names ...string) func() bool {
+			return func() bool {
+				return slices.ContainsFunc(asked()[from:], func(one []string) bool { return slices.Equal(one, names) })
+			}
 		}
-	}
-	eventually(t, "a refresh of the busy topic alone", wasAsked(0, "busy"))
-	again := wasAsked(len(asked()), "busy", "once")
-	eventually(t, "a refresh of both", func() bool { c.Watch("once"); return again() })
+		eventually(t, "a refresh of the busy topic alone", wasAsked(0, "busy"))
+		again := wasAsked(len(asked()), "busy", "once")
+		eventually(t, "a refresh of both", func() bool { c.Watch("once"); return again() })
+	})
 }
 
 // Producer ids and offsets come over connections that are open already.
 func TestQuestionsShareConnections(t *testing.T) {
-	t.Parallel()
-	k := fake.Start(t, kfake.SeedTopics(1, "orders"), kfake.ClusterID("ours"))
-	cfg, _ := configFor(k.ListenAddrs()...)
-	d := countDials(&cfg)
-	c := run(t, cfg)
-	ready(t, c)
-	var asking sync.WaitGroup
-	for range 20 {
-		asking.Go(func() {
-			for range 5 {
-				if _, _, err := c.LeaseProducerID("ours"); err != nil {
-					t.Error(err)
+	fake.InBubble(t, func(t *testing.T) {
+		k := fake.Start(t, kfake.SeedTopics(1, "orders"), kfake.ClusterID("ours"))
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		d := countDials(&cfg)
+		c := run(t, cfg)
+		ready(t, c)
+		var asking sync.WaitGroup
+		for range 20 {
+			asking.Go(func() {
+				for range 5 {
+					if _, _, err := c.LeaseProducerID("ours"); err != nil {
+						t.Error(err)
+					}
+					if _, err := c.End("orders", 0); err != nil {
+						t.Error(err)
+					}
 				}
-				if _, err := c.End("orders", 0); err != nil {
-					t.Error(err)
-				}
-			}
-		})
-	}
-	asking.Wait()
-	// A slow answer costs another connection, so the limit is not exact.
-	if n := d.all.Load(); n > 30 {
-		t.Errorf("%d connections for 200 questions", n)
-	}
+			})
+		}
+		asking.Wait()
+		if n := d.all.Load(); n > mostLinks {
+			t.Errorf("%d connections for 200 questions", n)
+		}
+	})
 }
 
 // While clients' faults ask for refreshes all the time, these become rare.
 func TestRefreshesSlowDown(t *testing.T) {
-	t.Parallel()
-	k := fake.Start(t)
-	cfg, _ := configFor(k.ListenAddrs()...)
-	c := run(t, cfg)
-	ready(t, c)
-	asked, began := askedFor(k, nil), time.Now()
-	eventually(t, "five refreshes", func() bool { c.Refresh(); return len(asked()) >= 5 })
-	if took := time.Since(began); took < 12*soon {
-		t.Errorf("five refreshes in %v", took)
-	}
+	fake.InBubble(t, func(t *testing.T) {
+		k := fake.Start(t)
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		c := run(t, cfg)
+		ready(t, c)
+		asked, began := askedFor(k, nil), time.Now()
+		eventually(t, "five refreshes", func() bool { c.Refresh(); return len(asked()) >= 5 })
+		if took := time.Since(began); took < 12*soon {
+			t.Errorf("five refreshes in %v", took)
+		}
+	})
 }
 
 // With a wrong password, each attempt costs the broker one login.
 func TestOneLoginForEachAttempt(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "password")
-	writeFile(t, file, "wrong")
-	cfg, _ := configFor(saslKafka(t).ListenAddrs()[0])
-	cfg.SASL = SASL{Mechanism: Plain, User: user, Password: SecretFile(file)}
-	d := countDials(&cfg)
-	c := NewCluster(cfg, NewDialer(cfg))
-	defer c.close()
-	// A slow refusal costs a second connection.
-	if err := c.learn(); err == nil || d.all.Load() > 2 {
-		t.Errorf("%d connections, and %v", d.all.Load(), err)
-	}
+	fake.InBubble(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "password")
+		writeFile(t, file, "wrong")
+		cfg, _ := configFor(t, saslKafka(t).ListenAddrs()[0])
+		cfg.SASL = SASL{Mechanism: Plain, User: user, Password: SecretFile(file)}
+		d := countDials(&cfg)
+		c := NewCluster(cfg, NewDialer(cfg))
+		defer c.close()
+		if err := c.learn(); err == nil || d.all.Load() != 1 {
+			t.Errorf("%d connections, and %v", d.all.Load(), err)
+		}
+	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // written is a log with three batches of one producer, each with one record.
@@ -28,12 +27,12 @@ func writeLog(t *testing.T, policy string) *written {
 	if err := w.kafka.CreateTopic("orders", 1, map[string]string{"cleanup.policy": policy}); err != nil {
 		t.Fatal(err)
 	}
-	cfg, _ := configFor(w.kafka.ListenAddrs()...)
+	cfg, _ := configFor(t, w.kafka.ListenAddrs()...)
 	w.cluster = run(t, cfg)
 	errands := new(Errands)
 	t.Cleanup(errands.Close)
 	w.errand = errands.To(w.cluster, "orders", 0)
-	client := fake.Through(t, dial.TCP, w.kafka)
+	client := fake.Through(t, fake.Dial(t), w.kafka)
 	var err error
 	for range 3 {
 		if err = client.ProduceSync(t.Context(), kgo.KeyStringRecord("k", "v")).FirstErr(); err != nil {
@@ -110,23 +109,24 @@ func TestEmptyAnswerBelowTheHighWatermark(t *testing.T) {
 		{"compacted away, hidden settings", "compact", func(w *written) { w.hideSettings(); fake.Withhold(w.kafka, always) }, nothing},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			w := writeLog(t, c.policy)
-			c.prepare(w)
-			for name, read := range readers {
-				got := nothing
-				switch found, err := read(t, w); {
-				case IsTemporary(err):
-					got = later
-				case err != nil:
-					got = err.Error()
-				case found:
-					got = seen
+			fake.InBubble(t, func(t *testing.T) {
+				w := writeLog(t, c.policy)
+				c.prepare(w)
+				for name, read := range readers {
+					got := nothing
+					switch found, err := read(t, w); {
+					case IsTemporary(err):
+						got = later
+					case err != nil:
+						got = err.Error()
+					case found:
+						got = seen
+					}
+					if got != c.want {
+						t.Errorf("%s: %s; want: %s", name, got, c.want)
+					}
 				}
-				if got != c.want {
-					t.Errorf("%s: %s; want: %s", name, got, c.want)
-				}
-			}
+			})
 		})
 	}
 }

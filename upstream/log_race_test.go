@@ -27,7 +27,7 @@ func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
 		r.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset}}}}
 		return r, nil, true
 	})
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	if offset, err := run(t, cfg).offsetSince("orders", 0, time.Now()); offset != 0 || err != nil {
 		t.Errorf("offset %d, %v, want 0", offset, err)
 	}

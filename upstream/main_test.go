@@ -11,6 +11,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -28,9 +31,9 @@ func untilClosed(t *testing.T) <-chan struct{} {
 }
 
 // configFor returns a configuration for brokers, and the logs that are written with it.
-func configFor(brokers ...string) (Config, *observer.ObservedLogs) {
+func configFor(t *testing.T, brokers ...string) (Config, *observer.ObservedLogs) {
 	core, logs := observer.New(zapcore.DebugLevel)
-	return Config{Brokers: brokers, ClientID: "oncegate", DialTimeout: 3 * time.Second, RefreshInterval: time.Minute, Log: zap.New(core)}, logs
+	return Config{Brokers: brokers, ClientID: "oncegate", Network: fake.Dial(t), DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.New(core)}, logs
 }
 
 // connect connects to addr, and closes the connection when the test ends.

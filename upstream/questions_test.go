@@ -20,7 +20,7 @@ import (
 )
 
 func TestLeaseProducerID(t *testing.T) {
-	cfg, _ := configFor(fake.Start(t, kfake.NumBrokers(2)).ListenAddrs()...)
+	cfg, _ := configFor(t, fake.Start(t, kfake.NumBrokers(2)).ListenAddrs()...)
 	c := run(t, cfg)
 	seen := make(map[int64]bool)
 	for range 5 {
@@ -34,7 +34,7 @@ func TestLeaseProducerID(t *testing.T) {
 
 // The first questions come while the first connection is being opened.
 func TestLeaseProducerIDsAtTheStart(t *testing.T) {
-	cfg, _ := configFor(fake.Start(t).ListenAddrs()...)
+	cfg, _ := configFor(t, fake.Start(t).ListenAddrs()...)
 	for range 100 {
 		t.Run("", func(t *testing.T) {
 			c := run(t, cfg)
@@ -53,24 +53,26 @@ func TestLeaseProducerIDsAtTheStart(t *testing.T) {
 
 // If a broker accepts the question and never answers, another one is asked.
 func TestLeaseProducerIDFromAnother(t *testing.T) {
-	over := untilClosed(t)
-	k := fake.Start(t)
-	var asked atomic.Int32
-	k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if asked.Add(1) == 1 {
-			k.SleepControl(func() { <-over })
+	fake.InBubble(t, func(t *testing.T) {
+		over := untilClosed(t)
+		k := fake.Start(t)
+		var asked atomic.Int32
+		k.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+			if asked.Add(1) == 1 {
+				k.SleepControl(func() { <-over })
+			}
+			return nil, nil, false
+		})
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		if _, _, err := run(t, cfg).LeaseProducerID(""); err != nil {
+			t.Error(err)
 		}
-		return nil, nil, false
 	})
-	cfg, _ := configFor(k.ListenAddrs()...)
-	if _, _, err := run(t, cfg).LeaseProducerID(""); err != nil {
-		t.Error(err)
-	}
 }
 
 func TestLeaseProducerIDErrors(t *testing.T) {
 	t.Run("no permission", func(t *testing.T) {
-		cfg, _ := configFor(fake.Start(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.User(string(Plain), user, secret)).ListenAddrs()...)
+		cfg, _ := configFor(t, fake.Start(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.User(string(Plain), user, secret)).ListenAddrs()...)
 		cfg.SASL = SASL{Mechanism: Plain, User: user, Password: FixedSecret(secret)}
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if !errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), "IDEMPOTENT_WRITE") || !strings.Contains(err.Error(), "WRITE on a topic") {
@@ -79,7 +81,7 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 	})
 	t.Run("too old", func(t *testing.T) {
 		old := kversion.V0_10_2()
-		cfg, _ := configFor(fake.Start(t, kfake.MaxVersions(old)).ListenAddrs()...)
+		cfg, _ := configFor(t, fake.Start(t, kfake.MaxVersions(old)).ListenAddrs()...)
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if !errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), "InitProducerId") {
 			t.Errorf("got %v", err)
@@ -87,62 +89,77 @@ func TestLeaseProducerIDErrors(t *testing.T) {
 	})
 	t.Run("unreachable", func(t *testing.T) {
 		addr := fake.UnusedAddr(t)
-		cfg, _ := configFor(addr)
+		cfg, _ := configFor(t, addr)
 		_, _, err := run(t, cfg).LeaseProducerID("")
 		if err == nil || errors.Is(err, ErrNoProducerIDs) || !strings.Contains(err.Error(), addr) {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("for the moment", func(t *testing.T) {
-		k := fake.Start(t)
-		var asked atomic.Int32
-		k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			k.KeepControl()
-			if asked.Add(1) > 2 {
-				return nil, nil, false
+		fake.InBubble(t, func(t *testing.T) {
+			k := fake.Start(t)
+			var asked atomic.Int32
+			k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				k.KeepControl()
+				if asked.Add(1) > 2 {
+					return nil, nil, false
+				}
+				resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+				resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
+				return resp, nil, true
+			})
+			cfg, _ := configFor(t, k.ListenAddrs()...)
+			if _, _, err := run(t, cfg).LeaseProducerID(""); err != nil || asked.Load() != 3 {
+				t.Errorf("%v after asking %d times", err, asked.Load())
 			}
-			resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-			resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
-			return resp, nil, true
 		})
-		cfg, _ := configFor(k.ListenAddrs()...)
-		if _, _, err := run(t, cfg).LeaseProducerID(""); err != nil || asked.Load() != 3 {
-			t.Errorf("%v after asking %d times", err, asked.Load())
-		}
 	})
 	t.Run("refused", func(t *testing.T) {
-		k := fake.Start(t)
-		k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-			resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
-			return resp, nil, true
+		fake.InBubble(t, func(t *testing.T) {
+			k := fake.Start(t)
+			k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+				resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
+				return resp, nil, true
+			})
+			cfg, _ := configFor(t, k.ListenAddrs()...)
+			c := run(t, cfg)
+			if _, _, err := c.LeaseProducerID(""); err == nil || errors.Is(err, ErrNoProducerIDs) {
+				t.Errorf("got %v", err)
+			}
+			if _, _, err := c.LeaseProducerID(""); err != nil {
+				t.Errorf("afterwards: %v", err)
+			}
 		})
-		cfg, _ := configFor(k.ListenAddrs()...)
-		c := run(t, cfg)
-		if _, _, err := c.LeaseProducerID(""); err == nil || errors.Is(err, ErrNoProducerIDs) {
-			t.Errorf("got %v", err)
-		}
-		if _, _, err := c.LeaseProducerID(""); err != nil {
-			t.Errorf("afterwards: %v", err)
-		}
 	})
 	t.Run("no answer", func(t *testing.T) {
-		var mute atomic.Bool
-		k := fake.Start(t, kfake.ListenFn(func(network, address string) (net.Listener, error) {
-			l, err := net.Listen(network, address)
-			return muted{l, &mute}, err
-		}))
-		cfg, _ := configFor(k.ListenAddrs()...)
-		cfg.DialTimeout = 200 * time.Millisecond
-		c := run(t, cfg)
-		ready(t, c)
-		mute.Store(true)
-		started := time.Now()
-		_, _, err := c.LeaseProducerID("")
-		if took := time.Since(started); err == nil || took > time.Second {
-			t.Errorf("%v after %v", err, took)
-		}
+		fake.InBubble(t, func(t *testing.T) {
+			k, mute := startMutable(t)
+			cfg, _ := configFor(t, k.ListenAddrs()...)
+			cfg.DialTimeout = 200 * time.Millisecond
+			c := run(t, cfg)
+			ready(t, c)
+			// From now on, sarama is connected. While it connects, it holds a lock, and that stops the clock.
+			if _, _, err := c.LeaseProducerID(""); err != nil {
+				t.Fatal(err)
+			}
+			mute.Store(true)
+			started := time.Now()
+			_, _, err := c.LeaseProducerID("")
+			if took := time.Since(started); err == nil || took > 3*cfg.DialTimeout {
+				t.Errorf("%v after %v", err, took)
+			}
+		})
 	})
+}
+
+// startMutable starts a broker whose answers are lost while mute is set.
+func startMutable(t *testing.T) (k *kfake.Cluster, mute *atomic.Bool) {
+	mute = new(atomic.Bool)
+	return fake.Start(t, kfake.ListenFn(func(network, address string) (net.Listener, error) {
+		l, err := fake.Listen(t)(network, address)
+		return muted{l, mute}, err
+	})), mute
 }
 
 // muted is a broker's listener. While mute is set, the broker's answers are lost.
@@ -172,7 +189,7 @@ func (m mutedConn) Write(p []byte) (int, error) {
 // too.
 func TestLeaderMoves(t *testing.T) {
 	k := fake.Start(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "orders"))
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	c := run(t, cfg)
 	ready(t, c)
 	addrs := make(map[int32]string)
@@ -204,44 +221,42 @@ func recordsOf(batch []byte) int {
 
 // A batch is found by its producer, epoch and sequence, together with its offset.
 func TestFindBatch(t *testing.T) {
-	k := fake.Start(t, kfake.SeedTopics(1, "orders"))
-	cfg, _ := configFor(k.ListenAddrs()...)
-	c := run(t, cfg)
-	client, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.DefaultProduceTopic("orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	for range 3 {
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
+	fake.InBubble(t, func(t *testing.T) {
+		k := fake.Start(t, kfake.SeedTopics(1, "orders"))
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		c := run(t, cfg)
+		client := fake.Through(t, fake.Dial(t), k)
+		for range 3 {
+			if err := client.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		id, epoch, err := client.ProducerID(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	id, epoch, err := client.ProducerID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []struct {
-		first, count int
-		offset       int64
-	}{{0, 2, 0}, {4, 2, 4}, {3, 0, 0}} {
-		offset, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, int32(want.first), -1, time.Now())
-		if count := recordsOf(batch); err != nil || count != want.count || offset != want.offset {
-			t.Errorf("sequence %d: %d records at %d, %v; want %+v", want.first, count, offset, err, want)
+		for _, want := range []struct {
+			first, count int
+			offset       int64
+		}{{0, 2, 0}, {4, 2, 4}, {3, 0, 0}} {
+			offset, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, int32(want.first), -1, time.Now())
+			if count := recordsOf(batch); err != nil || count != want.count || offset != want.offset {
+				t.Errorf("sequence %d: %d records at %d, %v; want %+v", want.first, count, offset, err, want)
+			}
 		}
-	}
-	if offset, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, 4, 4, time.Now()); err != nil || recordsOf(batch) != 2 || offset != 4 {
-		t.Errorf("from its own offset on: %d records at %d, %v", recordsOf(batch), offset, err)
-	}
-	if _, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, 4, 99, time.Now()); err != nil || batch != nil {
-		t.Errorf("behind the end of the log: %d records, %v", recordsOf(batch), err)
-	}
+		if offset, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, 4, 4, time.Now()); err != nil || recordsOf(batch) != 2 || offset != 4 {
+			t.Errorf("from its own offset on: %d records at %d, %v", recordsOf(batch), offset, err)
+		}
+		if _, batch, err := c.FindBatch(t.Context(), "orders", 0, id, epoch, 4, 99, time.Now()); err != nil || batch != nil {
+			t.Errorf("behind the end of the log: %d records, %v", recordsOf(batch), err)
+		}
+	})
 }
 
 // ClusterID asks over a connection, which can be used afterwards.
 func TestClusterID(t *testing.T) {
 	k := fake.Start(t)
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	d := NewDialer(cfg)
 	conn, err := d.Dial(t.Context(), k.ListenAddrs()[0])
 	if err != nil {
@@ -260,7 +275,7 @@ func TestClusterID(t *testing.T) {
 // Dial refuses to connect to this process itself.
 func TestAvoid(t *testing.T) {
 	k := fake.Start(t)
-	cfg, _ := configFor(k.ListenAddrs()...)
+	cfg, _ := configFor(t, k.ListenAddrs()...)
 	d := NewDialer(cfg)
 	d.Avoid(func(a net.Addr) bool { return a.String() == k.ListenAddrs()[0] })
 	if _, err := d.Dial(t.Context(), k.ListenAddrs()[0]); err == nil || !strings.Contains(err.Error(), "Oncegate itself listens there") {

@@ -43,7 +43,7 @@ func TestSASL(t *testing.T) {
 	tlsAddr := saslKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
 	for _, m := range []Mechanism{Plain, ScramSHA256, ScramSHA512} {
 		t.Run(string(m), func(t *testing.T) {
-			cfg, _ := configFor(plain)
+			cfg, _ := configFor(t, plain)
 			cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
 			conn, err := connect(t, NewDialer(cfg), plain)
 			if err != nil {
@@ -103,7 +103,7 @@ func TestSASLErrors(t *testing.T) {
 		{"unknown mechanism", kafka.ListenAddrs()[0], SASL{Mechanism: "DIGEST-MD5"}, []string{"SCRAM-SHA-512"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg, logs := configFor(c.addr)
+			cfg, logs := configFor(t, c.addr)
 			cfg.SASL = c.sasl
 			_, err := connect(t, NewDialer(cfg), c.addr)
 			var e *DialError
@@ -169,7 +169,7 @@ func TestPasswordFileIsRotated(t *testing.T) {
 	addr := saslKafka(t).ListenAddrs()[0]
 	file := filepath.Join(t.TempDir(), "password")
 	writeFile(t, file, "old\n")
-	cfg, _ := configFor(addr)
+	cfg, _ := configFor(t, addr)
 	cfg.SASL = SASL{Mechanism: ScramSHA512, User: user, Password: SecretFile(file)}
 	d := NewDialer(cfg)
 	cluster := NewCluster(cfg, d)
@@ -198,15 +198,12 @@ func TestPasswordFileIsRotated(t *testing.T) {
 // The broker says how long the authentication lasts (KIP-368), and closes the
 // connection at the first request that comes later.
 func TestSessionLifetime(t *testing.T) {
-	const lifetime = 1500 * time.Millisecond
-	var accepted atomic.Int32
-	k := saslKafka(t, kfake.BrokerConfigs(map[string]string{"connections.max.reauth.ms": "1500"}), kfake.ListenFn(func(network, address string) (net.Listener, error) {
-		l, err := net.Listen(network, address)
-		return counted{l, &accepted}, err
-	}))
+	t.Parallel()
+	const lifetime = time.Hour
+	k := saslKafka(t, sessionsLast(lifetime))
 	addr := k.ListenAddrs()[0]
 	for _, m := range []Mechanism{Plain, ScramSHA256} {
-		cfg, _ := configFor(addr)
+		cfg, _ := configFor(t, addr)
 		cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
 		before := time.Now()
 		conn, err := connect(t, NewDialer(cfg), addr)
@@ -225,70 +222,72 @@ func TestSessionLifetime(t *testing.T) {
 		}
 		fake.BrokersOver(t, conn)
 	}
-
-	// Cluster's own connections log in again, and stay open.
-	cfg, _ := configFor(addr)
-	cfg.SASL = SASL{Mechanism: Plain, User: user, Password: FixedSecret(secret)}
-	cluster := NewCluster(cfg, NewDialer(cfg))
-	defer cluster.close()
-	if err := cluster.learn(); err != nil {
-		t.Fatal(err)
-	}
-	connections := accepted.Load()
-	time.Sleep(lifetime)
-	if err := cluster.learn(); err != nil {
-		t.Fatal(err)
-	}
-	if n := accepted.Load() - connections; n != 0 {
-		t.Errorf("%d more connections after the session's end", n)
-	}
 }
 
-// counted is a listener that counts its connections.
-type counted struct {
-	net.Listener
-	n *atomic.Int32
+func sessionsLast(lifetime time.Duration) kfake.Opt {
+	return kfake.BrokerConfigs(map[string]string{"connections.max.reauth.ms": fmt.Sprint(lifetime.Milliseconds())})
 }
 
-func (c counted) Accept() (net.Conn, error) {
-	conn, err := c.Listener.Accept()
-	if err == nil {
-		c.n.Add(1)
-	}
-	return conn, err
+// Cluster's own connections log in again, and stay open.
+func TestLinksOutliveTheirSessions(t *testing.T) {
+	fake.InBubble(t, func(t *testing.T) {
+		const lifetime = time.Minute
+		k := saslKafka(t, sessionsLast(lifetime))
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		cfg.SASL = SASL{Mechanism: Plain, User: user, Password: FixedSecret(secret)}
+		var logins atomic.Int32
+		k.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
+			k.KeepControl()
+			logins.Add(1)
+			return nil, nil, false
+		})
+		d := countDials(&cfg)
+		cluster := NewCluster(cfg, NewDialer(cfg))
+		defer cluster.close()
+		for range 3 {
+			if err := cluster.learn(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(lifetime + time.Second)
+		}
+		if d.all.Load() != 1 || logins.Load() != 3 {
+			t.Errorf("%d connections and %d logins for three sessions", d.all.Load(), logins.Load())
+		}
+	})
 }
 
 func TestOAuthBearer(t *testing.T) {
-	t.Parallel()
-	got := make(chan string, 10)
-	addr := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
-		if req.Mechanism != "OAUTHBEARER" {
-			resp.ErrorCode = wire.UnsupportedSASLMechanism
+	fake.InBubble(t, func(t *testing.T) {
+		got := make(chan string, 10)
+		addr := answering(t, func(req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
+			if req.Mechanism != "OAUTHBEARER" {
+				resp.ErrorCode = wire.UnsupportedSASLMechanism
+			}
+		}, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
+			got <- string(req.SASLAuthBytes)
+			resp.SessionLifetimeMillis = 60_000
+		})
+		file := filepath.Join(t.TempDir(), "token")
+		writeFile(t, file, "token-1\n")
+		cfg, _ := configFor(t, addr)
+		cfg.SASL = SASL{Mechanism: OAuthBearer, Token: TokenFromFile(file), Extensions: map[string]string{"logicalCluster": "lkc-1"}}
+		d := NewDialer(cfg)
+		for _, token := range []string{"token-1", "token-2"} {
+			writeFile(t, file, token+"\n")
+			conn, err := connect(t, d, addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// RFC 7628, section 3.1, and KIP-342.
+			if sent, want := <-got, "n,,\x01auth=Bearer "+token+"\x01logicalCluster=lkc-1\x01\x01"; sent != want {
+				t.Errorf("sent %q, want %q", sent, want)
+			}
+			if s, ok := conn.(*Session); !ok || time.Until(s.Ends) != time.Minute {
+				t.Errorf("got %#v", conn)
+			}
+			fake.BrokersOver(t, conn)
 		}
-	}, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
-		got <- string(req.SASLAuthBytes)
-		resp.SessionLifetimeMillis = 60_000
 	})
-	file := filepath.Join(t.TempDir(), "token")
-	writeFile(t, file, "token-1\n")
-	cfg, _ := configFor(addr)
-	cfg.SASL = SASL{Mechanism: OAuthBearer, Token: TokenFromFile(file), Extensions: map[string]string{"logicalCluster": "lkc-1"}}
-	d := NewDialer(cfg)
-	for _, token := range []string{"token-1", "token-2"} {
-		writeFile(t, file, token+"\n")
-		conn, err := connect(t, d, addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		// RFC 7628, section 3.1, and KIP-342.
-		if sent, want := <-got, "n,,\x01auth=Bearer "+token+"\x01logicalCluster=lkc-1\x01\x01"; sent != want {
-			t.Errorf("sent %q, want %q", sent, want)
-		}
-		if s, ok := conn.(*Session); !ok || time.Until(s.Ends) > time.Minute || time.Until(s.Ends) < 50*time.Second {
-			t.Errorf("got %#v", conn)
-		}
-		fake.BrokersOver(t, conn)
-	}
 }
 
 // A token that a broker has refused is not used again, however long it is valid.
@@ -300,7 +299,7 @@ func TestRefusedTokenIsForgotten(t *testing.T) {
 		}
 	})
 	asked := 0
-	cfg, _ := configFor(addr)
+	cfg, _ := configFor(t, addr)
 	cfg.SASL = SASL{Mechanism: OAuthBearer, Token: func(context.Context) (string, time.Time, error) {
 		asked++
 		return fmt.Sprintf("token-%d", asked), time.Now().Add(time.Hour), nil
@@ -326,7 +325,7 @@ func TestKerberosErrors(t *testing.T) {
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "krb5.conf")
 	writeFile(t, conf, "[libdefaults]\ndefault_realm = TEST\n[realms]\nTEST = {\n kdc = "+fake.UnusedAddr(t)+"\n}\n")
-	cfg, _ := configFor(addr)
+	cfg, _ := configFor(t, addr)
 	cfg.SASL = SASL{Mechanism: GSSAPI, User: user, Password: FixedSecret(secret), Kerberos: Kerberos{Service: "kafka", Realm: "TEST", ConfigFile: conf}}
 	_, err := connect(t, NewDialer(cfg), addr)
 	var e *DialError

@@ -18,7 +18,7 @@ import (
 // Start starts a cluster that runs until the test ends. It has one broker, unless opts say otherwise.
 func Start(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
-	k, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1)}, opts...)...)
+	k, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1), kfake.ListenFn(Listen(t))}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,6 +29,9 @@ func Start(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 // UnusedAddr returns an address where nothing listens.
 func UnusedAddr(t *testing.T) string {
 	t.Helper()
+	if n := networkOf(t); n != nil {
+		return n.unusedAddr()
+	}
 	return fmt.Sprintf("127.0.0.1:%d", kafka.Ports(t, 1))
 }
 

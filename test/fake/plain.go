@@ -40,10 +40,7 @@ func StartPlain(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 // Stored returns the values in the topic, in order.
 func Stored(t *testing.T, k *kfake.Cluster) string {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(k.ListenAddrs()...), kgo.ConsumeTopics("orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := Through(t, Dial(t), k, kgo.ConsumeTopics("orders"))
 	defer client.Close()
 	var values []string
 	end := k.PartitionInfo("orders", 0).HighWatermark

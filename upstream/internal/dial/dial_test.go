@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 
@@ -59,7 +59,6 @@ func TestPlaintextIsTheSocketItself(t *testing.T) {
 func TestDialErrorsSayStepAndRemedy(t *testing.T) {
 	t.Parallel()
 	ca, other := secured.NewAuthority(t), secured.NewAuthority(t)
-	plain := fake.Start(t).ListenAddrs()[0]
 	tlsAddr := fake.Start(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
 
 	expired := ca.Server(t)
@@ -74,12 +73,6 @@ func TestDialErrorsSayStepAndRemedy(t *testing.T) {
 	old.MaxVersion = tls.VersionTLS12
 	oldTLS := fake.Start(t, kfake.TLS(old)).ListenAddrs()[0]
 
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-
 	for _, c := range []struct {
 		name, addr string
 		tls        *certs.Files
@@ -89,8 +82,6 @@ func TestDialErrorsSayStepAndRemedy(t *testing.T) {
 		{"no port", "kafka", nil, StepResolve, []string{"not host:port"}},
 		{"unknown name", "no-such-broker.invalid:9092", nil, StepResolve, []string{"UPSTREAM_BROKERS"}},
 		{"nothing listens", fake.UnusedAddr(t), nil, StepConnect, []string{"connection refused", "whether the broker runs"}},
-		{"plaintext port", plain, &certs.Files{CAFile: ca.CAFile()}, StepTLS, []string{"UPSTREAM_TLS=off"}},
-		{"no answer", silent.Addr().String(), &certs.Files{CAFile: ca.CAFile()}, StepTLS, []string{"UPSTREAM_DIAL_TIMEOUT=300ms"}},
 		{"unknown CA", tlsAddr, &certs.Files{CAFile: other.CAFile()}, StepTLS, []string{"UPSTREAM_TLS_CA_FILE"}},
 		{"wrong name", tlsAddr, &certs.Files{CAFile: ca.CAFile(), ServerName: "elsewhere.test"}, StepTLS, []string{"UPSTREAM_TLS_SERVER_NAME"}},
 		{"expired", outdated, &certs.Files{CAFile: ca.CAFile()}, StepTLS, []string{"expired", "clock"}},
@@ -100,50 +91,61 @@ func TestDialErrorsSayStepAndRemedy(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			cfg, _ := configFor()
 			cfg.TLS = c.tls
-			if c.addr == plain || c.addr == silent.Addr().String() {
-				cfg.DialTimeout = 300 * time.Millisecond // they never answer a TLS hello
-			}
-			d := New(cfg)
-			_, err := connect(t, d, c.addr)
-			var e *Error
-			if !errors.As(err, &e) {
-				t.Fatalf("got %v", err)
-			}
-			if e.Step != c.step || e.Addr != c.addr {
-				t.Errorf("step %s at %s, want %s at %s: %v", e.Step, e.Addr, c.step, c.addr, err)
-			}
-			for _, want := range append(c.says, c.addr) {
-				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%q does not say %q", err, want)
-				}
-			}
-			// The same fault has the same text each time, so that it can be logged once.
-			if _, again := connect(t, d, c.addr); again == nil || again.Error() != err.Error() {
-				t.Errorf("first %q, then %q", err, again)
-			}
+			expectError(t, New(cfg), c.addr, c.step, c.says...)
 		})
+	}
+}
+
+// These ports never answer a TLS hello.
+func TestTLSWithoutAnAnswer(t *testing.T) {
+	fake.InBubble(t, func(t *testing.T) {
+		cfg, _ := configFor()
+		cfg.Network, cfg.DialTimeout, cfg.TLS = fake.Dial(t), 300*time.Millisecond, new(certs.Files)
+		expectError(t, New(cfg), fake.Start(t).ListenAddrs()[0], StepTLS, "UPSTREAM_TLS=off")
+		expectError(t, New(cfg), fake.Silent(t), StepTLS, "UPSTREAM_DIAL_TIMEOUT=300ms")
+	})
+}
+
+// expectError checks at which step a dial fails, and what the error says.
+func expectError(t *testing.T, d *Dialer, addr string, step Step, says ...string) {
+	t.Helper()
+	_, err := connect(t, d, addr)
+	var e *Error
+	if !errors.As(err, &e) {
+		t.Fatalf("got %v", err)
+	}
+	if e.Step != step || e.Addr != addr {
+		t.Errorf("step %s at %s, want %s at %s: %v", e.Step, e.Addr, step, addr, err)
+	}
+	for _, want := range append(says, addr) {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("%q does not say %q", err, want)
+		}
+	}
+	// The same fault has the same text each time, so that it can be logged once.
+	if _, again := connect(t, d, addr); again == nil || again.Error() != err.Error() {
+		t.Errorf("first %q, then %q", err, again)
 	}
 }
 
 func TestDialEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	cfg, _ := configFor()
-	cfg.DialTimeout = time.Minute
-	cfg.SASL = sasl.Config{Mechanism: sasl.Plain, User: "u", Password: sasl.FixedSecret("p")}
-	wait.Quick(t, "Dial", 2*time.Second, func() time.Duration {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		started := time.Now()
-		if _, err := New(cfg).Dial(ctx, silent.Addr().String()); err == nil {
-			t.Fatal("Dial succeeded, though the broker never answered")
-		}
-		return time.Since(started)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	// The context ends once the login has begun. The broker answers only after the test.
+	over := make(chan struct{})
+	t.Cleanup(func() { close(over) })
+	k := fake.Start(t)
+	k.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
+		cancel()
+		k.SleepControl(func() { <-over })
+		return nil, nil, false
 	})
+	cfg, _ := configFor()
+	cfg.SASL = sasl.Config{Mechanism: sasl.Plain, User: "u", Password: sasl.FixedSecret("p")}
+	if _, err := New(cfg).Dial(ctx, k.ListenAddrs()[0]); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the context's error", err)
+	}
 }
 
 // Brokers can be addressed by name.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 const secret = secured.Secret
@@ -54,14 +55,14 @@ func TestTokenFromCommand(t *testing.T) {
 		{"true", "", "printed nothing"},
 		{"echo an error page", "", "more than a token"},
 		{"echo abc; echo no session abc >&2; exit 3", "", "exit status 3: no session [redacted]"},
-		{"exec sleep 10", "", "did not end in time"},
+		{"exec sleep 600", "", "did not end in time"},
 	} {
 		if err := os.WriteFile(script, []byte(c.script+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		limit := 10 * time.Second
+		limit := wait.Limit
 		if strings.Contains(c.script, "sleep") {
-			limit = 300 * time.Millisecond
+			limit = 100 * time.Millisecond // any time will do
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		token, _, err := TokenFromCommand("sh " + script)(ctx)

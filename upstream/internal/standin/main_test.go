@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,16 +20,17 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // dialer connects to brokers through stand-ins.
 type dialer struct {
 	*Emulator
-	lose *atomic.Bool
+	network func(context.Context, string) (net.Conn, error)
+	lose    *atomic.Bool
 }
 
 // lossy returns a dialer with an emulator of its own. Its network loses an answer if lose is set.
-func lossy(lose *atomic.Bool) *dialer {
-	return &dialer{New(Config{ClientID: "oncegate", Log: zap.NewNop()}), lose}
+func lossy(t *testing.T, lose *atomic.Bool) *dialer {
+	return &dialer{New(Config{ClientID: "oncegate", Log: zap.NewNop()}), fake.Dial(t), lose}
 }
 
 func (d *dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := dial.TCP(ctx, addr)
+	conn, err := d.network(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

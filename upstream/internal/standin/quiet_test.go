@@ -16,30 +16,31 @@ import (
 // A producer writes rarely, and others write more meanwhile than a search reads. Its batch is still
 // found if the answer gets lost.
 func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
-	t.Parallel()
-	for _, others := range []int{1, mostReads + 10} {
-		k := fake.StartPlain(t)
-		var lose, next atomic.Bool
-		k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			if fetch := req.(*kmsg.FetchRequest); fetch.MaxBytes == 1<<20 {
-				fetch.Topics[0].Partitions[0].PartitionMaxBytes = 1 // as if each batch had 1 MiB
+	fake.InBubble(t, func(t *testing.T) {
+		for _, others := range []int{1, mostReads + 10} {
+			k := fake.StartPlain(t)
+			var lose, next atomic.Bool
+			k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				if fetch := req.(*kmsg.FetchRequest); fetch.MaxBytes == 1<<20 {
+					fetch.Topics[0].Partitions[0].PartitionMaxBytes = 1 // as if each batch had 1 MiB
+				}
+				return nil, nil, false
+			})
+			k.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+				lose.Store(next.Swap(false))
+				return nil, nil, false
+			})
+			d := lossy(t, &lose)
+			client := through(t, d, k)
+			produce(t, client, "a")
+			direct := fake.Through(t, fake.Dial(t), k, kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))
+			produce(t, direct, slices.Repeat([]string{"x"}, others)...)
+			d.started = d.started.Add(-time.Minute)
+			next.Store(true)
+			produce(t, client, "b")
+			if n := strings.Count(fake.Stored(t, k), "b"); n != 1 {
+				t.Errorf("behind %d other batches: stored %d times", others, n)
 			}
-			return nil, nil, false
-		})
-		k.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			lose.Store(next.Swap(false))
-			return nil, nil, false
-		})
-		d := lossy(&lose)
-		client := through(t, d, k)
-		produce(t, client, "a")
-		direct := through(t, nil, k, kgo.Dialer(nil), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))
-		produce(t, direct, slices.Repeat([]string{"x"}, others)...)
-		d.started = d.started.Add(-time.Minute)
-		next.Store(true)
-		produce(t, client, "b")
-		if n := strings.Count(fake.Stored(t, k), "b"); n != 1 {
-			t.Errorf("behind %d other batches: stored %d times", others, n)
 		}
-	}
+	})
 }
