@@ -6,9 +6,11 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,47 +18,74 @@ import (
 
 const module = "github.com/oncegate/oncegate/"
 
-// allowed says which of our packages a folder may import: imports point down
-// only.
-var allowed = map[string][]string{
-	"dedup":                           {},
-	"dedup/stamp":                     {},
-	"dedup/keys":                      {},
-	"dedup/emulate":                   {},
-	"proxy/frame":                     {"internal/frame"},
-	"internal/frame":                  {},
-	"proxy/budget":                    {},
-	"proxy/topics":                    {"internal/wire", "proxy/outcome"},
-	"proxy/windows":                   {"dedup"},
-	"proxy/writers":                   {"dedup", "proxy/topics"},
-	"proxy/lanes":                     {"dedup", "dedup/stamp", "proxy/topics"},
-	"proxy/stats":                     {},
-	"proxy/keyed":                     {"dedup/keys", "upstream", "proxy/outcome", "proxy/topics", "internal/wire", "internal/records", "internal/journal", "internal/keystore", "internal/match"},
-	"internal/ports":                  {},
-	"internal/peer":                   {},
-	"cmd/oncegate/internal/redirect":  {},
-	"internal/wire":                   {},
-	"internal/config":                 {"internal/wire", "internal/match"},
-	"internal/audit":                  {"internal/wire", "internal/match"},
-	"internal/faults":                 {"internal/wire", "internal/peer"},
-	"upstream":                        {"dedup/emulate", "internal/wire", "internal/records", "internal/certs"},
-	"internal/certs":                  {},
-	"cmd/oncegate/internal/check":     {"internal/ports", "internal/wire", "upstream"},
-	"internal/credentials":            {"internal/certs"},
-	"dedup/cold":                      {"dedup"},
-	"proxy":                           {"dedup", "dedup/cold", "dedup/stamp", "dedup/keys", "upstream", "proxy/frame", "internal/frame", "proxy/outcome", "proxy/keyed", "proxy/stats", "proxy/lanes", "proxy/writers", "proxy/windows", "proxy/topics", "proxy/budget", "internal/wire", "internal/records", "internal/journal", "internal/credentials", "internal/peer", "internal/ports"},
-	"internal/journal":                {"dedup/stamp", "dedup/keys", "internal/frame", "internal/wire"},
-	"proxy/outcome":                   {"dedup/stamp", "upstream", "internal/frame", "internal/wire", "internal/records", "internal/journal"},
-	"internal/records":                {"dedup/stamp", "dedup/keys", "internal/wire", "internal/match"},
-	"internal/match":                  {},
-	"cmd/oncegate/internal/limit":     {},
-	"internal/keystore":               {"dedup/keys", "internal/certs"},
-	"cmd/oncegate/internal/telemetry": {"proxy", "proxy/keyed", "proxy/stats", "upstream", "dedup", "dedup/cold", "cmd/oncegate/internal/limit"},
-	"cmd/oncegate/internal/inject":    {"internal/config", "cmd/oncegate/internal/limit"},
+// allowed lists every package of the product, and which of our packages it may import, by their names.
+// Besides, all may import those in everywhere.
+var allowed = map[string]string{
+	"cmd/oncegate":                    "audit certs check config credentials demo inject journal keyed keystore peer proxy records redirect telemetry upstream",
+	"cmd/oncegate/internal/check":     "ports upstream",
+	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records telemetry upstream",
+	"cmd/oncegate/internal/inject":    "config limit",
+	"cmd/oncegate/internal/limit":     "",
+	"cmd/oncegate/internal/redirect":  "",
+	"cmd/oncegate/internal/telemetry": "cold dedup keyed limit proxy stats upstream",
+	"cmd/oncegate/internal/ui":        "",
+	"dedup":                           "",
+	"dedup/cold":                      "dedup",
+	"dedup/emulate":                   "",
+	"dedup/keys":                      "",
+	"dedup/stamp":                     "",
+	"internal/audit":                  "match",
+	"internal/certs":                  "",
+	"internal/config":                 "match",
+	"internal/credentials":            "certs",
+	"internal/faults":                 "peer",
+	"internal/frame":                  "",
+	"internal/journal":                "frame keys stamp",
+	"internal/keystore":               "certs keys",
+	"internal/match":                  "",
+	"internal/meaning":                "",
+	"internal/numbering":              "",
+	"internal/peer":                   "",
+	"internal/ports":                  "",
+	"internal/records":                "keys match stamp",
+	"internal/wire":                   "",
+	"proxy":                           "budget clock cold credentials dedup endpoint journal keyed lanes listen login notices outcome peer produce relay roster stats step upstream windows writers",
+	"proxy/budget":                    "",
+	"proxy/frame":                     "frame",
+	"proxy/internal/clock":            "",
+	"proxy/internal/endpoint":         "topics upstream",
+	"proxy/internal/intake":           "budget clock frame peer",
+	"proxy/internal/listen":           "clock dedup endpoint peer ports topics upstream",
+	"proxy/internal/login":            "credentials frame notices upstream",
+	"proxy/internal/notices":          "",
+	"proxy/internal/produce":          "ask dedup frame journal keyed keying lanes notices outcome ownids peer roster stamping stats step topics tracking upstream windows writers",
+	"proxy/internal/produce/ask":      "endpoint notices step upstream",
+	"proxy/internal/produce/keying":   "ask dedup frame keyed keys notices outcome ownids records roster stamp step topics upstream windows",
+	"proxy/internal/produce/ownids":   "ask dedup lanes roster step topics upstream",
+	"proxy/internal/produce/stamping": "ask frame journal notices outcome ownids peer records stamp stats step topics upstream writers",
+	"proxy/internal/produce/step":     "clock dedup endpoint frame keyed lanes notices outcome roster stamp stats topics upstream windows",
+	"proxy/internal/produce/tracking": "ask dedup notices records step topics upstream windows",
+	"proxy/internal/relay":            "budget dedup endpoint frame intake listen login peer produce step stopwatch",
+	"proxy/internal/roster":           "dedup",
+	"proxy/internal/stopwatch":        "clock stats step",
+	"proxy/keyed":                     "journal keys keystore match outcome records topics upstream",
+	"proxy/lanes":                     "dedup numbering stamp topics",
+	"proxy/outcome":                   "frame journal records stamp upstream",
+	"proxy/stats":                     "",
+	"proxy/topics":                    "outcome",
+	"proxy/windows":                   "dedup",
+	"proxy/writers":                   "dedup topics",
+	"upstream":                        "certs dial logs pool sasl standin",
+	"upstream/internal/dial":          "certs sasl",
+	"upstream/internal/logs":          "dial emulate",
+	"upstream/internal/pool":          "",
+	"upstream/internal/sasl":          "",
+	"upstream/internal/standin":       "emulate logs records",
 }
 
-// sharedCores may be imported from everywhere.
-var sharedCores = []string{"internal/meaning", "internal/numbering"}
+const everywhere = "meaning wire"
+
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/meaning", "internal/numbering"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {
@@ -79,15 +108,83 @@ func files(t *testing.T, folder string) map[string]*ast.File {
 	return parsed
 }
 
-func TestImportsPointDown(t *testing.T) {
+func TestEveryPackageIsListed(t *testing.T) {
+	for _, top := range []string{"cmd", "dedup", "internal", "proxy", "upstream"} {
+		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+			if err == nil && d.Name() == "testdata" {
+				return fs.SkipDir
+			}
+			if _, listed := allowed[filepath.Dir(path)]; strings.HasSuffix(path, ".go") && !listed {
+				t.Errorf("%s is in a package that layout_test.go does not list", path)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestImportsAreAllowed(t *testing.T) {
 	for folder, may := range allowed {
 		for path, f := range files(t, folder) {
 			for _, i := range f.Imports {
 				name, _ := strconv.Unquote(i.Path.Value)
 				ours, ok := strings.CutPrefix(name, module)
-				if ok && !contains(may, ours) && !isOwnInternal(folder, ours) && !contains(sharedCores, ours) {
+				if _, listed := allowed[ours]; ok && (!listed || !slices.Contains(strings.Fields(may+" "+everywhere), filepath.Base(ours))) {
 					t.Errorf("%s imports %s", path, ours)
 				}
+			}
+		}
+	}
+}
+
+// A core decides. A table locks. A step waits and asks. The relay carries. No entry in allowed may
+// cross these borders.
+func TestBordersOfTheProxy(t *testing.T) {
+	const steps, tables = "tracking stamping keying", "windows outcome keyed lanes writers"
+	never := map[string]string{
+		"proxy/internal/relay":            steps + " " + tables + " ask",
+		"proxy/internal/produce":          "relay listen login",
+		"proxy/internal/produce/tracking": steps + " relay listen login produce",
+		"proxy/internal/produce/stamping": steps + " relay listen login produce",
+		"proxy/internal/produce/keying":   steps + " relay listen login produce",
+	}
+	for table := range strings.FieldsSeq(tables) {
+		never["proxy/"+table] = "step"
+	}
+	for folder, names := range never {
+		for name := range strings.FieldsSeq(names) {
+			if slices.Contains(strings.Fields(allowed[folder]), name) {
+				t.Errorf("%s may import %s", folder, name)
+			}
+		}
+	}
+}
+
+// Packages and types stay small enough to hold in mind.
+func TestPackagesAndTypesAreSmall(t *testing.T) {
+	const mostLines, mostMethods = 2500, 60
+	for folder := range allowed {
+		lines, methods := 0, make(map[string]int)
+		for path, f := range files(t, folder) {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			lines += bytes.Count(text, []byte("\n"))
+			for _, d := range f.Decls {
+				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
+					methods[strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")]++
+				}
+			}
+		}
+		if lines > mostLines && folder != "internal/audit" {
+			t.Errorf("%s has %d lines, more than %d", folder, lines, mostLines)
+		}
+		for name, n := range methods {
+			if n > mostMethods {
+				t.Errorf("%s.%s has %d methods, more than %d", folder, name, n, mostMethods)
 			}
 		}
 	}
@@ -120,24 +217,9 @@ func TestInternalImportsNothingAbove(t *testing.T) {
 	}
 }
 
-// isOwnInternal reports whether a package lies in the folder internal of the importer's top folder.
-func isOwnInternal(folder, imported string) bool {
-	top, _, _ := strings.Cut(folder, "/")
-	return strings.HasPrefix(imported, top+"/internal/")
-}
-
-func contains(all []string, one string) bool {
-	for _, s := range all {
-		if s == one {
-			return true
-		}
-	}
-	return false
-}
-
 // The cores are pure: no I/O, no goroutines, no channels, no locks and no clock.
 func TestCoresArePure(t *testing.T) {
-	for _, folder := range append([]string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate"}, sharedCores...) {
+	for _, folder := range cores {
 		checkPure(t, folder)
 	}
 }

@@ -36,7 +36,7 @@ func TestAnotherLogBehindAConnectionThatHangs(t *testing.T) {
 					c.send(req)
 				}
 				eventually(t, "its answers are being written", func() bool {
-					return r.sum(func(s *session) int { return int(s.out.written.Load()) }) > 3<<20
+					return r.sum(func(s *session) int { return int(s.Written.Load()) }) > 3<<20
 				})
 				left = 1
 			case "a connection without an end":

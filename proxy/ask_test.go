@@ -9,11 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 )
 
 // byID makes a request name the topic by its id.
 func (r *rig) byID(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
-	if req.Version >= namesByID {
+	if req.Version >= ownids.NamesByID {
 		req.Topics[0].TopicID = r.broker.TopicInfo(testTopic).TopicID
 	}
 	return req
@@ -44,7 +47,7 @@ func TestSecondBatchComesFirst(t *testing.T) {
 			send := func(first int32) int16 {
 				return client.produce(r.byID(produceRequest(c.version, -1, testBatch{pid: 7, first: first, count: 1})))[0].code
 			}
-			expect(t, "the second batch", send(1), cmp.Or(c.answer, codeRequestTimedOut))
+			expect(t, "the second batch", send(1), cmp.Or(c.answer, wire.RequestTimedOut))
 			expect(t, "the first batch", send(0), 0)
 			expect(t, "the second batch again", send(1), 0)
 		})
@@ -79,7 +82,7 @@ func TestOnePartitionCannotBeVerified(t *testing.T) {
 				broker.KeepControl() // kfake itself would not list the producer
 				resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 				resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{
-					{ErrorCode: codeNotLeader},
+					{ErrorCode: wire.NotLeaderOrFollower},
 					{Partition: 1, ActiveProducers: []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{{ProducerID: 7}}},
 				}}}
 				return resp, nil, true

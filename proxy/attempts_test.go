@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // turnOf says what a broker does with one Produce request: it waits for may, and then stores
@@ -24,7 +26,7 @@ func (r *rig) inTurn() (turns chan<- turnOf) {
 				close(turn.held)
 				r.broker.SleepControl(func() { <-turn.may })
 			}
-			return refusal(req, codeRequestTimedOut), nil, turn.refused
+			return refusal(req, wire.RequestTimedOut), nil, turn.refused
 		default:
 			return nil, nil, false
 		}
@@ -38,7 +40,7 @@ func (r *rig) inTurn() (turns chan<- turnOf) {
 // still has to be stored.
 func TestAttemptsAtOneSlot(t *testing.T) {
 	t.Parallel()
-	failed := []answerOf{{0, codeRequestTimedOut, -1}}
+	failed := []answerOf{{0, wire.RequestTimedOut, -1}}
 	for name, attempt := range map[string]func(*testing.T, *rig, chan<- turnOf) (end func()){
 		"with a new record": func(t *testing.T, r *rig, turns chan<- turnOf) func() {
 			c, req, turn := r.dial(t), produceRequest(9, 1, plain(0, "abc", 7)), turnOf{true, make(chan struct{}), make(chan struct{})}
@@ -55,7 +57,7 @@ func TestAttemptsAtOneSlot(t *testing.T) {
 			c, turn := r.dial(t), turnOf{false, make(chan struct{}), make(chan struct{})}
 			turns <- turnOf{refused: true}
 			turns <- turn
-			expect(t, "on another partition", c.produce(produceRequest(9, 1, plain(1, "xy", 7)))[0].code, codeRequestTimedOut)
+			expect(t, "on another partition", c.produce(produceRequest(9, 1, plain(1, "xy", 7)))[0].code, wire.RequestTimedOut)
 			before := r.Stats().Connections.Load()
 			c.send(produceRequest(9, 1, plain(0, "ab", 7), plain(1, "x", 7)))
 			<-turn.held
@@ -82,8 +84,8 @@ func TestAttemptsAtOneSlot(t *testing.T) {
 			<-part.held
 			end()
 			close(part.may)
-			expect(t, "a part", answersOf(c.receive(req, id))[0].code, codeNone)
-			expect(t, "the rest", other.produce(produceRequest(9, 1, plain(0, "b", 7)))[0].code, codeNone)
+			expect(t, "a part", answersOf(c.receive(req, id))[0].code, wire.None)
+			expect(t, "the rest", other.produce(produceRequest(9, 1, plain(0, "b", 7)))[0].code, wire.None)
 			expect(t, "log end", r.direct(t).end(0), 2)
 		})
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/internal/relay"
 )
 
 // onAnotherMachine makes the kernel tell nothing about the clients' own sockets.
@@ -34,7 +35,7 @@ func (c *testClient) getAhead(acks int16) (sent int) {
 	req := produceRequest(9, acks, plain(0, strings.Repeat("z", 4000), 7))
 	defer c.conn.SetWriteDeadline(time.Time{})
 	for ; sent < 1<<30; sent += len(req.Topics[0].Partitions[0].Records) {
-		c.conn.SetWriteDeadline(time.Now().Add(backlogAfter))
+		c.conn.SetWriteDeadline(time.Now().Add(relay.BacklogAfter))
 		if err := c.sendQuietly(req); errors.Is(err, os.ErrDeadlineExceeded) {
 			return sent
 		} else if err != nil {
@@ -164,7 +165,7 @@ func TestAnswerAfterGiveUp(t *testing.T) {
 			id := c.send(req)
 			<-held
 			for range 3 {
-				r.lookAfterSessions()
+				r.watchSessions()
 			}
 			close(release)
 			expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
@@ -197,8 +198,8 @@ func (r *rig) needMemory(t *testing.T) {
 }
 
 func unansweredBatches(s *session) (n int) {
-	for i := range s.pending.size {
-		n += len(s.pending.at(i).batches)
+	for i := range s.Counts().Queued {
+		n += len(s.Client().Conn.Queued(i).Batches)
 	}
 	return n
 }

@@ -11,13 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
 
 // A value is stored, but gets an error. The client writes it again while a newer value still waits
 // for its answer. The log must end with the value that was written and acknowledged last.
 func TestOldValueBehindOneInFlight(t *testing.T) {
 	t.Parallel()
-	for name, metadata := range map[string]int16{"topic ids": withTopicIDs, "no topic ids": withTopicIDs - 1} {
+	for name, metadata := range map[string]int16{"topic ids": ask.WithTopicIDs, "no topic ids": ask.WithTopicIDs - 1} {
 		t.Run(name, func(t *testing.T) {
 			versions := kversion.V4_0_0()
 			versions.SetMaxKeyVersion(int16(kmsg.Metadata), metadata)
@@ -37,7 +40,7 @@ func TestOldValueBehindOneInFlight(t *testing.T) {
 						nth = produces.Add(1)
 					}
 					if nth == 1 {
-						answer = refusal(produceValues("a"), codeRequestTimedOut).AppendTo(bytes.Clone(answer[:5]))
+						answer = refusal(produceValues("a"), wire.RequestTimedOut).AppendTo(bytes.Clone(answer[:5]))
 					}
 					if nth == 1 || nth == 2 { // these answers wait for the next request
 						request, err = readFrame(client)
@@ -52,7 +55,7 @@ func TestOldValueBehindOneInFlight(t *testing.T) {
 			r.addr = r.Addr().String()
 			c, req := r.dial(t), produceValues("a")
 			first := c.sendTogether([]string{"a", "b"})
-			expect(t, "a", answersOf(c.receive(req, first))[0].code, codeRequestTimedOut)
+			expect(t, "a", answersOf(c.receive(req, first))[0].code, wire.RequestTimedOut)
 			c.send(req)
 			expect(t, "b", answersOf(c.receive(req, first+1)), []answerOf{{0, 0, 1}})
 			expect(t, "a again", answersOf(c.receive(req, first+2)), []answerOf{{0, 0, 2}})

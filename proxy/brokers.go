@@ -1,10 +1,15 @@
 package proxy
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
+	"net"
+	"time"
 )
+
+// Addr returns the address of the bootstrap listener.
+func (p *Proxy) Addr() net.Addr { return p.listeners.Addr() }
+
+// Bootstrap returns the address that clients use as bootstrap server.
+func (p *Proxy) Bootstrap() string { return p.listeners.Bootstrap() }
 
 // Broker is a broker and how it is, for a person to read.
 type Broker struct {
@@ -17,26 +22,33 @@ type Broker struct {
 
 // Brokers returns the brokers by ascending id.
 func (p *Proxy) Brokers() []Broker {
-	failing := p.cfg.Cluster.Failing()
-	p.listeners.mu.Lock()
-	defer p.listeners.mu.Unlock()
-	all := make([]Broker, 0, len(p.listeners.byNode))
-	for id, b := range p.listeners.byNode {
-		addr := *b.endpoint.addr.Load()
-		one := Broker{ID: id, Address: addr, Port: b.port, Connections: int(b.endpoint.open.Load()), Trouble: failing[addr]}
-		switch {
-		case one.Trouble != "":
-		case !b.gone.IsZero():
-			one.Trouble = "Kafka does not name it any more"
-		case b.port == 0:
-			one.Trouble = "no port is left for it: raise BROKER_LISTEN_COUNT"
-		case b.listener == nil:
-			one.Trouble = fmt.Sprintf("Oncegate can't listen on port %d; the log says why", b.port)
-		case b.endpoint.away.Load():
-			one.Trouble = "the last client could not be connected to it"
-		}
-		all = append(all, one)
+	known := p.listeners.Brokers()
+	all := make([]Broker, len(known))
+	for i, b := range known {
+		all[i] = Broker{ID: b.ID, Address: b.Address, Port: b.Port, Connections: b.Connections, Trouble: b.Trouble}
 	}
-	slices.SortFunc(all, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
+
+// Unbound returns an error that names the current brokers that clients can't reach because they
+// have no listener. It returns nil if there are none.
+func (p *Proxy) Unbound() error {
+	_, err := p.listeners.Unbound()
+	return err
+}
+
+// Deaf is like Unbound, but returns nil as long as any broker has a listener. Then Oncegate serves
+// clients as Kafka does while some brokers are down.
+func (p *Proxy) Deaf() error {
+	if all, err := p.listeners.Unbound(); all {
+		return err
+	}
+	return nil
+}
+
+// Unreachable returns how long no client could be connected to a broker, and the error. It
+// returns zero and nil if the last attempt succeeded, or if there was none.
+func (p *Proxy) Unreachable() (time.Duration, error) { return p.kafka.Unreachable() }
+
+// AuthenticatesClients reports whether clients have to log in to Oncegate.
+func (p *Proxy) AuthenticatesClients() bool { return p.cfg.Credentials != nil }

@@ -42,10 +42,8 @@ func changingRig(t *testing.T, change ...func(*Config)) *rig {
 // breakUpstreams closes the upstream connections to a broker, as its end would. kfake leaves
 // the connections of a removed broker open, and may answer on them.
 func (r *rig) breakUpstreams(node int32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for s := range r.sessions {
-		if up := s.upstream(); up != nil && s.endpoint.node == node {
+	for _, s := range r.probes() {
+		if up := s.Upstream(); up != nil && s.Client().Endpoint.Node == node {
 			up.Close()
 		}
 	}
@@ -162,10 +160,10 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 
 // portOf returns the port of a broker's listener, 0 if it has none.
 func (r *rig) portOf(node int32) int {
-	r.listeners.mu.Lock()
-	defer r.listeners.mu.Unlock()
-	if b := r.listeners.byNode[node]; b != nil && b.listener != nil {
-		return b.port
+	for _, b := range r.listeners.Brokers() {
+		if b.ID == node && b.Listens != nil {
+			return b.Port
+		}
 	}
 	return 0
 }
@@ -234,7 +232,7 @@ func TestClusterIsReplaced(t *testing.T) {
 				if consumer { // it reads nothing, so it does not notice that the broker stops
 					r.dial(t).send(r.answerFetches(20 << 20))
 					eventually(t, "its answer is being written", func() bool {
-						return r.sum(func(s *session) int { return int(s.out.written.Load()) }) > 20<<20
+						return r.sum(func(s *session) int { return int(s.Written.Load()) }) > 20<<20
 					})
 					left = 1
 				}
@@ -330,14 +328,13 @@ func TestUpstreamIsOncegateItself(t *testing.T) {
 func TestListenersStayOnTheirHost(t *testing.T) {
 	t.Parallel()
 	r := changingRig(t)
-	r.listeners.mu.Lock()
-	defer r.listeners.mu.Unlock()
-	for node, b := range r.listeners.byNode {
-		if host, _, _ := net.SplitHostPort(b.listener.Addr().String()); host != "127.0.0.1" {
-			t.Errorf("the listener for broker %d is on %s", node, host)
+	all := r.listeners.Brokers()
+	for _, b := range all {
+		if host, _, _ := net.SplitHostPort(b.Listens.String()); host != "127.0.0.1" {
+			t.Errorf("the listener for broker %d is on %s", b.ID, host)
 		}
 	}
-	if len(r.listeners.byNode) != 3 {
-		t.Errorf("%d listeners", len(r.listeners.byNode))
+	if len(all) != 3 {
+		t.Errorf("%d listeners", len(all))
 	}
 }

@@ -19,9 +19,9 @@ func TestLongClientIDs(t *testing.T) {
 	defer r.mu.Unlock()
 	places, bytes := make(map[string]bool), 0
 	for s := range r.sessions {
-		who := s.who.Load()
-		places[who.place] = true
-		bytes += len(who.place) + len(who.name)
+		who := s.Client()
+		places[who.Digest()] = true
+		bytes += len(who.Digest()) + len(who.Name())
 	}
 	expect(t, "clients", len(places), clients)
 	if bytes > clients*300 {

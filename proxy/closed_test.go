@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 )
 
 // A program sends messages and closes its connection without waiting for the answers. Oncegate
@@ -16,15 +18,15 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	release := make(chan struct{})
 	r.holdProduce(release)
 	c.sendTogether(strings.Split(letters, ""))
-	eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == mostStamped })
-	client := r.theSession(t).who.Load().place
+	eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == ownids.Most })
+	client := r.theSession(t).Client().Digest()
 	r.receipts.Ending(client) // recording the end takes a while
 	c.conn.Close()
-	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == mostStamped })
+	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == ownids.Most })
 	close(release)
 	direct := r.direct(t)
-	eventually(t, "the first ones are stored", func() bool { return direct.end(0) >= mostStamped })
-	eventually(t, "all are answered", func() bool { return r.sum(func(s *session) int { return s.pending.size }) == 0 })
+	eventually(t, "the first ones are stored", func() bool { return direct.end(0) >= ownids.Most })
+	eventually(t, "all are answered", func() bool { return r.sum(func(s *session) int { return s.Counts().Queued }) == 0 })
 	r.receipts.Ended(client)
 	eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	expect(t, "log", direct.values(), letters)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -58,7 +59,15 @@ func (r *rig) giveUpOn(t *testing.T, c *testClient, req *kmsg.ProduceRequest, lo
 	if lose {
 		r.breakUpstreams(0)
 	}
+	goesOn := make(chan struct{})
+	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.DropControl()
+		close(goesOn)
+		return nil, nil, false
+	})
 	close(release)
+	<-goesOn
+	r.broker.TopicInfo(testTopic) // the broker does one thing at a time, so it has the batch by now
 	eventually(t, "the session has ended", func() bool { return sessions() < all })
 }
 
@@ -168,7 +177,7 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 				}
 				expect(t, "k=on again", dial().produce(on), []answerOf{{0, 0, c.offset}})
 				var remedies []string
-				for _, n := range r.notices.All() {
+				for _, n := range r.common.Notices.All() {
 					if strings.Contains(n.What, "compacted") {
 						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(n.Remedy, "give the user "), " on the topic"))
 					}
@@ -188,11 +197,11 @@ func TestCompactedTopicCannotBeReadForNow(t *testing.T) {
 	r.giveUpOn(t, r.dial(t), on, false)
 	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: codeNotLeader}}}}
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.NotLeaderOrFollower}}}}
 		return resp, nil, true
 	})
 	c := r.dial(t)
-	expect(t, "first", c.produce(on), []answerOf{{0, codeNotLeader, -1}})
+	expect(t, "first", c.produce(on), []answerOf{{0, wire.NotLeaderOrFollower, -1}})
 	expect(t, "second", c.produce(on), []answerOf{{0, 0, 0}})
 	expect(t, "log end", direct.end(0), 1)
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // mortal is the listener of a broker that can lose its answers, and die.
@@ -81,7 +83,7 @@ func TestLeaderDiesBeforeItAnswers(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			r, leader := newMortalRig(t)
 			c := dial(r, t)
-			expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, codeNone)
+			expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, wire.None)
 			leader.silent.Store(true)
 			c.send(produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1}))
 			eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
@@ -124,19 +126,19 @@ func TestSecondCopyIsRefused(t *testing.T) {
 	t.Parallel()
 	r, leader := newMortalRig(t)
 	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, codeNone)
+	expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, wire.None)
 	leader.silent.Store(true)
 	req := produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1})
 	c.send(req)
 	eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
 	expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
 	s := r.theSession(t)
-	s.up.mu.Lock() // the repair waits until the broker answers again
-	s.upstream().Close()
+	s.UplinkMu.Lock() // the repair waits until the broker answers again
+	s.Upstream().Close()
 	leader.silent.Store(false)
-	s.up.mu.Unlock()
+	s.UplinkMu.Unlock()
 	c.mustBeClosed()
-	expect(t, "a batch that is sent once", r.dial(t).produce(req)[0].code, codeNotLeader)
+	expect(t, "a batch that is sent once", r.dial(t).produce(req)[0].code, wire.NotLeaderOrFollower)
 }
 
 // Oncegate has given up on five batches without a producer id. Their retries go over the client's
@@ -158,10 +160,10 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 			}
 			giveUp := func() { // as lookAfterSessions does
 				s := r.theSession(t)
-				s.gaveUp.Store(true)
-				s.upstream().Close()
+				s.GaveUp.Store(true)
+				s.Upstream().Close()
 				for id := c.next - 4; id <= c.next; id++ {
-					expect(t, "answer", answersOf(c.receive(message('a'), id))[0].code, codeRequestTimedOut)
+					expect(t, "answer", answersOf(c.receive(message('a'), id))[0].code, wire.RequestTimedOut)
 				}
 				c.conn.Close()
 				eventually(t, "the session has ended", func() bool { return r.sum(func(*session) int { return 1 }) == 0 })

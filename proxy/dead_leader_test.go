@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -38,7 +40,7 @@ func TestLeaderDies(t *testing.T) {
 			})
 			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
 			if name == old {
-				c.ask(upstream.AboutTopics(withTopicIDs-1, []string{testTopic}))
+				c.ask(upstream.AboutTopics(ask.WithTopicIDs-1, []string{testTopic}))
 			}
 			id := c.send(req)
 			<-held
@@ -52,7 +54,7 @@ func TestLeaderDies(t *testing.T) {
 			expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
 			close(dead)
 			if at == kmsg.Produce {
-				expect(t, "answer", answersOf(c.receive(req, id))[0].code, codeNotLeader)
+				expect(t, "answer", answersOf(c.receive(req, id))[0].code, wire.NotLeaderOrFollower)
 			}
 			c.mustBeClosed()
 		})

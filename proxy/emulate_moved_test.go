@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Oncegate has restarted, and a leader has moved. A retry is still on its way to the former leader
@@ -45,7 +47,7 @@ func TestNoBatchOvertakesARetryAfterARestart(t *testing.T) {
 			client = r.dial(t)
 			t.Log(client.produce(batch(2, "c")))
 			if c.emulate { // there may be a batch before this one, too
-				expect(t, "held back", client.produce(batch(1, "b"))[0].code, codeRequestTimedOut)
+				expect(t, "held back", client.produce(batch(1, "b"))[0].code, wire.RequestTimedOut)
 			}
 			expect(t, "retry", client.produce(batch(1, "b")), []answerOf{{0, 0, 1}})
 			expect(t, "the next batch", client.produce(batch(2, "c")), []answerOf{{0, 0, 2}})

@@ -25,11 +25,11 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 	s := r.theSession(t)
 	r.contact.Add(1) // the producer id can't be used any more
 	c.send(produceRequest(9, 1, plain(1, "b", 7)))
-	eventually(t, "it has no producer", func() bool { return r.sum(func(s *session) int { return len(s.reader.producers) }) == 0 })
-	s.out.mu.Lock() // it takes a while to learn what has arrived
-	defer s.out.mu.Unlock()
+	eventually(t, "it has no producer", func() bool { return r.sum(func(s *session) int { return len(s.Pipeline().OwnIDs().All()) }) == 0 })
+	s.OutboxMu.Lock() // it takes a while to learn what has arrived
+	defer s.OutboxMu.Unlock()
 	c.conn.Close()
-	eventually(t, "the end is noticed", s.out.gone.Load)
+	eventually(t, "the end is noticed", s.Client().Gone.Load)
 	r.ends.Look()
 	expect(t, "a retry counts as new", r.receipts.Empty(), false)
 }

@@ -43,11 +43,11 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{0, 0, 0}})
 	s := r.theSession(t)
 	for first := range int32(2) {
-		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.reader.producers[0].ID(), first: first, count: 1}))[0].code, 0)
+		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.Pipeline().OwnIDs().All()[0].ID(), first: first, count: 1}))[0].code, 0)
 	}
 	move()
-	s.endsIn(time.Millisecond)
-	s.renewal.running.Wait()
+	s.EndsIn(time.Millisecond)
+	s.AwaitRenewal()
 	expect(t, "after", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 1}})
 	expect(t, "log ends", []int64{r.direct(t).end(0), there.end(0)}, []int64{2, 2})
 }

@@ -36,7 +36,7 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 		"keys":     {[]func(*Config){byContent}, func(t *testing.T, r *rig) { r.insist(t, plain(0, "ac", recent)) }},
 		"old slot of keys": {[]func(*Config){byContent}, func(t *testing.T, r *rig) {
 			r.insist(t, plain(0, "x", recent))
-			r.answerNext(codeRequestTimedOut, func(*kmsg.ProduceResponse) {})
+			r.answerNext(wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
 			r.dial(t).produce(writeWords(9, "b d", recent))
 		}},
 	} {
@@ -73,14 +73,14 @@ func TestNewLeaderFromOwnRequest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.giveUpOn(t, r.dial(t), writeWords(9, "a b", recent), true)
-	r.answerNext(codeNotLeader, func(resp *kmsg.ProduceResponse) {
+	r.answerNext(wire.NotLeaderOrFollower, func(resp *kmsg.ProduceResponse) {
 		leader := &firstAnswer(resp).CurrentLeader
 		leader.LeaderID, leader.LeaderEpoch = 0, 4
 		resp.Brokers = []kmsg.ProduceResponseBroker{{NodeID: 0, Host: "127.0.0.1", Port: portNumber(t, r.broker.ListenAddrs()[0])}}
 	})
 	resp := r.dial(t).ask(writeWords(10, "a", recent)).(*kmsg.ProduceResponse)
 	got := firstAnswer(resp)
-	expect(t, "leader", []any{got.ErrorCode, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch}, []any{codeNotLeader, 0, 4})
+	expect(t, "leader", []any{got.ErrorCode, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch}, []any{wire.NotLeaderOrFollower, 0, 4})
 	if len(resp.Brokers) != 1 {
 		t.Fatalf("endpoints: %v", resp.Brokers)
 	}
@@ -99,7 +99,7 @@ func TestThrottleFromOwnRequest(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.giveUpOn(t, r.dial(t), writeWords(9, "a b", recent), true)
-	r.answerNext(codeNone, func(resp *kmsg.ProduceResponse) { firstAnswer(resp).BaseOffset, resp.ThrottleMillis = 0, 9 })
+	r.answerNext(wire.None, func(resp *kmsg.ProduceResponse) { firstAnswer(resp).BaseOffset, resp.ThrottleMillis = 0, 9 })
 	resp := r.dial(t).ask(writeWords(9, "a", recent)).(*kmsg.ProduceResponse)
 	expect(t, "answer", []any{answersOf(resp), resp.ThrottleMillis}, []any{[]answerOf{{}}, 9})
 }
@@ -110,7 +110,7 @@ func TestRefilledSlotHasNoLogAppendTime(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.giveUpOn(t, r.dial(t), writeWords(9, "a", recent), true)
-	r.answerNext(codeNone, func(resp *kmsg.ProduceResponse) {
+	r.answerNext(wire.None, func(resp *kmsg.ProduceResponse) {
 		told := firstAnswer(resp)
 		told.BaseOffset, told.LogStartOffset, told.LogAppendTime = 3, 2, recent
 		told.UnknownTags.Set(7, []byte("new"))
@@ -163,8 +163,8 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 				r := newRig(t)
 				c, req := r.dial(t), writeWords(9, "a", recent)
 				if doubt {
-					r.answerNext(codeRequestTimedOut, func(*kmsg.ProduceResponse) {})
-					expect(t, "first", c.produce(req)[0].code, codeRequestTimedOut)
+					r.answerNext(wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
+					expect(t, "first", c.produce(req)[0].code, wire.RequestTimedOut)
 				}
 				var refused atomic.Int64 // the first producer id, plus 1
 				r.refuseStamps(code, func(id int64) bool {
@@ -172,11 +172,11 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 					return code == 31 || code == 43 || refused.Load() == id+1
 				})
 				got := c.produce(req)[0]
-				expect(t, "error", got.code, codeNotEnoughReplicas)
+				expect(t, "error", got.code, wire.NotEnoughReplicas)
 				if code == 43 { // the topic is remembered
 					c = r.dial(t)
 				}
-				for tries := 0; got.code == codeNotEnoughReplicas && tries < 2; tries++ {
+				for tries := 0; got.code == wire.NotEnoughReplicas && tries < 2; tries++ {
 					got = c.produce(req)[0]
 				}
 				expect(t, "retry", got, answerOf{})
@@ -193,6 +193,6 @@ func TestForgottenStampOfKeys(t *testing.T) {
 	var refused atomic.Int64
 	r.refuseStamps(49, func(id int64) bool { return refused.CompareAndSwap(0, id+1) || refused.Load() == id+1 })
 	c, req := r.dial(t), writeWords(9, "b", recent)
-	expect(t, "error", c.produce(req)[0].code, codeNotEnoughReplicas)
+	expect(t, "error", c.produce(req)[0].code, wire.NotEnoughReplicas)
 	expect(t, "retry", c.produce(req), []answerOf{{0, 0, 1}})
 }

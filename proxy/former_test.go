@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // leftBehind stores a batch whose client gets no success for it, and returns the request.
@@ -48,7 +50,7 @@ func TestRetryBetweenTwoTopics(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := r.dial(t)
-		if c.produce(req)[0].code == codeNone {
+		if c.produce(req)[0].code == wire.None {
 			t.Error("got a success for a topic that does not exist")
 		}
 		if err := r.broker.CreateTopic(testTopic, 1, nil); err != nil {

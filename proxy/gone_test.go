@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/test/relay"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -26,17 +25,17 @@ func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 		c, req := r.dial(t), r.answerFetches(1<<20)
 		c.conn.(*net.TCPConn).SetReadBuffer(4096)
 		s := r.sessionOf(t, c)
-		s.client.(*net.TCPConn).SetWriteBuffer(128 << 10)
+		s.Socket.(*net.TCPConn).SetWriteBuffer(128 << 10)
 		for range 20 {
 			c.send(req)
 		}
 		eventually(t, "a write waits for the client", func() bool {
-			return s.out.written.Load() > max(128<<10, s.out.taken.Load()) && peer.Sending(s.client)
+			return s.Written.Load() > max(128<<10, s.Taken.Load()) && peer.Sending(s.Socket)
 		})
 		if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the end is noticed", s.out.gone.Load)
+		eventually(t, "the end is noticed", s.Client().Gone.Load)
 		begun := time.Now()
 		expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
 		defer c.conn.Close()
@@ -87,14 +86,12 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 	ids := []int32{c.send(fetch), c.send(req)}
 	s := r.theSession(t)
 	eventually(t, "the success is written, behind data that the client has no room for", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.out.told.size == 1 && s.out.told.at(0).upTo <= s.out.taken.Load()
+		return countsOf(s).Told == 1
 	})
 	if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the end is noticed", s.out.gone.Load)
+	eventually(t, "the end is noticed", s.Client().Gone.Load)
 	c.receive(fetch, ids[0])
 	expect(t, "the success", answersOf(c.receive(req, ids[1])), []answerOf{{0, 0, 0}})
 	expect(t, "the next equal message", r.dial(t).produce(req), []answerOf{{0, 0, 1}})
@@ -191,17 +188,17 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	}
 	expect(t, "the first one", c.produce(batch(0))[0].code, 0)
 	s := r.theSession(t)
-	r.lookAfterSessions() // what was answered so far is forgotten
+	r.watchSessions() // what was answered so far is forgotten
 	hold.Store(true)
 	ids := []int32{c.send(batch(1)), c.send(batch(0))}
 	eventually(t, "the retry has its answer", func() bool { return r.Stats().Duplicates.Load() == 1 })
-	eventually(t, "both are in the queue", func() bool { return r.sum(func(s *session) int { return s.pending.size }) == 2 })
+	eventually(t, "both are in the queue", func() bool { return r.sum(func(s *session) int { return s.Counts().Queued }) == 2 })
 	gate.Lock()
 	open := sync.OnceFunc(gate.Unlock)
 	defer open()
 	answer()
-	eventually(t, "both answers are being written", func() bool { return s.out.written.Load() > s.out.taken.Load() })
-	r.lookAfterSessions()
+	eventually(t, "both answers are being written", func() bool { return s.Written.Load() > s.Taken.Load() })
+	r.watchSessions()
 	ids = append(ids, c.send(produceRequest(9, 1, plain(0, "c", 7))), c.send(produceRequest(9, 1, plain(0, "d", 7))))
 	eventually(t, "the next requests are read", func() bool { return r.Stats().Stamped.Load() > 0 })
 	open()
@@ -214,10 +211,10 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 func TestUselessProducerIDsAreForgotten(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*testing.T, *rig){
-		"another cluster": func(_ *testing.T, r *rig) { r.topics.Store(topics.New()) },
+		"another cluster": func(_ *testing.T, r *rig) { r.kafka.NoteCluster("another") },
 		"topic made anew": func(t *testing.T, r *rig) {
 			r.remakeTopic(t)
-			r.topics.Load().Learn(testTopic, r.broker.TopicInfo(testTopic).TopicID)
+			r.kafka.Topics().Learn(testTopic, r.broker.TopicInfo(testTopic).TopicID)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -277,7 +274,7 @@ func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
 		c := r.dial(t)
 		c.conn.(*net.TCPConn).SetReadBuffer(4096)
 		c.send(r.answerFetches(1 << 20))
-		eventually(t, "it is answered", func() bool { return r.sum(func(s *session) int { return int(s.out.taken.Load()) }) > 1<<20-1 })
+		eventually(t, "it is answered", func() bool { return r.sum(func(s *session) int { return int(s.Taken.Load()) }) > 1<<20-1 })
 		r.breakUpstreams(0)
 		begun := time.Now()
 		eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
@@ -296,12 +293,7 @@ func TestIdleConnectionHoldsLittle(t *testing.T) {
 	}
 	expect(t, "answers", len(c.produce(produceRequest(9, -1, batches...))), len(batches))
 	eventually(t, "the request is let go", func() bool { return r.budget.Used() == 0 })
-	if n := r.sum(func(s *session) (n int) {
-		for _, p := range s.free {
-			n += cap(p.batches)
-		}
-		return n
-	}); n > 2*keptPartitions {
+	if n := r.sum(func(s *session) int { return s.Counts().Spare }); n > 2*keptPartitions {
 		t.Errorf("an idle connection keeps memory for %d batches", n)
 	}
 }
@@ -317,10 +309,10 @@ func TestCutOffIsNotGivingUp(t *testing.T) {
 	held, s, nowhere := r.holdProduce(release), r.theSession(t), "127.0.0.1:1"
 	c.send(req)
 	<-held
-	s.endpoint.addr.Store(&nowhere)
+	s.Client().Endpoint.Move(nowhere)
 	r.breakUpstreams(0)
 	eventually(t, "it tries again", func() bool { return r.Stats().Reconnects.Load() == 1 })
-	s.kill()
+	s.Kill()
 	eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	expect(t, "times given up", r.Stats().GaveUp.Load(), 0)
 }

@@ -157,7 +157,7 @@ func TestClientCertificates(t *testing.T) {
 	expect(t, "with a certificate", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
 	r.mu.Lock()
 	for s := range r.sessions {
-		expect(t, "whose the records are", s.who.Load().place, placeOf("CN=app", "test", loopback))
+		expect(t, "whose the records are", s.Client().Digest(), digestOf("CN=app", "test"))
 	}
 	r.mu.Unlock()
 	plaintext := r.dial(t)
@@ -234,16 +234,16 @@ func TestNothingIsLostWithTLSAndWithoutAcks(t *testing.T) {
 				}
 				c.producerID()
 				s := r.theSession(t)
-				s.up.mu.Lock() // as if the broker were slow
+				s.UplinkMu.Lock() // as if the broker were slow
 				const count = 200
 				for i := range int64(count) {
 					c.send(produceRequest(9, 0, plain(0, "x", i)))
 				}
 				c.conn.Close()
 				if stop {
-					s.reader.in.Stop() // as Shutdown does
+					s.Client().Conn.StopReading() // as Shutdown does
 				}
-				s.up.mu.Unlock()
+				s.UplinkMu.Unlock()
 				eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
 				if n := r.Stats().Unprotected.Load(); n != count {
 					t.Fatalf("%d of %d messages were forwarded", n, count)
@@ -267,7 +267,7 @@ func TestKillWritesNothingWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
-	r.theSession(t).kill()
+	r.theSession(t).Kill()
 	c.conn = c.conn.(*tls.Conn).NetConn()
 	c.mustBeClosed()
 }

@@ -44,11 +44,3 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 		busy.ask(versions)
 	})
 }
-
-// A session is counted before it begins to read. It is not idle in between, however long the proxy
-// has been running.
-func TestNewConnectionIsNotIdle(t *testing.T) {
-	t.Parallel()
-	s := &session{proxy: &Proxy{cfg: Config{MaxIdle: time.Minute}}}
-	expect(t, "idle", s.isIdle(int64(time.Hour)), false)
-}

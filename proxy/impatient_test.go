@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/relay"
 )
 
@@ -133,9 +134,9 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 			// otherwise use the sequence of a refused batch for another one, and the copy would
 			// not know.
 			r.mu.Lock()
-			r.draining = true // a client may have connected that has no session yet
+			r.common.Draining.Store(true) // a client may have connected that has no session yet
 			for s := range r.sessions {
-				s.kill()
+				s.Kill()
 			}
 			r.mu.Unlock()
 			r, boot = start(r.snapshot(t)), boot+1
@@ -168,7 +169,7 @@ func (s *stormy) hasty(c *testClient) {
 		switch {
 		case err != nil:
 			c.t.Error(err)
-		case got[0].code == codeNone:
+		case got[0].code == wire.None:
 			s.told(values)
 		default:
 			s.again = append(s.again, values)

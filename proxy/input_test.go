@@ -202,9 +202,7 @@ func TestShutdownDrains(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- r.Shutdown(t.Context()) }()
 	eventually(t, "Oncegate drains", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.draining
+		return r.common.Draining.Load()
 	})
 	close(release)
 	expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})

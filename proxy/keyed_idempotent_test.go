@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // idempotent is a producer with a producer id. Each letter is a message. A small one is also its id,
@@ -136,7 +138,7 @@ func TestIdempotentProducerWithoutTheRightToRead(t *testing.T) {
 	r.broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: codeTopicAuthorization}}}}
+		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 		return resp, nil, true
 	})
 	p := idempotent{pid: r.dial(t).producerID()}
@@ -154,8 +156,8 @@ func TestPendingKeyOfAnOldEpoch(t *testing.T) {
 	r := newRig(t, byHeader)
 	c := r.dial(t)
 	p := idempotent{pid: c.producerID()}
-	r.refuseNext(codeRequestTimedOut)
-	expect(t, "no success", c.produce(produceRequest(9, -1, p.batch(0, "a")))[0].code, codeRequestTimedOut)
+	r.refuseNext(wire.RequestTimedOut)
+	expect(t, "no success", c.produce(produceRequest(9, -1, p.batch(0, "a")))[0].code, wire.RequestTimedOut)
 	p.epoch++
 	expect(t, "a new epoch", c.produce(produceRequest(9, -1, p.batch(0, "b")))[0].code, 0)
 	expect(t, "again", r.insist(t, p.batch(1, "a")).code, 0)

@@ -115,7 +115,7 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 	for age, want := range map[time.Duration]int64{time.Minute: 1, 2 * time.Hour: 2} {
 		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Rules[0].By = records.ByContent })
 		r.insist(t, plain(1, "x", recent)) // now the topic's id is known
-		id, c, b := r.topics.Load().ID([]byte(testTopic), [16]byte{}), r.direct(t), plain(0, "a", recent)
+		id, c, b := r.kafka.Topics().ID([]byte(testTopic), [16]byte{}), r.direct(t), plain(0, "a", recent)
 		b.pid, b.epoch, b.first = c.producerID(), 0, 0
 		decoded, _ := records.Decode(b.encode())
 		left := &keystore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.pid}, At: time.Now().Add(-age).UnixMilli()}

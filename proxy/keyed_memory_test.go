@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
 	"github.com/oncegate/oncegate/test/batches"
 )
 
@@ -56,13 +57,13 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 func TestKeyedRecordsTakeMemory(t *testing.T) {
 	t.Parallel()
 	const count = 1000
-	r := newKeyedRig(t, func(c *Config) { c.MemoryBudget = 3 * count * keyedRecordBytes / 2 })
+	r := newKeyedRig(t, func(c *Config) { c.MemoryBudget = 3 * count * keying.RecordBytes / 2 })
 	c, many := r.dial(t), strings.Repeat("a", count)
 	release := make(chan struct{})
 	held, req := r.holdProduce(release), produceRequest(9, 1, plain(0, many, recent))
 	id := c.send(req)
 	<-held
-	expect(t, "they are counted", r.budget.Used() > count*keyedRecordBytes, true)
+	expect(t, "they are counted", r.budget.Used() > count*keying.RecordBytes, true)
 	close(release)
 	expect(t, "answer", answersOf(c.receive(req, id))[0].code, 0)
 	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })

@@ -37,8 +37,8 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 				eventually(t, "the broker has the first batch", holds.Load)
 			}
 			eventually(t, "the last batch waits, or has overtaken", func() (waits bool) {
-				for _, s := range r.links.Range {
-					waits = waits || s.(*session).lanesWanted.Load()
+				for _, s := range r.probes() {
+					waits = waits || s.Pipeline().OwnIDs().Awaits()
 				}
 				return waits || direct.end(0) > 0
 			})

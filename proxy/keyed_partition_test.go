@@ -140,7 +140,7 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 	server.Kill()
 	connections, ids := load.during(func() {
 		for range 30 {
-			expect(t, "while it is down", c.produce(produceRequest(9, 1, withIDs(0, "2")))[0].code, codeRequestTimedOut)
+			expect(t, "while it is down", c.produce(produceRequest(9, 1, withIDs(0, "2")))[0].code, wire.RequestTimedOut)
 		}
 	})
 	if connections > 2 || ids > 1 { // nobody knows whether the first claim has arrived
@@ -175,7 +175,7 @@ func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 		<-held
 		expect(t, "the fast one", fast.produce(produceRequest(9, 1, withIDs(0, fmt.Sprintf("b%d c%[1]d", round))))[0].code, 0)
 		close(release)
-		expect(t, "the slow one", answersOf(slow.receive(late, id))[0].code, codeNotEnoughReplicas)
+		expect(t, "the slow one", answersOf(slow.receive(late, id))[0].code, wire.NotEnoughReplicas)
 		expect(t, "its retry", slow.produce(late)[0].code, 0)
 	}
 	race(0)

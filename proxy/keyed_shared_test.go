@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -72,7 +73,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 	<-underWay
 	expect(t, "through the other one", b.insist(t, withIDs(1, "2 3")).code, 0)
 	close(goOn)
-	expect(t, "the late batch", <-late, codeNotEnoughReplicas)
+	expect(t, "the late batch", <-late, wire.NotEnoughReplicas)
 	expect(t, "its retry", a.insist(t, withIDs(0, "1 2")).code, 0)
 	expect(t, "log ends", a.direct(t).ends(2), []int64{2, 1})
 }
@@ -81,14 +82,14 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 // looking for the keys.
 func TestSharedStoreIsDown(t *testing.T) {
 	t.Parallel()
-	for forward, want := range map[bool]int16{false: codeRequestTimedOut, true: codeNone} {
+	for forward, want := range map[bool]int16{false: wire.RequestTimedOut, true: wire.None} {
 		server := redis.Start(t)
 		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Forward = forward })
 		expect(t, "first", r.insist(t, withIDs(0, "1")).code, 0)
 		server.Kill()
 		expect(t, "while it is down", r.dial(t).produce(produceRequest(9, 1, withIDs(0, "2 3")))[0].code, want)
 		server.Restart(t)
-		for deadline := time.Now().Add(20 * time.Second); r.dial(t).produce(produceRequest(9, 1, withIDs(0, "4")))[0].code != codeNone; {
+		for deadline := time.Now().Add(20 * time.Second); r.dial(t).produce(produceRequest(9, 1, withIDs(0, "4")))[0].code != wire.None; {
 			if time.Now().After(deadline) {
 				t.Fatal("the store does not work again")
 			}
@@ -119,7 +120,7 @@ func TestKeyedProducerComesBack(t *testing.T) {
 	}
 	for range 2 {
 		a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
-		expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), codeNone), false)
+		expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), wire.None), false)
 	}
 	expect(t, "through the other one", send(other, 0, 1, 2), []int16{0, 0, 0})
 	expect(t, "back, with retries", send(one, 3, 4, 3, 4, 5), []int16{19, 19, 0, 0, 0})
@@ -160,7 +161,7 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 			return r.insist(t, b).code
 		}
 		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
-		expect(t, name+": whole", send(0, "aaaa"), codeMessageTooLarge)
+		expect(t, name+": whole", send(0, "aaaa"), wire.MessageTooLarge)
 		expect(t, name+": the halves, and a retry", []int16{send(0, "aa"), send(2, "aa"), send(2, "aa")}, []int16{0, 0, 0})
 		expect(t, name+": log end", r.direct(t).end(0), 4)
 	}
@@ -181,7 +182,7 @@ func TestBatchInTwoSlots(t *testing.T) {
 		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()
 			resp := req.ResponseKind().(*kmsg.FetchResponse)
-			resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: codeTopicAuthorization}}}}
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 			return resp, nil, !mayRead
 		})
 		some, all := withIDs(0, "2 4 6 8"), withIDs(0, "1 2 3 4 5 6 7 8 9")

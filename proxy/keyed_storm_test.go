@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/redis"
@@ -171,7 +172,7 @@ func (c *crashing) connect(conn *testClient) {
 				conn.t.Error(err)
 				return
 			}
-			if got[0].code != codeNone {
+			if got[0].code != wire.None {
 				failed = true
 				continue
 			}

@@ -67,7 +67,7 @@ func TestStoredOnceByKey(t *testing.T) {
 func (r *rig) insist(t *testing.T, b testBatch) (got answerOf) {
 	t.Helper()
 	for range 50 {
-		if got = r.dial(t).produce(produceRequest(9, 1, b))[0]; got.code != codeRequestTimedOut && got.code != codeNotEnoughReplicas {
+		if got = r.dial(t).produce(produceRequest(9, 1, b))[0]; got.code != wire.RequestTimedOut && got.code != wire.NotEnoughReplicas {
 			break
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -93,7 +95,7 @@ func TestBacklogWithoutAnswers(t *testing.T) {
 		}
 		if shutdown {
 			go func() { ended <- r.Shutdown(context.Background()) }()
-			eventually(t, "it shuts down", r.isDraining)
+			eventually(t, "it shuts down", r.common.Draining.Load)
 		} else {
 			c.tell("a")
 			ended <- c.conn.Close()
@@ -113,9 +115,9 @@ func TestTroubleWithoutAnswers(t *testing.T) {
 		trouble func(*rig)
 		want    string
 	}{
-		"a timeout":          {func(r *rig) { r.refuseNext(codeRequestTimedOut) }, "acb"},
-		"too few replicas":   {func(r *rig) { r.refuseAll(codeNotEnoughReplicas) }, "acab"},
-		"no right to stamps": {func(r *rig) { r.refuseAll(codeClusterAuthorization) }, "acab"},
+		"a timeout":          {func(r *rig) { r.refuseNext(wire.RequestTimedOut) }, "acb"},
+		"too few replicas":   {func(r *rig) { r.refuseAll(wire.NotEnoughReplicas) }, "acab"},
+		"no right to stamps": {func(r *rig) { r.refuseAll(wire.ClusterAuthorizationFailed) }, "acab"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,7 +138,7 @@ func TestKnownKeysDoNotPassWithoutAnswers(t *testing.T) {
 	c := r.dial(t)
 	c.tell("a")
 	c.caughtUp()
-	r.refuseAll(codeNotEnoughReplicas)
+	r.refuseAll(wire.NotEnoughReplicas)
 	c.tell("ab")
 	c.caughtUp()
 	expect(t, "log", r.values(t), "ab")
@@ -175,7 +177,7 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 // has sent by then is stored. If only the leader has moved, that batch is stored, too.
 func TestKeyedRefusalWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
-	for code, want := range map[int16]string{codeMessageTooLarge: "ba", codeNotLeader: "ab"} {
+	for code, want := range map[int16]string{wire.MessageTooLarge: "ba", wire.NotLeaderOrFollower: "ab"} {
 		r := newRig(t, byHeader, func(c *Config) { c.GiveUp = time.Minute })
 		held, release := make(chan struct{}), make(chan struct{})
 		var first atomic.Bool
@@ -205,7 +207,7 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	r := newRig(t, byHeader)
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if r.broker.KeepControl(); len(r.Notices()) == 0 {
-			time.Sleep(behindFor / 20) // the broker is far away
+			time.Sleep(keying.BehindFor / 20) // the broker is far away
 		}
 		return nil, nil, false
 	})

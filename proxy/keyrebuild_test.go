@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // STATE_DIR is lost. Oncegate reads the keys from the topic. Until it has reached the end, it
@@ -40,7 +42,7 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	dir := t.TempDir()
 	r := start(dir)
 	<-asked
-	expect(t, "while keys are read", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", now)))[0].code, codeNotEnoughReplicas)
+	expect(t, "while keys are read", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", now)))[0].code, wire.NotEnoughReplicas)
 	close(release)
 	for range 2 {
 		expect(t, "again", r.insist(t, plain(0, "ab", now)), answerOf{0, 0, 0})
@@ -62,7 +64,7 @@ func TestKeysOfATopicThatCanNotBeRead(t *testing.T) {
 		oneTopicIsUnread(t, kmsg.ListOffsets, func(req kmsg.Request) (kmsg.Response, string) {
 			asked := req.(*kmsg.ListOffsetsRequest).Topics[0]
 			a, part := req.ResponseKind().(*kmsg.ListOffsetsResponse), kmsg.NewListOffsetsResponseTopicPartition()
-			part.Partition, part.ErrorCode = asked.Partitions[0].Partition, codeNotLeader
+			part.Partition, part.ErrorCode = asked.Partitions[0].Partition, wire.NotLeaderOrFollower
 			a.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: testTopic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{part}}}
 			return a, asked.Topic
 		})
@@ -105,7 +107,7 @@ func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (km
 	dir := t.TempDir()
 	r := newRigBefore(t, broker, broker.ListenAddrs(), keysIn(dir), func(c *Config) { c.Keys.Rebuild = true })
 	eventually(t, "the other topic can be used", func() bool { return send(r, another, "ab") == answerOf{0, 0, 0} })
-	expect(t, "the unread topic", send(r, testTopic, "a").code, codeNotEnoughReplicas)
+	expect(t, "the unread topic", send(r, testTopic, "a").code, wire.NotEnoughReplicas)
 	mended.Store(true)
 	eventually(t, "the topic can be used", func() bool { return send(r, testTopic, "a") == answerOf{0, 0, 0} })
 	r, _ = killed(t, broker, dir)

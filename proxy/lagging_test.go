@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 )
 
 // lag makes a broker say that it doesn't know the topic.
@@ -106,7 +108,7 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 		}
 		req := produceRequest(9, -1, b)
 		if by != "name" {
-			req.Version, req.Topics[0].TopicID = namesByID, broker.TopicInfo(testTopic).TopicID
+			req.Version, req.Topics[0].TopicID = ownids.NamesByID, broker.TopicInfo(testTopic).TopicID
 		}
 		return req
 	}
@@ -130,12 +132,12 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 	}
 	c = dial()
 	got := c.produce(retry)
-	if got[0].code != codeNone {
+	if got[0].code != wire.None {
 		expect(t, "retry", got[0].code, unknown)
 		l.metadata.Store(false)
 		l.produce.Store(0)
 		got = c.produce(retry)
-		if idempotent && got[0].code == codeRequestTimedOut { // it may be held back once
+		if idempotent && got[0].code == wire.RequestTimedOut { // it may be held back once
 			got = c.produce(retry)
 		}
 	}

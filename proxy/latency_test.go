@@ -6,10 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// The time that Oncegate adds is counted, for one request in timedEach. The broker's time is
+// The time that Oncegate adds is counted, for one request in stopwatch.TimedEach. The broker's time is
 // not.
 func TestAddedLatency(t *testing.T) {
 	t.Parallel()
@@ -23,12 +25,12 @@ func TestAddedLatency(t *testing.T) {
 	c := r.dial(t)
 	pid := c.producerID()
 	var before time.Duration
-	for i := range int32(2 * timedEach) {
+	for i := range int32(2 * stopwatch.TimedEach) {
 		begun := time.Now()
 		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: i, count: 1}))
 		took := time.Since(begun)
 		_, sum, _ := r.Stats().Added.Read()
-		if added := sum - before; added > took-slow || (added > 0) != (i%timedEach == 0) {
+		if added := sum - before; added > took-slow || (added > 0) != (i%stopwatch.TimedEach == 0) {
 			t.Errorf("%v were added to request %d, which took %v, and the broker %v of that", added, i, took, slow)
 		}
 		before = sum
@@ -47,7 +49,7 @@ func TestWaitingIsAddedLatency(t *testing.T) {
 		const slow = 40 * time.Millisecond
 		c := r.dial(t)
 		known := c.producerID()
-		for i := range int32(timedEach - 1) { // so that the waiting request is timed
+		for i := range int32(stopwatch.TimedEach - 1) { // so that the waiting request is timed
 			c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: known, first: i, count: 1}))
 		}
 		pid := c.producerID()
@@ -57,7 +59,7 @@ func TestWaitingIsAddedLatency(t *testing.T) {
 		})
 		first := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 0, count: 1})
 		id := c.send(first)
-		eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == timedEach })
+		eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == stopwatch.TimedEach })
 		// The second batch of a new producer waits until the first is answered.
 		second := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1})
 		last := c.send(second)
@@ -130,7 +132,7 @@ func TestRetriesAndErrorsByClient(t *testing.T) {
 			continue // neither retries nor errors
 		}
 		c.produce(req)
-		refuse(codeNotEnoughReplicas)
+		refuse(wire.NotEnoughReplicas)
 		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1}))
 		// Oncegate forwards it, and the broker refuses it: the batch before it is not stored.
 		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 2, count: 1}))
@@ -152,7 +154,7 @@ func TestBrokersDuplicateIsARetry(t *testing.T) {
 		topic := kmsg.NewProduceResponseTopic()
 		topic.Topic = testTopic
 		part := kmsg.NewProduceResponseTopicPartition()
-		part.ErrorCode = codeDuplicateSequence
+		part.ErrorCode = wire.DuplicateSequenceNumber
 		topic.Partitions = append(topic.Partitions, part)
 		resp.Topics = append(resp.Topics, topic)
 		return resp, nil, true

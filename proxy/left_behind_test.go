@@ -84,7 +84,7 @@ func TestProducerIDsOfTheNextCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answersOf(resp)[0].code == codeNone {
+		if answersOf(resp)[0].code == wire.None {
 			successes++
 		}
 	}

@@ -18,14 +18,14 @@ func TestListenersAreSticky(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.BrokerCount = 4 })
 	expect(t, "without a listener", r.Unbound(), error(nil))
 	base := r.cfg.BrokerBase
-	r.listeners.update([]upstream.Broker{{ID: 1, Addr: "127.0.0.1:1"}, {ID: 1001, Addr: "127.0.0.1:2"}})
-	_, one := r.listeners.advertise(1, "127.0.0.1", 1)
-	_, far := r.listeners.advertise(1001, "127.0.0.1", 2)
+	r.listeners.Update([]upstream.Broker{{ID: 1, Addr: "127.0.0.1:1"}, {ID: 1001, Addr: "127.0.0.1:2"}})
+	_, one := r.listeners.Advertise(1, "127.0.0.1", 1)
+	_, far := r.listeners.Advertise(1001, "127.0.0.1", 2)
 	expect(t, "ports", []int32{one, far}, []int32{int32(base + 1), int32(base + 3)})
 
 	addr := r.broker.ListenAddrs()[0]
-	r.listeners.update([]upstream.Broker{{ID: 1, Addr: addr}})
-	_, again := r.listeners.advertise(1, "127.0.0.1", int32(portOf(t, addr)))
+	r.listeners.Update([]upstream.Broker{{ID: 1, Addr: addr}})
+	_, again := r.listeners.Advertise(1, "127.0.0.1", int32(portOf(t, addr)))
 	expect(t, "port after the change of address", again, one)
 	r.addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(int(one)))
 	c := r.dial(t)
@@ -40,10 +40,10 @@ func TestPortProblemsAreLogged(t *testing.T) {
 	if taken, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cfg.BrokerBase+1))); err == nil {
 		defer taken.Close()
 	}
-	r.listeners.update(brokersOf(r, 0, 1, 2))
+	r.listeners.Update(brokersOf(r, 0, 1, 2))
 	r.logged(t, "set BROKER_LISTEN_BASE to a free range")
 	r.logged(t, "raise BROKER_LISTEN_COUNT")
-	r.listeners.update(brokersOf(r, 0, 1, 2))
+	r.listeners.Update(brokersOf(r, 0, 1, 2))
 	expect(t, "errors in the log, after another look", r.logs.FilterLevelExact(zap.ErrorLevel).Len(), 2)
 	for i, text := range []string{"", "can't listen on port", "raise BROKER_LISTEN_COUNT"} {
 		if b := r.Brokers()[i]; !strings.Contains(b.Trouble, text) {

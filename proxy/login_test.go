@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/login"
 )
 
 // loginRig is a rig whose clients must log in as alice or bob.
@@ -70,7 +72,7 @@ func TestLogin(t *testing.T) {
 		expect(t, "lifetime", done.SessionLifetimeMillis, 0)
 		expect(t, "produce", c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})), []answerOf{{0, 0, int64(version)}})
 		// A broker that asks for no second authentication answers the same.
-		expect(t, "a second handshake", c.ask(handshake(1, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, codeIllegalSASLState)
+		expect(t, "a second handshake", c.ask(handshake(1, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, wire.IllegalSASLState)
 		c.ask(kmsg.NewPtrMetadataRequest())
 	}
 }
@@ -123,26 +125,26 @@ func TestRefusedLogins(t *testing.T) {
 		}, "Metadata came before"},
 		{"no handshake", func(c *testClient) {
 			got := c.ask(authenticate(2, "alice", "apple")).(*kmsg.SASLAuthenticateResponse)
-			expect(t, "error", got.ErrorCode, codeIllegalSASLState)
+			expect(t, "error", got.ErrorCode, wire.IllegalSASLState)
 		}, "SaslAuthenticate without a SaslHandshake"},
 		{"two handshakes", func(c *testClient) {
 			c.ask(handshake(1, "PLAIN"))
-			expect(t, "error", c.ask(handshake(1, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, codeIllegalSASLState)
+			expect(t, "error", c.ask(handshake(1, "PLAIN")).(*kmsg.SASLHandshakeResponse).ErrorCode, wire.IllegalSASLState)
 		}, "a second SaslHandshake"},
 		{"another mechanism", func(c *testClient) {
 			got := c.ask(handshake(1, "GSSAPI")).(*kmsg.SASLHandshakeResponse)
-			expect(t, "error", got.ErrorCode, codeUnsupportedMechanism)
+			expect(t, "error", got.ErrorCode, wire.UnsupportedSASLMechanism)
 			expect(t, "offered", len(got.SupportedMechanisms), 3)
 		}, `asks for SASL mechanism "GSSAPI"`},
 		{"another's password", func(c *testClient) {
 			c.ask(handshake(1, "PLAIN"))
 			began := time.Now()
 			got := c.ask(authenticate(2, "alice", "banana")).(*kmsg.SASLAuthenticateResponse)
-			expect(t, "error", got.ErrorCode, codeAuthenticationFailed)
+			expect(t, "error", got.ErrorCode, wire.SASLAuthenticationFailed)
 			if got.ErrorMessage == nil || !strings.HasPrefix(*got.ErrorMessage, "refused by Oncegate, not by the broker") {
 				t.Errorf("message %v", got.ErrorMessage)
 			}
-			if d := time.Since(began); d < refusalDelay {
+			if d := time.Since(began); d < login.RefusalDelay {
 				t.Errorf("refused after only %v", d)
 			}
 		}, "the user is not known, or the secret is wrong"},

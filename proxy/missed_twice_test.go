@@ -1,6 +1,10 @@
 package proxy
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
 
 // A batch with two values of a key gets an error. The broker acknowledges its retry, but the client
 // closes the connection before that success is written. The next retry must not be stored.
@@ -18,16 +22,17 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 			var s *session
 			r.sum(func(one *session) int { s = one; return 0 })
 			func() {
-				s.out.mu.Lock() // no answer is written
-				defer s.out.mu.Unlock()
+				s.OutboxMu.Lock() // no answer is written
+				defer s.OutboxMu.Unlock()
 				close(release)
 				eventually(t, "the broker has answered", func() bool {
-					s.mu.Lock()
-					defer s.mu.Unlock()
-					return s.pending.at(0).batches[0].fate == fateSettled
+					conn := s.Client().Conn
+					conn.Lock()
+					defer conn.Unlock()
+					return conn.Queued(0).Batches[0].Fate == step.Settled
 				})
 				c.conn.Close()
-				eventually(t, "the end is noticed", s.out.gone.Load)
+				eventually(t, "the end is noticed", s.Client().Gone.Load)
 			}()
 			c = r.dial(t)
 			expect(t, "retry", c.produce(req), []answerOf{{0, 0, 0}})

@@ -17,7 +17,7 @@ type Notice struct {
 
 // Notices returns what Oncegate has said since its start, oldest first.
 func (p *Proxy) Notices() []Notice {
-	said := p.notices.All()
+	said := p.common.Notices.All()
 	all := make([]Notice, len(said))
 	for i, n := range said {
 		all[i] = Notice{At: n.At, What: n.What, Remedy: n.Remedy, Topic: n.Topic, ClientID: n.Client, Detail: n.Detail, More: n.More}
@@ -25,47 +25,10 @@ func (p *Proxy) Notices() []Notice {
 	return all
 }
 
-// notice says once that protection is off or weaker than the user has asked for: in the log and
-// on the status page. A repeat is cheap.
-func (s *session) notice(n notices.Notice) { s.proxy.notices.Say(s.log(), n) }
-
-// noticePassing says why the session's client is not protected, if that is so.
-func (s *session) noticePassing(how *promised) {
-	var n notices.Notice
-	switch {
-	case how == notAnswered:
-		n = notices.Notice{
-			What:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",
-			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll",
-		}
-	case how == stampIsOff:
-		n = notices.Notice{
-			What:   "a client is not protected: it sends no producer id, and STAMP is off",
-			Remedy: "set STAMP=on, or enable.idempotence=true in the client",
-		}
-	case how == noneIsGiven && s.proxy.unstampedLogged.Load(): // otherwise the broker refuses its batches
-		n = notices.Notice{
-			What:   "a client is not protected: it sends no producer id, and Oncegate can't add one",
-			Remedy: "'oncegate check kafka' says what is missing; if clients log in to Kafka themselves, give Oncegate a login of its own (UPSTREAM_SASL_MECHANISM)",
-		}
-	default:
-		return
-	}
-	s.noticeClient(n)
-}
-
-// noticeClient is notice, once for each client. A client without an id is named by its host.
-func (s *session) noticeClient(n notices.Notice) {
-	if n.Client = s.name(); n.Client == "" {
-		n.Detail = s.host
-	}
-	s.notice(n)
-}
-
 // noticeKernel says so if stamps are weaker on this system. lack is what peer.Probe has returned.
 func (p *Proxy) noticeKernel(lack error) {
 	if lack != nil && p.cfg.Stamp {
-		p.notices.Say(p.log, notices.Notice{
+		p.common.Notices.Say(p.log, notices.Notice{
 			What:   "this system does not tell which answers a client has received; if a client without a producer id gives up just before its answer is written, its retry is stored twice",
 			Remedy: "run Oncegate on Linux 4.18 or newer, outside a sandbox such as gVisor, or set enable.idempotence=true in the clients",
 			Detail: lack.Error(),
@@ -78,7 +41,7 @@ func (p *Proxy) noticeKernel(lack error) {
 func (p *Proxy) noticeLosses() {
 	say := func(lost uint64, n notices.Notice) {
 		if lost > 0 {
-			p.notices.Say(p.log, n)
+			p.common.Notices.Say(p.log, n)
 		}
 	}
 	keys := p.keys.Stats()
@@ -104,7 +67,7 @@ func (p *Proxy) noticeLosses() {
 		Remedy: "make sure that STATE_DIR has room and can be written",
 	})
 	if p.cfg.Dialer.Emulates() {
-		p.notices.Say(p.log, notices.Notice{
+		p.common.Notices.Say(p.log, notices.Notice{
 			What:   "Kafka's idempotence is not used, so Oncegate recognises retries alone; in rare cases, one is stored twice",
 			Remedy: "use sidecars, or a gateway with one replica; if Kafka has idempotence, remove UPSTREAM_IDEMPOTENCE=none",
 		})

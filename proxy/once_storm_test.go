@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // spot identifies a message by its partition and value.
@@ -93,7 +95,7 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 							if err == nil {
 								// If the timeout came within the frame, the rest of the answer
 								// can't be read any more.
-								if got, err := decodeProduce(answer, id); err != nil || got[0].code == codeNone {
+								if got, err := decodeProduce(answer, id); err != nil || got[0].code == wire.None {
 									note(unread, values, "is told late")
 								}
 							}
@@ -105,7 +107,7 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 					switch {
 					case err != nil:
 						t.Error(err)
-					case got[0].code == codeNone:
+					case got[0].code == wire.None:
 						note(told, values, "is told")
 					default:
 						note(nil, values, fmt.Sprint("gets error ", got[0].code))

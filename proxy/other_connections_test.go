@@ -64,9 +64,9 @@ func (r *rig) endUnread(t *testing.T) *session {
 	c.conn.(*net.TCPConn).SetReadBuffer(4096)
 	c.send(r.answerFetches(size))
 	s := r.sessionOf(t, c)
-	eventually(t, "the answer is written", func() bool { return s.out.written.Load() > size })
+	eventually(t, "the answer is written", func() bool { return s.Written.Load() > size })
 	c.conn.(*net.TCPConn).CloseWrite()
-	eventually(t, "the end is noticed", s.out.gone.Load)
+	eventually(t, "the end is noticed", s.Client().Gone.Load)
 	return s
 }
 
@@ -74,7 +74,7 @@ func (r *rig) endUnread(t *testing.T) *session {
 func mustStillEnd(t *testing.T, sessions ...*session) {
 	t.Helper()
 	for _, s := range sessions {
-		if s.out.ended.Load() {
+		if s.Client().Ended.Load() {
 			t.Error("the answer came only after the end of another connection was recorded")
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/internal/relay"
 )
 
 // beginShutdown returns once the sessions are told to stop. wait fails the test if the shutdown has to
@@ -25,8 +26,8 @@ func (r *rig) beginShutdown(t *testing.T) (wait func()) {
 	within, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown(within) }()
-	eventually(t, "Oncegate drains", r.isDraining)
-	r.sum(func(s *session) int { s.reader.in.Stop(); return 0 }) // Shutdown is about to do that
+	eventually(t, "Oncegate drains", r.common.Draining.Load)
+	r.sum(func(s *session) int { s.Client().Conn.StopReading(); return 0 }) // Shutdown is about to do that
 	return func() {
 		t.Helper()
 		defer cancel()
@@ -78,9 +79,9 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	s := r.theSession(t)
 	began := time.Now()
 	wait := r.beginShutdown(t)
-	eventually(t, "nothing is read any more", s.parting.Load)
+	eventually(t, "nothing is read any more", s.Parting.Load)
 	for range 3 {
-		if err := c.sendQuietly(req); err != nil && time.Since(began) < partingFor {
+		if err := c.sendQuietly(req); err != nil && time.Since(began) < relay.PartingFor {
 			t.Fatal(err)
 		}
 	}
@@ -263,7 +264,7 @@ func TestBacklogWithoutAcksOutlivesAShutdown(t *testing.T) {
 	within, cutOff := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown(within) }()
-	eventually(t, "the kernel has taken all", func() bool { return s.ctx.Err() != nil })
+	eventually(t, "the kernel has taken all", func() bool { return s.Client().Ctx.Err() != nil })
 	cutOff()
 	<-ended
 	goOn()

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 )
 
 // writeOnly lets a user write to the test's topic, and nothing else.
@@ -139,7 +141,7 @@ func TestRetryWithoutRights(t *testing.T) {
 	remove.Filters = append(remove.Filters, all)
 	r.dial(t).as("root", "cherry").ask(remove)
 	for _, c := range []*testClient{old, r.dial(t).as("alice", "apple")} {
-		expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, codeTopicAuthorization)
+		expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, wire.TopicAuthorizationFailed)
 	}
 }
 
@@ -205,7 +207,7 @@ func TestBrokersWithoutProducerIDs(t *testing.T) {
 		"the user may not": func(broker *kfake.Cluster) {
 			broker.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-				resp.ErrorCode = codeClusterAuthorization
+				resp.ErrorCode = wire.ClusterAuthorizationFailed
 				return resp, nil, true
 			})
 		},
@@ -245,7 +247,7 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 		r.broker.KeepControl()
 		return nil, errors.New("the broker closes the connection"), true
 	})
-	for range muteAfter {
+	for range endpoint.MuteAfter {
 		c := r.dial(t).as("alice", "apple")
 		c.send(produceRequest(9, 1, plain(0, "a", 1)))
 		c.mustBeClosed()
@@ -278,9 +280,9 @@ func TestRefusedStampOfClientsOwnLogin(t *testing.T) {
 	r, _ := passingRig(t)
 	c := r.as(t, "alice", "apple")
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		return refusal(req, codeClusterAuthorization), nil, true
+		return refusal(req, wire.ClusterAuthorizationFailed), nil, true
 	})
-	expect(t, "refused", c.produce(produceRequest(9, 1, plain(0, "a", 1)))[0].code, codeNotEnoughReplicas)
+	expect(t, "refused", c.produce(produceRequest(9, 1, plain(0, "a", 1)))[0].code, wire.NotEnoughReplicas)
 	expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{0, 0, 0}})
 	expect(t, "unprotected", r.Stats().Unprotected.Load(), 1)
 }
@@ -293,7 +295,7 @@ func TestNoSecondProducerID(t *testing.T) {
 	c := r.as(t, "alice", "apple")
 	r.broker.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-		resp.ErrorCode = codeClusterAuthorization
+		resp.ErrorCode = wire.ClusterAuthorizationFailed
 		return resp, nil, true
 	})
 	release := make(chan struct{})
@@ -335,7 +337,7 @@ func TestLongUser(t *testing.T) {
 	r, _ := passingRig(t)
 	c := r.dial(t)
 	c.ask(handshake(1, "PLAIN"))
-	nobody := placeOf("", "test", loopback)
+	nobody := digestOf("", "test")
 	release := make(chan struct{})
 	r.broker.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.SleepControl(func() { <-release })
@@ -346,10 +348,10 @@ func TestLongUser(t *testing.T) {
 	kept := 0
 	eventually(t, "the user is known", func() bool {
 		kept = r.sum(func(s *session) int {
-			if s.who.Load().place == nobody {
+			if s.Client().Digest() == nobody {
 				return 0
 			}
-			return len(s.reader.user)
+			return len(s.Client().User)
 		})
 		return kept > 100
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Producers have several requests in flight. Answers get lost, the broker refuses batches, and
@@ -104,9 +105,9 @@ func (p *inFlight) send(requests ...[]testBatch) {
 		}
 		for j, b := range batches {
 			switch got[j].code {
-			case codeNone:
+			case wire.None:
 				p.stored[b] = true
-				expect(t, "answer", got[j], answerOf{b.partition, codeNone, int64(p.starts[b.partition] + b.first)})
+				expect(t, "answer", got[j], answerOf{b.partition, wire.None, int64(p.starts[b.partition] + b.first)})
 			case dedup.CodeOutOfOrderSequence:
 				if i == 0 {
 					t.Fatalf("%+v is out of order", b)

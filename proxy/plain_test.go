@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -47,7 +48,7 @@ func TestRetryForManyPartitions(t *testing.T) {
 	var questions atomic.Int32
 	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
-		if req.GetVersion() == withTopicIDs {
+		if req.GetVersion() == ask.WithTopicIDs {
 			questions.Add(1)
 		}
 		return nil, nil, false
@@ -162,7 +163,7 @@ func TestUnreadAnswerCounts(t *testing.T) {
 	c.send(produceRequest(9, 1, plain(0, "a", 7)))
 	eventually(t, "it is stored", func() bool { return r.dial(t).end(0) == 1 })
 	s := r.sessionOf(t, c)
-	eventually(t, "the answer is written", func() bool { return s.out.taken.Load() > 0 })
+	eventually(t, "the answer is written", func() bool { return s.Taken.Load() > 0 })
 	c.conn.Close()
 	c = r.dial(t)
 	expect(t, "another", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 1}})
@@ -208,8 +209,8 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 			s := r.theSession(t)
 			var stopping sync.WaitGroup
 			defer stopping.Wait()
-			s.up.mu.Lock() // as if the broker were slow
-			goOn := sync.OnceFunc(s.up.mu.Unlock)
+			s.UplinkMu.Lock() // as if the broker were slow
+			goOn := sync.OnceFunc(s.UplinkMu.Unlock)
 			defer goOn()
 			c.send(produceRequest(9, 0, plain(0, "x", 0)))
 			eventually(t, "the first one is read", func() bool { return r.Stats().Unprotected.Load() == 1 })
@@ -225,11 +226,9 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 					}
 				})
 				eventually(t, "Oncegate drains", func() bool {
-					r.mu.Lock()
-					defer r.mu.Unlock()
-					return r.draining
+					return r.common.Draining.Load()
 				})
-				s.reader.in.Stop() // Shutdown is about to do that
+				s.Client().Conn.StopReading() // Shutdown is about to do that
 			} else {
 				expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "x", count)))[0].code, 0)
 				want++
@@ -534,7 +533,7 @@ func TestLoopbackIsOneHost(t *testing.T) {
 	t.Parallel()
 	for addr, want := range map[string]string{"127.0.0.1": "loopback", "::1": "loopback", "127.0.0.9": "loopback", "10.0.0.7": "10.0.0.7"} {
 		conn := remote{addr: &net.TCPAddr{IP: net.ParseIP(addr), Port: 1}}
-		expect(t, addr, hostOf(conn), want)
+		expect(t, addr, peer.HostOf(conn), want)
 	}
 }
 

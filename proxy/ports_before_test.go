@@ -13,9 +13,7 @@ import (
 
 // later does to the ports what the passing of some time does.
 func (r *rig) later(d time.Duration) {
-	r.listeners.mu.Lock()
-	defer r.listeners.mu.Unlock()
-	r.listeners.sweep(time.Now().Add(d))
+	r.listeners.Sweep(time.Now().Add(d))
 }
 
 // With STATE_DIR, a sidecar opens only the ports that its clients may know.
@@ -34,7 +32,7 @@ func TestPortsAreRemembered(t *testing.T) {
 		}
 		defer p.Shutdown(t.Context())
 		p.RememberPorts(dir, unused)
-		p.listeners.update(brokers)
+		p.listeners.Update(brokers)
 		return ports.open()
 	}
 	few := []int{9093, 9094, 9095, 9096, 9190}
@@ -44,7 +42,7 @@ func TestPortsAreRemembered(t *testing.T) {
 	expect(t, "spares after a restart", start(false), []int{9093, 9094, 9095, 9096, 9100, 9111, 9190})
 
 	write := func(content string) {
-		if err := os.WriteFile(filepath.Join(dir, portsFile), []byte(content), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "ports.json"), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

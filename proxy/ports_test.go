@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -138,8 +137,8 @@ func (r *portsRig) become(c *testClient, ids ...int32) string {
 func (r *portsRig) leadsTo(t *testing.T, port int) int32 {
 	t.Helper()
 	r.at(t, port).ask(kmsg.NewPtrApiVersionsRequest())
-	s, _ := r.links.Load(dedup.Link(r.nextLink.Load()))
-	return s.(*session).endpoint.node
+	all := r.probes()
+	return all[len(all)-1].Client().Endpoint.Node
 }
 
 // A broker's port does not depend on which brokers Oncegate has met before.
@@ -200,14 +199,14 @@ func TestPortLingers(t *testing.T) {
 func TestBrokerWithoutPortComesAndGoes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(c *Config) { c.BrokerCount = 2 })
-	r.listeners.update(brokersOf(r, 0, 1, 5))
+	r.listeners.Update(brokersOf(r, 0, 1, 5))
 	if r.Unbound() == nil {
 		t.Fatal("three brokers have two ports")
 	}
-	r.listeners.update(brokersOf(r, 0, 1))
+	r.listeners.Update(brokersOf(r, 0, 1))
 	expect(t, "after it has left", r.Unbound(), nil)
-	r.listeners.update(brokersOf(r, 0, 1, 5))
-	r.listeners.update(brokersOf(r, 0, 5))
+	r.listeners.Update(brokersOf(r, 0, 1, 5))
+	r.listeners.Update(brokersOf(r, 0, 5))
 	expect(t, "after another has left", r.Unbound(), nil)
 }
 
@@ -237,18 +236,18 @@ func TestClientAtTheWrongBroker(t *testing.T) {
 			t.Parallel()
 			r := newPortsRig(t, c.before...)
 			r.ids.Store(&c.now)
-			r.listeners.update(brokersOf(r.rig, c.now...))
+			r.listeners.Update(brokersOf(r.rig, c.now...))
 			wrong, right := r.at(t, c.wrong), r.at(t, c.right)
 			wrong.ask(kmsg.NewPtrApiVersionsRequest())
 			r.become(right, c.now...)
-			r.lookAfterSessions()
+			r.watchSessions()
 			wrong.ask(kmsg.NewPtrApiVersionsRequest()) // one question is no sign
 			for range 5 {
 				r.become(right, c.now...)
 			}
 			again := r.at(t, c.wrong)
 			again.ask(kmsg.NewPtrApiVersionsRequest())
-			r.lookAfterSessions()
+			r.watchSessions()
 			wrong.mustBeClosed()
 			again.ask(kmsg.NewPtrApiVersionsRequest())
 			right.ask(kmsg.NewPtrApiVersionsRequest())

@@ -286,7 +286,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 			r.logged(t, "the upstream connection broke")
 			ids = append(ids, c.send(other))
 			eventually(t, "Oncegate has read it", func() bool {
-				return r.sum(func(s *session) int { return len(s.unsent) }) > 0
+				return r.sum(func(s *session) int { return s.Counts().Unsent }) > 0
 			})
 			close(release)
 			listen(way.Addr())

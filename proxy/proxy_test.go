@@ -136,39 +136,6 @@ func (r *rig) logged(t *testing.T, text string) {
 	})
 }
 
-// sum calls of for all sessions, with their locks held, and adds up the results.
-func (r *rig) sum(of func(*session) int) (n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for s := range r.sessions {
-		s.mu.Lock()
-		n += of(s)
-		s.mu.Unlock()
-	}
-	return n
-}
-
-// unanswered returns how many requests were written upstream and have no answer.
-func (r *rig) unanswered() int {
-	return r.sum(func(s *session) int { return s.pending.size - s.renewal.unwritten })
-}
-
-// sessionOf returns a client's session.
-func (r *rig) sessionOf(t *testing.T, c *testClient) (found *session) {
-	t.Helper()
-	eventually(t, "the client has a session", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		for s := range r.sessions {
-			if s.client.RemoteAddr().String() == c.conn.LocalAddr().String() {
-				found = s
-			}
-		}
-		return found != nil
-	})
-	return found
-}
-
 // awaitSessions waits until so many clients are left.
 func (r *rig) awaitSessions(t *testing.T, n int64) {
 	t.Helper()

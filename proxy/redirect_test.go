@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/oncegate/oncegate/proxy/internal/listen"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -13,24 +14,24 @@ func TestRoutes(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Bootstrap = []string{"localhost:1", "localhost:2"} })
 	route := func(to, want string) {
 		t.Helper()
-		if e, err := r.listeners.route(t.Context(), netip.MustParseAddrPort(to)); err != nil {
+		if e, err := r.listeners.Route(t.Context(), netip.MustParseAddrPort(to)); err != nil {
 			expect(t, to, err.Error(), want)
 		} else {
 			expect(t, to, e.String(), want)
 		}
 	}
 	route("127.0.0.1:2", "bootstrap")
-	route("127.0.0.1:3", errNoBroker.Error())
-	route("127.0.0.9:2", errNoBroker.Error())
+	route("127.0.0.1:3", listen.ErrNoBroker.Error())
+	route("127.0.0.9:2", listen.ErrNoBroker.Error())
 
-	r.listeners.update([]upstream.Broker{{ID: 1, Addr: "localhost:2"}, {ID: 2, Addr: "[::1]:3"}})
+	r.listeners.Update([]upstream.Broker{{ID: 1, Addr: "localhost:2"}, {ID: 2, Addr: "[::1]:3"}})
 	route("127.0.0.1:2", "1 at localhost:2")
 	route("[::1]:3", "2 at [::1]:3")
 
 	// Broker 2 leaves its address. It is not in the cluster, so broker 0 is preferred.
 	current := r.broker.ListenAddrs()[0]
-	r.listeners.update([]upstream.Broker{{ID: 2, Addr: current}})
-	route("[::1]:3", errNoBroker.Error())
+	r.listeners.Update([]upstream.Broker{{ID: 2, Addr: current}})
+	route("[::1]:3", listen.ErrNoBroker.Error())
 	route(current, "0 at "+current)
 }
 
@@ -39,11 +40,11 @@ func TestRouteKeepsItsBootstrapAddress(t *testing.T) {
 	t.Parallel()
 	const dead = "127.0.0.1:1"
 	r := newRig(t, func(c *Config) { c.Bootstrap = append([]string{dead}, c.Bootstrap...) })
-	e, err := r.listeners.route(t.Context(), netip.MustParseAddrPort(dead))
+	e, err := r.listeners.Route(t.Context(), netip.MustParseAddrPort(dead))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if conn, _, err := e.dial(t.Context()); err == nil {
+	if conn, _, err := e.Dial(t.Context()); err == nil {
 		t.Errorf("connected to %v", conn.RemoteAddr())
 		conn.Close()
 	}

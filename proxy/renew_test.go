@@ -15,46 +15,6 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// theSession returns the only session, once it has an upstream connection.
-func (r *rig) theSession(t *testing.T) (s *session) {
-	t.Helper()
-	eventually(t, "there is one session with an upstream connection", func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if len(r.sessions) != 1 {
-			return false
-		}
-		for s = range r.sessions {
-		}
-		return s.upstream() != nil
-	})
-	return s
-}
-
-// endsIn makes the upstream connection's authentication end after d, as a broker may
-// (KIP-368). It returns the connection.
-func (s *session) endsIn(d time.Duration) (up net.Conn) {
-	s.up.mu.Lock()
-	defer s.up.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.adopt(s.up.conn, time.Now().Add(d))
-	return s.up.conn
-}
-
-// endsInFlight does the same with a request in flight, and waits until the renewal waits for
-// the answer.
-func (s *session) endsInFlight(t *testing.T, d time.Duration) (up net.Conn) {
-	t.Helper()
-	up = s.endsIn(d)
-	eventually(t, "the renewal waits for the answer", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.renewal.quiet != nil
-	})
-	return up
-}
-
 // Before the authentication of an upstream connection ends, another connection replaces it.
 // Requests in flight are answered first, new ones wait, and nothing is sent twice.
 func TestUpstreamConnectionIsRenewed(t *testing.T) {
@@ -69,19 +29,19 @@ func TestUpstreamConnectionIsRenewed(t *testing.T) {
 		first := produceRequest(9, -1, testBatch{pid: pid, count: 1})
 		firstID := c.send(first)
 		<-held
-		old := s.endsInFlight(t, 100*time.Millisecond)
+		old := endsInFlight(t, s, 100*time.Millisecond)
 		second := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
 		secondID := c.send(second)
 		local := c.send(first) // a retry: Oncegate itself answers, in the order of the requests
 		time.Sleep(time.Second)
-		if s.upstream() != old {
+		if s.Upstream() != old {
 			t.Error("the connection was replaced with a request in flight")
 		}
 		close(release)
 		expect(t, "first", answersOf(c.receive(first, firstID)), []answerOf{{0, 0, 0}})
 		expect(t, "second", answersOf(c.receive(second, secondID)), []answerOf{{0, 0, 1}})
 		expect(t, "the retry", answersOf(c.receive(first, local)), []answerOf{{0, 0, 0}})
-		if s.upstream() == old {
+		if s.Upstream() == old {
 			t.Error("the connection was not replaced")
 		}
 		expect(t, "sent again", r.Stats().Resent.Load(), 0)
@@ -102,7 +62,7 @@ func TestConnectionBreaksWhileItIsRenewed(t *testing.T) {
 	req := produceRequest(9, -1, testBatch{pid: pid, count: 1})
 	id := c.send(req)
 	<-held
-	old := s.endsInFlight(t, 50*time.Millisecond)
+	old := endsInFlight(t, s, 50*time.Millisecond)
 	old.Close()
 	eventually(t, "it is sent again", func() bool { return r.Stats().Resent.Load() == 1 })
 	close(release)
@@ -118,15 +78,15 @@ func TestRenewedTwiceWhileAClientIsSlow(t *testing.T) {
 	pid := c.producerID()
 	expect(t, "first", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 0, 0}})
 	s := r.theSession(t)
-	s.out.mu.Lock() // as if an answer were being written
-	goOn := sync.OnceFunc(s.out.mu.Unlock)
+	s.OutboxMu.Lock() // as if an answer were being written
+	goOn := sync.OnceFunc(s.OutboxMu.Unlock)
 	defer goOn()
-	old := s.endsIn(time.Millisecond)
-	eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+	old := s.EndsIn(time.Millisecond)
+	eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
 	req := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
 	id := c.send(req)
 	eventually(t, "the request is written", func() bool { return r.unanswered() == 1 })
-	s.endsInFlight(t, time.Millisecond)
+	endsInFlight(t, s, time.Millisecond)
 	goOn()
 	expect(t, "second", answersOf(c.receive(req, id)), []answerOf{{0, 0, 1}})
 	expect(t, "sent again", r.Stats().Resent.Load(), 0)
@@ -147,7 +107,7 @@ func TestRenewedOverAndOver(t *testing.T) {
 	answer := func(i int32) {
 		expect(t, "answer", answersOf(c.receive(request(i), before+1+i)), []answerOf{{0, 0, int64(i)}})
 	}
-	for renewals, up := 0, s.endsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ {
+	for renewals, up := 0, s.EndsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ {
 		if sent == 100_000 {
 			t.Fatalf("%d renewals, want at least 5", renewals)
 		}
@@ -155,9 +115,9 @@ func TestRenewedOverAndOver(t *testing.T) {
 		if sent >= flight {
 			answer(sent - flight)
 		}
-		if s.upstream() != up {
+		if s.Upstream() != up {
 			renewals++
-			up = s.endsIn(5 * time.Millisecond)
+			up = s.EndsIn(5 * time.Millisecond)
 		}
 	}
 	for i := sent - flight; i < sent; i++ {
@@ -202,8 +162,8 @@ func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
 			c.send(produceRequest(9, 0, plain(0, "a", 7)))
 			<-arrived
 			if s := r.theSession(t); renew {
-				old := s.endsIn(time.Millisecond)
-				eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+				old := s.EndsIn(time.Millisecond)
+				eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
 			}
 			c.send(produceRequest(9, 0, plain(0, "b", 7)))
 			eventually(t, "both are handled", func() bool { return len(handled) == 2 })
@@ -243,8 +203,8 @@ func TestRenewalWithoutAcksEnds(t *testing.T) {
 			c.send(produceRequest(9, 0, plain(0, "a", 7)))
 			eventually(t, "the first message is stored", func() bool { return end() == 1 })
 			s := r.theSession(t)
-			old := s.endsIn(time.Millisecond)
-			eventually(t, "the connection is replaced", func() bool { return s.upstream() != old })
+			old := s.EndsIn(time.Millisecond)
+			eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
 			c.send(produceRequest(9, 0, plain(0, "b", 7)))
 			eventually(t, "the next message is stored", func() bool { return end() == 2 })
 		})

@@ -28,13 +28,13 @@ func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
 	c := r.dial(t)
 	c.producerID()
 	s := r.theSession(t)
-	s.unwatch() // so that the request goroutine is the first to notice the reset
+	s.Unwatch() // so that the request goroutine is the first to notice the reset
 	resetRead, writeFailed := make(chan struct{}), make(chan struct{})
 	goOn := sync.OnceFunc(func() { close(writeFailed) })
 	defer goOn()
 	var calls atomic.Int32
-	arrived := s.arrived
-	s.arrived = func() int64 {
+	arrived := *s.Arrived
+	*s.Arrived = func() int64 {
 		if calls.Add(1) == 1 {
 			close(resetRead)
 			<-writeFailed
@@ -52,10 +52,10 @@ func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
 	c.conn.(*net.TCPConn).SetLinger(0)
 	c.conn.Close()
 	<-resetRead
-	written := s.out.written.Load()
-	unacknowledged = peer.Received(s.client, written) < written
+	written := s.Written.Load()
+	unacknowledged = peer.Received(s.Socket, written) < written
 	answers <- struct{}{}
-	eventually(t, "the write has failed", s.out.ended.Load)
+	eventually(t, "the write has failed", s.Client().Ended.Load)
 	goOn()
 	l.off()
 	eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Copies are forgotten, for their age or their number, while k=1 is still being sent again. k=2 must
@@ -21,7 +23,7 @@ func TestSweepWhileABatchIsSentAfterAKill(t *testing.T) {
 		if refused.Add(1) > 5 {
 			return nil, nil, false
 		}
-		return refusal(req, codeNotEnoughReplicas), nil, true
+		return refusal(req, wire.NotEnoughReplicas), nil, true
 	})
 	second := first.kill(t)
 	second.receipts.Sweep(time.Now().Add(time.Hour))

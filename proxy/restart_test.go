@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // journaled is a proxy with a journal.
@@ -115,7 +116,7 @@ func TestBatchesOfClientsThatAreGone(t *testing.T) {
 			return nil, nil, false
 		}
 		refused.Add(1)
-		return refusal(req, codeNotEnoughReplicas), nil, true
+		return refusal(req, wire.NotEnoughReplicas), nil, true
 	})
 	second := first.kill(t)
 	eventually(t, "the next process sends them again", func() bool { return refused.Load() > 0 })

@@ -36,10 +36,8 @@ func newUnanswered(t *testing.T, stored []bool, change ...func(*Config)) (r *jou
 	t.Cleanup(func() { j.Close() })
 	r = &journaled{newRigBefore(t, broker, []string{addr}, append(change, func(c *Config) { c.Journal, c.GiveUp = j, time.Minute })...), dir}
 	t.Cleanup(func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		for s := range r.sessions {
-			s.kill()
+		for _, s := range r.probes() {
+			s.Kill()
 		}
 	})
 	c = (&rig{addr: r.Addr().String()}).dial(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/test/relay"
 	"github.com/oncegate/oncegate/test/wait"
@@ -125,9 +126,9 @@ func TestRubbishFromBroker(t *testing.T) {
 						told, err := decodeProduce(frame, id)
 						if err != nil {
 							t.Errorf("%s: the client got an invalid answer: %v", kind, err)
-						} else if len(told) != 1 || told[0].code == codeNone && !isTruth(told[0]) {
+						} else if len(told) != 1 || told[0].code == wire.None && !isTruth(told[0]) {
 							t.Errorf("%s: the client got the answer %+v", kind, told)
-						} else if told[0].code == codeNone && kind == "stamped" {
+						} else if told[0].code == wire.None && kind == "stamped" {
 							end = 4 // it got a success, so what it sends again is new
 						}
 					} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
@@ -137,7 +138,7 @@ func TestRubbishFromBroker(t *testing.T) {
 					c.conn.Close()
 					again := r.dial(t)
 					var told []answerOf
-					if !wait.For(400*time.Millisecond, func() bool { told = again.produce(req); return told[0].code == codeNone }) {
+					if !wait.For(400*time.Millisecond, func() bool { told = again.produce(req); return told[0].code == wire.None }) {
 						t.Errorf("%s: the retry is answered %+v", kind, told)
 					}
 					expect(t, kind+": log end", again.end(0), end)

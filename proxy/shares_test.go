@@ -72,7 +72,7 @@ func TestRefusedFirstBatchIsRemembered(t *testing.T) {
 	c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})) // after that the broker would accept any sequence
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
 	expect(t, "the first", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 19, -1}})
-	r.sweepWindows(r.seconds() + 1) // the next second begins
+	r.sweepWindows(r.clock.Seconds() + 1) // the next second begins
 	expect(t, "the second", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})), []answerOf{{0, 19, -1}})
 	expect(t, "the first again", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 0, 1}})
 }

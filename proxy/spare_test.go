@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
@@ -15,11 +16,11 @@ func TestBrokersPortBeforeAnyBootstrap(t *testing.T) {
 	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.BrokerCount = 2 })
 	c := r.as(t, "alice", "apple")
 	told := c.ask(kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Brokers[0]
-	expect(t, "address", joinHostPort(told.Host, told.Port), r.addr)
+	expect(t, "address", net.JoinHostPort(told.Host, fmt.Sprint(told.Port)), r.addr)
 	c.mustBeClosed() // it may have led to another broker
 	r.as(t, "alice", "apple")
 	expect(t, "brokers without a listener", r.Unbound(), nil)
-	if conn, err := net.Dial("tcp", joinHostPort(told.Host, told.Port+1)); err == nil {
+	if conn, err := net.Dial("tcp", net.JoinHostPort(told.Host, fmt.Sprint(told.Port+1))); err == nil {
 		conn.Close()
 		t.Error("a port without a broker is still open")
 	}

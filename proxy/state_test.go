@@ -102,9 +102,9 @@ func TestStateAfterUnknownOutcome(t *testing.T) {
 		expect(t, "stored", c.produce(produceRequest(9, -1, plain(i, "a", 1)))[0].code, 0)
 	}
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		return refusal(req, codeRequestTimedOut), nil, true
+		return refusal(req, wire.RequestTimedOut), nil, true
 	})
-	expect(t, "timed out", c.produce(produceRequest(9, -1, plain(0, "b", 1)))[0].code, codeRequestTimedOut)
+	expect(t, "timed out", c.produce(produceRequest(9, -1, plain(0, "b", 1)))[0].code, wire.RequestTimedOut)
 	for _, when := range []string{"before", "after"} {
 		all, _ := r.ProducerStates()
 		expect(t, "lines "+when+" the next batch", len(all), 2)

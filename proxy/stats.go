@@ -1,50 +1,23 @@
 package proxy
 
 import (
-	"sync"
-	"time"
-
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // Stats returns the counters of p.
 func (p *Proxy) Stats() *stats.Counters { return &p.stats }
 
-// noteStopped remembers that a duplicate of a session's client was stopped.
-func (s *session) noteStopped(how stats.How, topic []byte, id [16]byte, partition int32, offset int64) {
-	name := s.topics.NameOf(s.topics.Known(topic, id))
-	s.proxy.stats.Stopped.Add(stats.Stopped{At: time.Now(), Client: s.name(), Topic: name, Partition: partition, Offset: offset, How: how})
-}
-
-// onceEach remembers the producers for which a message was logged.
-type onceEach struct {
-	mu   sync.Mutex
-	seen map[int64]struct{}
-}
-
-// onceEachLimit limits the memory. Beyond it, every producer may be logged once more.
-const onceEachLimit = 1 << 12
-
-func (o *onceEach) first(producerID int64) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if _, ok := o.seen[producerID]; ok {
-		return false
-	}
-	if o.seen == nil || len(o.seen) >= onceEachLimit {
-		o.seen = make(map[int64]struct{})
-	}
-	o.seen[producerID] = struct{}{}
-	return true
-}
-
 // IdleStats returns the counters of the cold tier.
 func (p *Proxy) IdleStats() cold.Stats { return p.idle.Stats() }
 
 // WindowStats returns the counters of the dedup core.
 func (p *Proxy) WindowStats() dedup.Stats { return p.windows.Stats() }
+
+// KeyStats returns zeros if no topic has keys.
+func (p *Proxy) KeyStats() keyed.Stats { return p.keys.Stats() }
 
 // OpenCopies returns how many stamped batches are open: their clients surely have no success
 // for them, and may send them again.
@@ -54,38 +27,26 @@ func (p *Proxy) OpenCopies() int { return p.receipts.Open() }
 func (p *Proxy) UnresolvedCopies() int { return p.receipts.Unresolved() }
 
 // InFlight returns how many Produce requests wait for the broker's answer.
-func (p *Proxy) InFlight() (n int) {
-	p.eachInFlight(func(*pending) { n++ })
-	return n
+func (p *Proxy) InFlight() int {
+	requests, _ := p.inFlight()
+	return requests
 }
 
 // BatchesInFlight returns how many batches in these requests have a producer id, their own or a
 // stamped one.
-func (p *Proxy) BatchesInFlight() (n int) {
-	p.eachInFlight(func(request *pending) {
-		for i := range request.batches {
-			// The fate of a tracked batch changes without the session's lock, so it is not read.
-			if b := &request.batches[i]; b.tracked.Link != 0 || b.fate == fateChecked || b.fate == fateStamped || b.fate == fateKeyed {
-				n++
-			}
-		}
-	})
-	return n
+func (p *Proxy) BatchesInFlight() int {
+	_, batches := p.inFlight()
+	return batches
 }
 
-// eachInFlight calls f for each unanswered Produce request, while its session's mu is held.
-func (p *Proxy) eachInFlight(f func(*pending)) {
+func (p *Proxy) inFlight() (requests, batches int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for s := range p.sessions {
-		s.mu.Lock()
-		for i := range s.pending.size {
-			if request := s.pending.at(i); request.reply == replyProduce {
-				f(request)
-			}
-		}
-		s.mu.Unlock()
+		r, b := s.Pipeline().InFlight()
+		requests, batches = requests+r, batches+b
 	}
+	return requests, batches
 }
 
 // JournalStats returns the journal's size on disk in bytes, the number of batches in it, and

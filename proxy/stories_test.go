@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/test/relay"
 )
 
@@ -52,7 +54,7 @@ func TestValuesAreSentAgain(t *testing.T) {
 func (s story) play(t *testing.T, through bool) string {
 	versions := kversion.V4_0_0()
 	if s.old {
-		versions.SetMaxKeyVersion(int16(kmsg.Metadata), withTopicIDs-1)
+		versions.SetMaxKeyVersion(int16(kmsg.Metadata), ask.WithTopicIDs-1)
 	}
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
 	if err != nil {
@@ -64,10 +66,10 @@ func (s story) play(t *testing.T, through bool) string {
 	broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: codeTopicAuthorization}}}}
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 		return resp, nil, unreadable.Load()
 	})
-	stores := make(chan bool, mostStamped)
+	stores := make(chan bool, ownids.Most)
 	defer close(stores)
 	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
 		if x.Key != kmsg.Produce || !failing.Load() {
@@ -78,7 +80,7 @@ func (s story) play(t *testing.T, through bool) string {
 			x.Forward()
 		}
 		header := append(bytes.Clone(x.Request[4:8]), 0) // the correlation id, and no tags
-		x.Answer(refusal(produceValues("x"), codeNotLeader).AppendTo(header))
+		x.Answer(refusal(produceValues("x"), wire.NotLeaderOrFollower).AppendTo(header))
 	}))
 	r := &rig{broker: broker, addr: addr}
 	if through {
@@ -87,7 +89,7 @@ func (s story) play(t *testing.T, through bool) string {
 	}
 	c := r.dial(t)
 	for _, round := range s.rounds {
-		batches, code := strings.Fields(round), int16(codeNone)
+		batches, code := strings.Fields(round), int16(wire.None)
 		failing.Store(strings.ContainsAny(round, "!?"))
 		first := c.sendTogether(batches)
 		if failing.Load() {
@@ -95,7 +97,7 @@ func (s story) play(t *testing.T, through bool) string {
 			for _, b := range batches {
 				stores <- strings.HasSuffix(b, "!")
 			}
-			code = codeNotLeader
+			code = wire.NotLeaderOrFollower
 		}
 		for i, b := range batches {
 			expect(t, b, answersOf(c.receive(produceValues(b), first+int32(i)))[0].code, code)

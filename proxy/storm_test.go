@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Six producers with one client id send equal messages. What gets no success they send again,
@@ -130,7 +132,7 @@ func (s *stormy) connect(c *testClient) {
 			switch {
 			case err != nil:
 				c.t.Error(err)
-			case got[0].code == codeNone:
+			case got[0].code == wire.None:
 				s.told(values)
 			default:
 				s.again = append(s.again, values)

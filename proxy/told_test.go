@@ -3,6 +3,8 @@ package proxy
 import (
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/proxy/internal/relay"
 )
 
 // Many connections keep their last requests until they know that the answers have arrived. They ask
@@ -16,10 +18,10 @@ func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
 	for range 20 {
 		all = append(all, r.dial(t))
 	}
-	for range toldAnswers {
+	for range relay.ToldAnswers {
 		for _, c := range all {
 			expect(t, "code", c.produce(produceRequest(9, 1, plain(0, strings.Repeat("a", 150), recent)))[0].code, 0)
-			if kept := r.remembered.Load(); kept >= budget/toldShare {
+			if kept := r.relay.Remembered(); kept >= budget/relay.ToldShare {
 				t.Fatalf("%d bytes are kept", kept)
 			}
 		}

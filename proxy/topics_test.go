@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
 
 // A broker may not know a topic for a moment, for example while it starts or a partition
@@ -130,7 +132,7 @@ func TestOnlyTheLeaderKnowsTheNewTopic(t *testing.T) {
 	r.remakeTopic(t)
 	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
-		if len(req.(*kmsg.MetadataRequest).Topics) == 0 || req.GetVersion() == withTopicIDs { // the session's own question, over its connection to the leader
+		if len(req.(*kmsg.MetadataRequest).Topics) == 0 || req.GetVersion() == ask.WithTopicIDs { // the session's own question, over its connection to the leader
 			return nil, nil, false
 		}
 		resp := req.ResponseKind().(*kmsg.MetadataResponse)
@@ -181,7 +183,7 @@ func TestMissingTopic(t *testing.T) {
 // them again for each request.
 func TestRequestsForManyTopics(t *testing.T) {
 	t.Parallel()
-	names := make([]string, mostConfirmed+500)
+	names := make([]string, ask.MostConfirmed+500)
 	for i := range names {
 		names[i] = fmt.Sprint("topic-", i)
 	}

@@ -49,5 +49,5 @@ func TestUnreadAnswers(t *testing.T) {
 	for _, c := range silent {
 		c.conn.Close()
 	}
-	eventually(t, "the memory is given back", func() bool { return r.unread.Used() == 0 })
+	eventually(t, "the memory is given back", func() bool { return r.relay.Room.Used() == 0 })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 )
 
@@ -49,9 +50,9 @@ func TestValueWithoutAnOffset(t *testing.T) {
 		switch answers.Add(1) {
 		case 1:
 			eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
-			return errorInstead(answer, codeRequestTimedOut), false
+			return errorInstead(answer, wire.RequestTimedOut), false
 		case 2:
-			return errorInstead(answer, codeDuplicateSequence), false
+			return errorInstead(answer, wire.DuplicateSequenceNumber), false
 		}
 		return nil, false
 	})
@@ -59,7 +60,7 @@ func TestValueWithoutAnOffset(t *testing.T) {
 	c, older, newer := r.dial(t), produceValue(1, "1", -1, 0), produceValue(1, "2", -1, 0)
 	first := c.send(older)
 	c.send(newer)
-	expect(t, "k=1", answersOf(c.receive(older, first))[0].code, codeRequestTimedOut)
+	expect(t, "k=1", answersOf(c.receive(older, first))[0].code, wire.RequestTimedOut)
 	expect(t, "k=2", answersOf(c.receive(newer, first+1)), []answerOf{{0, 0, -1}})
 	expect(t, "k=1 again", c.produce(older), []answerOf{{0, 0, 2}})
 }
@@ -72,7 +73,7 @@ func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
 		r := b.newRig()
 		c, direct := r.dial(t), r.direct(t)
 		expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{}})
-		client := r.theSession(t).who.Load().place
+		client := r.theSession(t).Client().Digest()
 		r.receipts.Ending(client)
 		c.send(produceValue(0, "2", -1, 0))
 		synctest.Wait()

@@ -1,0 +1,32 @@
+package wire
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+// IsRepeatable reports whether a request can be sent twice without harm. Then Oncegate can
+// repair a broken upstream connection, and the client need not notice.
+func IsRepeatable(key int16) bool {
+	switch kmsg.Key(key) {
+	case kmsg.Metadata, kmsg.ApiVersions, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch:
+		return true
+	}
+	return false
+}
+
+// WaitsForOthers reports whether a broker answers a request only when other clients have acted. That
+// can take minutes, and clients simply ask again if their connection ends.
+func WaitsForOthers(key int16) bool {
+	switch kmsg.Key(key) {
+	case kmsg.Fetch, kmsg.ShareFetch, kmsg.JoinGroup, kmsg.SyncGroup:
+		return true
+	}
+	return false
+}
+
+// IsAskedAgain reports whether a client loses nothing if a request gets no answer.
+func IsAskedAgain(key int16) bool {
+	switch kmsg.Key(key) {
+	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.OffsetFetch:
+		return true
+	}
+	return IsRepeatable(key)
+}

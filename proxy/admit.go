@@ -1,0 +1,142 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/relay"
+)
+
+// accepted takes a connection from a listener.
+func (p *Proxy) accepted(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
+	p.writers.Arrives()
+	go p.welcome(conn, e, link)
+}
+
+// welcome serves a client connection. It stays on the connection's stack, so it leaves the details
+// to other functions.
+func (p *Proxy) welcome(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
+	defer p.writers.Departs()
+	peer.Narrow(conn) // the relay widens it if the connection is fast
+	host, redirected := peer.HostOf(conn), p.listeners.IsRedirected(conn)
+	if redirected {
+		if e = p.listeners.Destination(p.ctx, conn); e == nil {
+			conn.Close()
+			return
+		}
+		host = peer.Loopback // the same client may come by IPv4 and by IPv6
+	}
+	of, ok := p.joinShare(host)
+	if !ok {
+		conn.Close()
+		return
+	}
+	defer p.shares.Leave(host, of)
+	if !p.shakeHands(conn, e) {
+		conn.Close()
+		return
+	}
+	if s := p.admit(relay.Accepted{Socket: conn, Link: link, Endpoint: e, Host: host, Share: of, Redirected: redirected}); s != nil {
+		defer p.leave(s)
+		s.Run()
+	}
+}
+
+// joinShare counts a new connection of a machine, unless it has too many.
+func (p *Proxy) joinShare(host string) (*budget.Share, bool) {
+	if host == peer.Loopback {
+		return nil, true
+	}
+	of, ok := p.shares.Join(host, (p.cfg.MaxConnections+1)/2)
+	if !ok {
+		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))
+	}
+	return of, ok
+}
+
+// handshakeFor limits a TLS handshake if FRAME_TIMEOUT sets no limit.
+const handshakeFor = 30 * time.Second
+
+// shakeHands does the TLS handshake if the listener uses TLS. It reports whether conn can be served.
+func (p *Proxy) shakeHands(conn net.Conn, e *endpoint.Endpoint) bool {
+	encrypted, ok := conn.(peer.Handshaker)
+	if !ok {
+		return true
+	}
+	// Connections in their handshake don't count as sessions yet, so they need their own limit.
+	defer p.handshakes.Add(-1)
+	if n := p.handshakes.Add(1); p.cfg.MaxConnections > 0 && n > int64(p.cfg.MaxConnections) {
+		p.noteRefused(p.log, fmt.Sprintf("MAX_CONNECTIONS=%d are open", p.cfg.MaxConnections))
+		return false
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.cfg.FrameTimeout, handshakeFor))
+	defer cancel()
+	err := encrypted.HandshakeContext(ctx)
+	if err != nil {
+		p.stats.BadFrames.Add(1)
+		p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority",
+			zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err))
+	}
+	return err == nil
+}
+
+// admit returns a session, or nil if the connection is refused. The caller must call leave.
+func (p *Proxy) admit(from relay.Accepted) *relay.Session {
+	s := relay.New(p.ctx, p.relay, from)
+	if !p.enter(s) {
+		s.Refuse()
+		return nil
+	}
+	return s
+}
+
+func (p *Proxy) enter(s *relay.Session) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.common.Draining.Load() {
+		return false
+	}
+	if p.cfg.MaxConnections > 0 && len(p.sessions) >= p.cfg.MaxConnections {
+		p.noteRefused(s.Client().Log(), fmt.Sprintf("MAX_CONNECTIONS=%d are open", p.cfg.MaxConnections))
+		return false
+	}
+	p.sessions[s] = struct{}{}
+	p.stats.Connections.Add(1)
+	p.serving.Add(1)
+	return true
+}
+
+func (p *Proxy) leave(s *relay.Session) {
+	p.mu.Lock()
+	delete(p.sessions, s)
+	p.mu.Unlock()
+	p.stats.Connections.Add(-1)
+	p.serving.Done()
+}
+
+// noteRefused counts a refused connection, and logs the first one.
+func (p *Proxy) noteRefused(log *zap.Logger, why string) {
+	if p.stats.ConnectionsRefused.Add(1) == 1 {
+		log.Warn("refused a client connection: " + why)
+	}
+}
+
+// allSessions returns the sessions, oldest first. So their order does not depend on a map.
+func (p *Proxy) allSessions() []*relay.Session {
+	p.mu.Lock()
+	all := slices.Collect(maps.Keys(p.sessions))
+	p.mu.Unlock()
+	slices.SortFunc(all, func(a, b *relay.Session) int { return cmp.Compare(a.Client().Link, b.Client().Link) })
+	return all
+}

@@ -1,0 +1,91 @@
+// Package intake limits how much of a client's requests is taken in: by the memory budget, and by the
+// kernel's receive buffer. What is not taken waits at the client, and slows it down.
+package intake
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/proxy/budget"
+)
+
+// Reader takes memory for the frames of one client. It is for the goroutine that reads them, except for
+// Release.
+type Reader struct {
+	Ctx    context.Context
+	Frames *frame.Reader
+	Budget *budget.Budget
+	Share  *budget.Share // of the client's machine
+	Flush  func()        // is called before waiting for memory
+	Waits  *atomic.Uint64
+
+	taking bool // the current frame has waited for more memory; see Done
+}
+
+// A frame may take up to stepUp times the memory of what has already arrived of it.
+const stepUp = 8
+
+// A frame of up to 1/smallShare of the budget may take its memory at once.
+const smallShare = 64
+
+// TakeInSteps takes the memory for a frame that has not arrived completely. It takes it in steps,
+// as the bytes arrive: a client that only announces large frames must not starve the others. A
+// smaller frame gets all its memory at once while half of the budget is free, since each step
+// costs a copy.
+func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
+	if err := r.Frames.Need(frame.MinChunk); err != nil {
+		return 0, err
+	}
+	memory := r.Budget
+	if size <= memory.Size()/smallShare && memory.TryWithin(size, memory.Size()/2, r.Share) {
+		return size, nil
+	}
+	for come := int64(frame.MinChunk); cost < size; come = cost {
+		next := come * stepUp
+		if size < 2*next {
+			next = size // which saves a copy
+		}
+		if err = r.Take(next-cost, cost > 0); err == nil {
+			cost = next
+			err = r.Frames.Need(int(cost))
+		}
+		if err != nil {
+			r.Release(cost)
+			return 0, err
+		}
+	}
+	return cost, nil
+}
+
+// Take takes memory from the budget. While there is none, Oncegate does not read from the
+// client, which slows the client down. more is set if the current frame holds some memory
+// already.
+func (r *Reader) Take(n int64, more bool) error {
+	if r.Budget.TryAcquire(n, r.Share) {
+		return nil
+	}
+	r.Flush()
+	r.Waits.Add(1)
+	var holder any
+	if more {
+		holder, r.taking = r, true
+	}
+	began := time.Now()
+	err := r.Budget.Acquire(r.Ctx, n, r.Share, holder)
+	r.Frames.Excuse(time.Since(began))
+	return err
+}
+
+// Done tells the budget that the current frame needs no more memory. Until then it may be the
+// one frame that can take more than there is.
+func (r *Reader) Done() {
+	if r.taking {
+		r.taking = false
+		r.Budget.Done(r)
+	}
+}
+
+// Release gives memory back.
+func (r *Reader) Release(cost int64) { r.Budget.Release(cost, r.Share) }

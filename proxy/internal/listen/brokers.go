@@ -1,0 +1,47 @@
+package listen
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+)
+
+// Broker is a broker and how it is; see proxy.Broker.
+type Broker struct {
+	ID          int32
+	Address     string
+	Port        int
+	Connections int
+	Trouble     string
+	Listens     net.Addr // nil if it has no listener
+}
+
+// Brokers returns the brokers by ascending id.
+func (l *Listeners) Brokers() []Broker {
+	failing := l.cfg.Kafka.Cluster.Failing()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := make([]Broker, 0, len(l.byNode))
+	for id, b := range l.byNode {
+		addr := b.endpoint.Addr()
+		one := Broker{ID: id, Address: addr, Port: b.port, Connections: b.endpoint.Connections(), Trouble: failing[addr]}
+		if b.listener != nil {
+			one.Listens = b.listener.Addr()
+		}
+		switch {
+		case one.Trouble != "":
+		case !b.gone.IsZero():
+			one.Trouble = "Kafka does not name it any more"
+		case b.port == 0:
+			one.Trouble = "no port is left for it: raise BROKER_LISTEN_COUNT"
+		case b.listener == nil:
+			one.Trouble = fmt.Sprintf("Oncegate can't listen on port %d; the log says why", b.port)
+		case b.endpoint.Away.Load():
+			one.Trouble = "the last client could not be connected to it"
+		}
+		all = append(all, one)
+	}
+	slices.SortFunc(all, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}

@@ -1,0 +1,113 @@
+// Package login handles a client's SASL login, and decides which requests it may send. There are
+// three ways to log in:
+//
+//   - If LISTEN_SASL_FILE is set, the client logs in to Oncegate (local.go).
+//   - Else, if Oncegate itself logs in to the brokers, the client's login is refused.
+//   - Else it is passed on, and the client logs in to the broker (passed.go).
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Config is what all connections share. The settings are those of proxy.Config.
+type Config struct {
+	Credentials   *credentials.File
+	AdminRequests []int16
+	Dialer        *upstream.Dialer
+	Cluster       *upstream.Cluster
+	Jitter        func(time.Duration) time.Duration
+
+	needless notices.Once
+}
+
+// Client is the connection whose login it is.
+type Client interface {
+	Log() *zap.Logger
+	// SetUser records which user the client is.
+	SetUser(user string)
+	// LogsInItself records that the client logs in to the broker.
+	LogsInItself()
+	Kill()
+}
+
+// Login follows the login of one connection. Only the goroutine that reads the requests uses it.
+type Login struct {
+	cfg    *Config
+	ctx    context.Context
+	client Client
+	host   string
+
+	local  *local       // nil if the client need not log in to Oncegate, or has done so
+	tokens *wire.Tokens // set after a SaslHandshake of version 0
+
+	mechanism  string // of a login that is passed on
+	identified bool   // see identify
+}
+
+// loginFor is how long a client may take to log in.
+const loginFor = 30 * time.Second
+
+// Init prepares l for a connection from a host, which lasts as long as ctx. The caller must call End.
+func (l *Login) Init(ctx context.Context, cfg *Config, client Client, host string) {
+	*l = Login{cfg: cfg, ctx: ctx, client: client, host: host}
+	if cfg.Credentials != nil {
+		l.local = &local{users: cfg.Credentials.Users(), limit: time.AfterFunc(loginFor, client.Kill)}
+	}
+}
+
+// End stops the timer of a login that has succeeded or failed.
+func (l *Login) End() {
+	if l.local != nil {
+		l.local.limit.Stop()
+	}
+}
+
+// ErrRefused ends the connection of a client whose login has failed. The log says why.
+var ErrRefused = errors.New("the client could not log in")
+
+// Handle decides whether a request goes on to the broker. If not, the client gets the answer, unless
+// that is nil. After an error, the connection has to end.
+func (l *Login) Handle(h *wire.RequestHeader, request []byte) (forward bool, answer kmsg.Response, err error) {
+	switch {
+	case l.local != nil && h.Key != int16(kmsg.ApiVersions):
+		answer, err = l.logIn(h, request)
+	case !l.cfg.allows(h.Key):
+		answer, err = l.forbid(h, request)
+	case !isSASL(h.Key):
+		forward = true
+	case l.cfg.Credentials != nil || l.cfg.Dialer.Authenticates():
+		answer = l.refuseNeedless(h)
+	default:
+		err = l.passOn(h, request)
+		forward = err == nil
+	}
+	return forward, answer, err
+}
+
+// largestBeforeLogin is the size of the largest frame that a client may send before it has
+// logged in, in bytes. PLAIN and SCRAM take some hundred.
+const largestBeforeLogin = frame.MinChunk
+
+// CheckSize refuses a frame that is too long for the state of the login.
+func (l *Login) CheckSize(size int, token bool) error {
+	switch {
+	case l.local != nil && size > largestBeforeLogin:
+		return &frame.Error{Reason: fmt.Sprintf("a frame of %d bytes came before authentication: LISTEN_SASL_FILE is set, so clients need security.protocol=SASL_PLAINTEXT or SASL_SSL", size)}
+	case token && size > largestToken:
+		return &frame.Error{Reason: fmt.Sprintf("a SASL token of %d bytes is larger than %d", size, largestToken)}
+	}
+	return nil
+}

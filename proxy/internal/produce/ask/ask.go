@@ -1,0 +1,146 @@
+// Package ask puts Oncegate's own questions to a broker. They go over a client's upstream connection,
+// between its requests, and the client does not see the answers.
+//
+// If the client has logged in to the broker itself, this is the only way to ask a broker
+// anything: the request then runs with the client's rights. So Oncegate gets producer ids and
+// topic ids without a login of its own.
+package ask
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Config is what the brokers of all connections share.
+type Config struct {
+	*step.Common
+	unstamped notices.Once
+}
+
+// HasUnstamped reports whether the brokers have refused stamps to any connection.
+func (c *Config) HasUnstamped() bool { return c.unstamped.Any() }
+
+// Broker asks the broker of one connection. Only the goroutine that reads the requests may ask.
+type Broker struct {
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View // the request that is being decided on
+
+	confirmed      map[uint32]struct{} // see ConfirmTopics; by handle
+	loginConfirmed bool
+	unstampable    atomic.Bool
+}
+
+// Init prepares b for a client, whose requests are read into view.
+func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
+	b.cfg, b.client, b.conn, b.view = cfg, client, client.Conn, view
+}
+
+// Send sends a request, and decodes the answer.
+func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) {
+	a, err := b.conn.Question(req)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := wire.DecodeResponse(req.Key(), req.GetVersion(), a)
+	if err != nil {
+		b.StopStamping(fmt.Sprintf("their answer can't be read: %v", err))
+		return nil, ErrUnstampable
+	}
+	return resp, nil
+}
+
+// SendIfOffered is Send. It refuses a request that the broker doesn't know, where the broker
+// would close the connection.
+func (b *Broker) SendIfOffered(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	switch newest, err := b.Newest(kmsg.Key(req.Key())); {
+	case err != nil:
+		return nil, err
+	case newest < req.GetVersion() && req.Key() != int16(kmsg.ApiVersions):
+		return nil, ErrNotOffered
+	}
+	return b.Send(req)
+}
+
+// ErrNotOffered means that the broker does not know a request.
+const ErrNotOffered = sarama.ErrUnsupportedVersion
+
+// Newest returns the newest version of a request that the broker accepts, −1 if it doesn't know
+// the request. Then it would close the connection. The answer is kept until a connection to the
+// broker breaks.
+func (b *Broker) Newest(key kmsg.Key) (int16, error) {
+	leader, known := b.client.Endpoint.Leader(), b.client.Endpoint.Versions.Load()
+	if known == nil || known.Leader != leader {
+		resp, err := b.Send(kmsg.NewPtrApiVersionsRequest())
+		if err != nil {
+			return -1, err
+		}
+		known = &endpoint.Versions{Leader: leader, Newest: make(map[kmsg.Key]int16)}
+		for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+			known.Newest[kmsg.Key(k.ApiKey)] = k.MaxVersion
+		}
+		b.client.Endpoint.Versions.Store(known)
+	}
+	if v, ok := known.Newest[key]; ok {
+		return v, nil
+	}
+	return -1, nil
+}
+
+// Produce sends a batch for partition i in a request of Oncegate's own. The answer has one partition.
+func (b *Broker) Produce(i int, batch []byte) (*kmsg.ProduceResponse, error) {
+	part := &b.view.Partitions[i]
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
+	topic, one := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
+	topic.Topic, topic.TopicID = string(part.Topic), part.TopicID
+	one.Partition, one.Records = part.Index, batch
+	topic.Partitions = append(topic.Partitions, one)
+	req.Topics = append(req.Topics, topic)
+	resp, err := b.Send(req)
+	if err != nil {
+		return nil, err
+	}
+	if r := resp.(*kmsg.ProduceResponse); len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+		return r, nil
+	}
+	return nil, sarama.ErrIncompleteResponse
+}
+
+// ConfirmLogin makes sure that the client has logged in to the broker, if clients do that
+// themselves. It sends an empty Produce request, which the broker answers only after a login.
+// A client that has not logged in must not hold up the batches of others.
+func (b *Broker) ConfirmLogin() error {
+	if b.loginConfirmed || !b.cfg.Cluster.Guarded() {
+		return nil
+	}
+	nothing := kmsg.NewPtrProduceRequest()
+	nothing.Version, nothing.Acks, nothing.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
+	_, err := b.conn.Question(nothing)
+	b.loginConfirmed = err == nil
+	return err
+}
+
+// ViewLog returns a view of the log that batch i is for.
+func (b *Broker) ViewLog(i int) *upstream.LogView {
+	part := &b.view.Partitions[i]
+	return upstream.ViewLog(b.SendIfOffered, b.client.Topics.Name(part.Topic, part.TopicID), part.Index)
+}
+
+// FindBatch is Cluster.FindBatch with the client's rights.
+func (b *Broker) FindBatch(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
+	ask := func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return b.Send(req) }
+	return upstream.FindBatchBy(ctx, ask, topic, index, producerID, epoch, first, from, since)
+}

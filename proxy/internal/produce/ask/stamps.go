@@ -1,0 +1,90 @@
+package ask
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// ErrUnstampable means that a request is forwarded without stamps.
+var ErrUnstampable = errors.New("the brokers give no producer ids")
+
+// Unstampable reports whether the broker has refused what stamps need. Then the connection's batches
+// pass as they come.
+func (b *Broker) Unstampable() bool { return b.unstampable.Load() }
+
+// StopStamping makes the session's further batches pass as they come.
+func (b *Broker) StopStamping(why string) {
+	b.unstampable.Store(true)
+	b.NoteUnstampable(fmt.Errorf("%w: %s", upstream.ErrNoProducerIDs, why))
+}
+
+// NoteUnstampable logs the first reason why batches are not protected.
+func (b *Broker) NoteUnstampable(err error) {
+	if b.cfg.unstamped.First() {
+		b.client.Log().Error("batches without a producer id are forwarded without protection; set STAMP=off if that is intended", zap.Error(err))
+	}
+}
+
+// CheckForStamps makes sure that the broker knows what Oncegate has to ask it with the client's
+// login.
+func (b *Broker) CheckForStamps() error {
+	initProducerID, err := b.Newest(kmsg.InitProducerID)
+	if err != nil {
+		return err
+	}
+	metadata, err := b.Newest(kmsg.Metadata)
+	if err != nil {
+		return err
+	}
+	if initProducerID < 0 {
+		b.StopStamping("they don't know InitProducerId")
+	} else if metadata < WithTopicIDs {
+		b.StopStamping("they are older than Kafka 2.8, so Oncegate needs a login of its own (UPSTREAM_SASL_MECHANISM)")
+	}
+	return nil
+}
+
+// ProducerID gets a producer id with the client's login. It asks again while the broker waits
+// for a block of them from the controller. Brokers call that COORDINATOR_LOAD_IN_PROGRESS, and
+// the first releases of Kafka 3 REQUEST_TIMED_OUT. If Kafka has no idempotence, Oncegate gives out
+// the id itself.
+func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
+	if b.cfg.Dialer.Emulates() {
+		return b.cfg.Cluster.LeaseProducerID("")
+	}
+	if b.client.Endpoint.Mute.Is() {
+		b.StopStamping("they give no answer to InitProducerId")
+		return 0, 0, ErrUnstampable
+	}
+	deadline := time.Now().Add(b.cfg.GiveUp)
+	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+		asked := time.Now()
+		resp, err := b.Send(kmsg.NewPtrInitProducerIDRequest())
+		b.client.Endpoint.Mute.Note(asked, err == nil)
+		if err != nil {
+			return 0, 0, err
+		}
+		r := resp.(*kmsg.InitProducerIDResponse)
+		switch err := kerr.ErrorForCode(r.ErrorCode); {
+		case err == nil:
+			return r.ProducerID, r.ProducerEpoch, nil
+		case !kerr.IsRetriable(err):
+			b.StopStamping(fmt.Sprintf("they answer %v to the client's user, who needs WRITE on a topic", err))
+			return 0, 0, ErrUnstampable
+		case time.Now().Add(wait).After(deadline):
+			return 0, 0, errors.New("the broker is still waiting for producer ids")
+		}
+		select {
+		case <-time.After(wait):
+		case <-b.client.Ctx.Done():
+			return 0, 0, b.client.Ctx.Err()
+		}
+	}
+}

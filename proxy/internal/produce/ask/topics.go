@@ -1,0 +1,171 @@
+package ask
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// ConfirmTopics asks the broker, once in each connection, whether the request's topics are still those
+// that Oncegate knew. Other connections can't tell: they may hang, while the broker has restarted with
+// another log. As long as a topic is not confirmed, only the broker answers retries. missing is set if
+// the broker has just said that it does not know a topic.
+func (b *Broker) ConfirmTopics() (missing bool, err error) {
+	if !b.client.OwnLogin.Load() && b.cfg.Cluster.Guarded() {
+		return false, nil
+	}
+	last := -1
+	var names []string
+	var unnamed [][16]byte
+	for i := range b.view.Partitions {
+		part := &b.view.Partitions[i]
+		if part.TopicIndex == last {
+			continue
+		}
+		last = part.TopicIndex
+		if b.IsConfirmed(b.client.Topics.Known(part.Topic, part.TopicID)) {
+			continue
+		}
+		if name := b.client.Topics.Name(part.Topic, part.TopicID); name != "" {
+			names = append(names, name)
+		} else {
+			unnamed = append(unnamed, part.TopicID)
+		}
+	}
+	if len(unnamed) > 0 {
+		more, err := b.askNames(unnamed)
+		if err != nil && err != ErrUnstampable {
+			return false, err
+		}
+		names = append(names, more...)
+	}
+	if len(names) == 0 {
+		return false, nil
+	}
+	b.conn.Flush()
+	step.OnOwnStack(func() { err = b.Topics(names...) })
+	switch err {
+	case nil:
+	case ErrNoTopic, sarama.ErrTopicAuthorizationFailed, ErrUnstampable: // the broker will tell the client
+		return err == ErrNoTopic, nil
+	default:
+		return false, err
+	}
+	b.confirm(names)
+	return false, nil
+}
+
+// IsConfirmed reports whether the broker has confirmed the topic with this handle.
+func (b *Broker) IsConfirmed(topic uint32) bool {
+	_, ok := b.confirmed[topic]
+	return ok
+}
+
+// Confirmed returns the handles of the confirmed topics. The caller must not change them.
+func (b *Broker) Confirmed() map[uint32]struct{} { return b.confirmed }
+
+func (b *Broker) confirm(names []string) {
+	if b.confirmed == nil || len(b.confirmed) >= MostConfirmed {
+		b.confirmed = make(map[uint32]struct{})
+	}
+	for _, name := range names {
+		b.confirmed[b.client.Topics.Handle([]byte(name), [16]byte{})] = struct{}{}
+	}
+}
+
+// MostConfirmed is how many confirmed topics a session remembers, besides those of its last
+// request.
+const MostConfirmed = 1000
+
+// WithTopicIDs is the first Metadata version with topic ids (KIP-516, Kafka 2.8).
+const WithTopicIDs = 10
+
+// ErrNoTopic means that a topic does not exist.
+var ErrNoTopic = errors.New("there is no such topic")
+
+// Topics asks for the ids of topics. The session's topics learn them. It asks the broker that the
+// session writes to: another one may not know yet that a topic was deleted and created again.
+func (b *Broker) Topics(names ...string) error {
+	passed, cluster := b.client.OwnLogin.Load(), b.cfg.Cluster
+	if !passed {
+		if cluster.Guarded() {
+			return nil
+		}
+		for _, name := range names {
+			cluster.Watch(name)
+		}
+		if v, err := b.Newest(kmsg.Metadata); v < WithTopicIDs {
+			return err
+		}
+	}
+	resp, err := b.Send(upstream.AboutTopics(WithTopicIDs, names))
+	if err != nil {
+		return err
+	}
+	r := resp.(*kmsg.MetadataResponse)
+	if id := r.ClusterID; id != nil && !b.client.Topics.BelongTo(strings.Clone(*id)) { // the client has to connect again
+		b.cfg.Kafka.NoteCluster(strings.Clone(*id))
+		b.conn.Kill()
+		return b.client.Ctx.Err()
+	}
+	var known []string
+	missing := ErrNoTopic
+	for _, t := range r.Topics {
+		switch {
+		case t.ErrorCode == wire.TopicAuthorizationFailed:
+			missing = sarama.ErrTopicAuthorizationFailed
+		case t.ErrorCode != wire.None || t.Topic == nil:
+		case t.TopicID == [16]byte{} && passed:
+			b.StopStamping("they have no topic ids, so Oncegate needs a login of its own (UPSTREAM_SASL_MECHANISM)")
+			return ErrUnstampable
+		default:
+			name := strings.Clone(*t.Topic)
+			b.client.Topics.Learn(name, t.TopicID)
+			cluster.NoteLeaders(name, &t)
+			known = append(known, name)
+		}
+	}
+	b.confirm(known)
+	if len(known) < len(names) {
+		return missing
+	}
+	return nil
+}
+
+// NameOf returns the name of a batch's topic, "" if there is no such topic. Oncegate may have to
+// Produce for it, if the client uses only the topic's id.
+func (b *Broker) NameOf(part *wire.ProducePartition) (name string, err error) {
+	if name := b.client.Topics.Name(part.Topic, part.TopicID); name != "" {
+		return name, nil
+	}
+	b.conn.Flush()
+	if b.client.OwnLogin.Load() {
+		_, err = b.askNames([][16]byte{part.TopicID})
+	} else {
+		err = b.cfg.Cluster.AskName(part.TopicID)
+	}
+	return b.client.Topics.Name(part.Topic, part.TopicID), err
+}
+
+// askNames asks for the names of topics whose ids a client knows, and Oncegate doesn't. That
+// happens after a start of Oncegate. The session's topics learn them.
+func (b *Broker) askNames(ids [][16]byte) (names []string, err error) {
+	resp, err := b.Send(upstream.AboutTopics(upstream.AcceptsIDs, nil, ids...))
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
+		if t.ErrorCode == wire.None && t.Topic != nil {
+			name := strings.Clone(*t.Topic)
+			b.client.Topics.Learn(name, t.TopicID)
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}

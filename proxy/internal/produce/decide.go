@@ -1,0 +1,166 @@
+package produce
+
+import (
+	"fmt"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// FirstVersion is the first Produce version with record batches of magic 2 (KIP-98).
+const FirstVersion = 3
+
+// Read reads a request. The methods in this file then refer to it.
+func (s *Pipeline) Read(h *wire.RequestHeader, request []byte) (wantsAnswer bool, err error) {
+	if err := s.view.Read(request); err != nil {
+		return false, unreadable(h, err)
+	}
+	return s.view.Acks != 0, nil
+}
+
+func unreadable(h *wire.RequestHeader, err error) error {
+	return &frame.Error{Reason: fmt.Sprintf("a Produce v%d request can't be read: %v", h.Version, err)}
+}
+
+// The bookkeeping for each partition of a request in flight takes memory. Beyond the first few
+// partitions it is counted as part of the request.
+const (
+	fewPartitions  = 64
+	partitionBytes = 2048
+)
+
+// Memory returns the bytes that the request needs until it is answered, besides its frame. It fails if
+// both together can never be had.
+func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
+	partitions := len(s.view.Partitions)
+	more := int64(max(0, partitions-fewPartitions))*partitionBytes + s.keying.Memory()
+	if ofFrame+more > s.cfg.MemoryBudget {
+		return 0, &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", partitions, s.cfg.MemoryBudget)}
+	}
+	return more, nil
+}
+
+// Decide gives each batch of p its fate, and may wait for that. Afterwards either p.Answer is set, or
+// p.Sent has to go upstream. After an error, the caller must call Undo.
+func (s *Pipeline) Decide(p *step.Request) error {
+	p.AddBatches(&s.view)
+	err := s.conn.Connect()
+	if err == nil {
+		err = s.ask.ConfirmLogin()
+	}
+	if err == nil {
+		s.watchWritten()
+		err = s.confirmTopics(p)
+	}
+	if err == nil {
+		err = s.keying.Decide(p)
+	}
+	if err == nil {
+		err = s.stamping.Decide(p)
+	}
+	if err == nil {
+		err = s.tracking.Decide(p)
+	}
+	if err != nil {
+		return err
+	}
+	if parts := s.view.Partitions; len(parts) > 0 && parts[len(parts)-1].TopicIndex == 0 {
+		p.Topic, p.TopicID = parts[0].Topic, parts[0].TopicID
+	}
+	s.raiseAcks(p)
+	s.dispatch(p)
+	return nil
+}
+
+// watchWritten tells the cluster which topics a Produce request writes to, so that it keeps an eye on
+// their leaders and ids. It does not for the topics that clients only ask about: these may be all.
+func (s *Pipeline) watchWritten() {
+	last := -1
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		if part.TopicIndex == last {
+			continue
+		}
+		last = part.TopicIndex
+		if len(part.Topic) > 0 {
+			s.cfg.Cluster.Written(part.Topic)
+		} else if name := s.client.Topics.Name(nil, part.TopicID); name != "" {
+			s.cfg.Cluster.Watch(name)
+		}
+	}
+}
+
+// confirmTopics makes sure that the topics are still those that Oncegate knew. If the client has logged
+// in to the broker itself, that is needed only for stamps.
+func (s *Pipeline) confirmTopics(p *step.Request) error {
+	ownLogin := s.client.OwnLogin.Load()
+	if ownLogin {
+		if !s.stamping.Wants(p) {
+			return nil
+		}
+		if err := s.ask.CheckForStamps(); err != nil && err != ask.ErrUnstampable {
+			return err
+		}
+		if s.ask.Unstampable() {
+			return nil
+		}
+	}
+	missing, err := s.ask.ConfirmTopics()
+	if missing && ownLogin {
+		s.stamping.RefuseRetries(p)
+	}
+	return err
+}
+
+// raiseAcks makes all in-sync replicas acknowledge a batch that may be sent again. Brokers
+// accept a producer id with acks=1 (only clients insist on all). Then they lose acknowledged
+// records when the leader dies. The records of a batch with keys would be lost for good, since
+// their keys count as stored.
+func (s *Pipeline) raiseAcks(p *step.Request) {
+	if s.view.Acks != 1 || !(s.cfg.RaiseAcks && p.Repeatable()) && !p.HasKeys() {
+		return
+	}
+	body := s.view.Body()
+	s.view.SetAcks(body, -1)
+	s.view.Acks = -1
+	s.view.SetTimeout(body, max(s.view.TimeoutMillis, step.RaisedTimeout))
+	s.cfg.Stats.AcksRaised.Add(1)
+}
+
+// dispatch makes the answer to p, or cuts the batches out of it that Oncegate answers itself.
+func (s *Pipeline) dispatch(p *step.Request) {
+	s.completeSuccesses(p)
+	local := 0
+	for i := range p.Batches {
+		if b := &p.Batches[i]; b.Fate == step.Local {
+			s.client.CountOwn(b, &s.view.Partitions[i])
+			local++
+		}
+	}
+	s.countForwarded(p)
+	switch {
+	case local == len(p.Batches):
+		p.Answer = append(p.Answer[:0], 0, 0, 0, 0)
+		p.Answer = s.view.AppendResponse(p.Answer, func(i int) wire.PartitionAnswer { return p.Batches[i].Answer })
+		frame.SetLength(p.Answer)
+	case local > 0:
+		keep := func(i int) bool { return p.Batches[i].Fate != step.Local }
+		p.Split = s.view.AppendSplit(append(p.Split[:0], 0, 0, 0, 0), s.view.Body(), keep)
+		frame.SetLength(p.Split)
+		p.Sent = p.Split
+	}
+}
+
+// Undo takes back what was decided on a request that is not forwarded after all.
+func (s *Pipeline) Undo(p *step.Request) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for i := range p.Batches {
+		if b := &p.Batches[i]; b.Fate == step.Tracked {
+			s.tracking.Lost(b)
+		}
+	}
+	s.stamping.Undo(p)
+}

@@ -1,0 +1,129 @@
+package produce
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// A broker answers the batch that it got. That may be shorter than the client's, or a duplicate that
+// the client never sent. The client gets each field as the broker would have set it for its batch.
+
+// sentAs says how a batch went upstream.
+type sentAs struct {
+	to      topics.Partition // zero if Oncegate does not follow the batch
+	stamped bool             // with a producer id of Oncegate's
+	once    bool             // as far as Oncegate knows, the broker has not seen its sequences before
+	written []int            // the indexes of the records that were sent; nil for all, or if no record is blamed
+}
+
+// howSent returns how batch i was sent. It must be called before the batch is settled.
+func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePartition) (sent sentAs) {
+	b := &p.Batches[i]
+	sent.once = !p.Resent && !b.Retry
+	switch b.Fate {
+	case step.Tracked:
+		sent.to = topics.Partition{Topic: b.Tracked.Key.Topic, Index: b.Partition}
+		return sent
+	case step.Keyed:
+		kb := p.Stamps[i].Keyed
+		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.Mine
+		if told.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
+			sent.written = slices.Clone(kb.Verdict.Write)
+		}
+	case step.Stamped:
+		if told.BlamesRecords {
+			s.conn.Lock()
+			sent.written = step.IndexesOf(p.Stamps[i].Claims, false)
+			s.conn.Unlock()
+		}
+	default:
+		return sent
+	}
+	sent.to, sent.stamped = topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: b.Partition}, true
+	return sent
+}
+
+// setFields completes the answer for batch i once it is settled. told is its part of the broker's
+// answer.
+func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, answer []byte) {
+	b := &p.Batches[i]
+	if sent.to.Topic == 0 {
+		return
+	}
+	a := wire.PartitionAnswer{ErrorCode: told.ErrorCode, BaseOffset: told.BaseOffset, LogAppendTime: told.LogAppendTime, LogStartOffset: told.LogStartOffset}
+	asTold := a
+	if b.Own {
+		a.ErrorCode, a.BaseOffset = b.Answer.ErrorCode, b.Answer.BaseOffset
+	}
+	switch {
+	case a.ErrorCode == wire.None:
+		s.setLogFields(p, i, sent, told, &a)
+	case b.Own:
+		a.LogAppendTime = step.UnknownTimestamp
+	case sent.written != nil:
+		if part, err := told.Decode(p.Version, answer[frame.LengthPrefix:]); err == nil {
+			a = wire.Refused(part, sent.written)
+		}
+	}
+	if !b.Own && a == asTold {
+		return
+	}
+	if a.Details == nil && told.Tagged {
+		if part, err := told.Decode(p.Version, answer[frame.LengthPrefix:]); err == nil {
+			part.ErrorRecords, part.ErrorMessage = nil, nil // they are about an error that the client does not get
+			a.Details = &wire.Details{Partition: &part}
+		}
+	}
+	b.Own, b.Answer = true, a
+}
+
+// withLogStart is the first Produce version whose answer has the log start offset.
+const withLogStart = 5
+
+// setLogFields learns from a success, and corrects its log append time and log start offset.
+func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, a *wire.PartitionAnswer) {
+	stored, hasStart := told.ErrorCode == wire.None, p.Version >= withLogStart
+	// Without idempotence upstream, a success that lacks the log start is Oncegate's own.
+	appended := sent.once && stored && (!hasStart || told.LogStartOffset >= 0)
+	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {
+		if told.LogStartOffset >= 0 && stored {
+			l.Start, l.StartAt = told.LogStartOffset, s.cfg.Clock.Seconds()
+		} else if hasStart && told.LogStartOffset < 0 {
+			a.LogStartOffset = l.Start
+		}
+		switch {
+		case appended && a.LogAppendTime < 0:
+			l.Clock = topics.Producers
+		case appended:
+			l.Clock = topics.Brokers
+			l.Appended(told.BaseOffset, a.LogAppendTime)
+		case a.LogAppendTime < 0:
+			if l.Clock == topics.Brokers {
+				a.LogAppendTime = l.TimeOf(a.BaseOffset)
+			}
+		// For a duplicate, Kafka tells the newest timestamp of the original, whoever has set it.
+		// This client has sent no sequences, so its batch is no duplicate.
+		case sent.stamped && (l.Clock == topics.Producers || l.Clock == topics.UnknownClock && a.LogAppendTime == s.newestTime(p, i)):
+			a.LogAppendTime = step.UnknownTimestamp
+		default:
+			l.Appended(told.BaseOffset, a.LogAppendTime)
+		}
+	})
+}
+
+// newestTime returns the newest timestamp that the client has given a record in the slot of batch i.
+func (s *Pipeline) newestTime(p *step.Request, i int) int64 {
+	newest := int64(step.UnknownTimestamp)
+	if st := &p.Stamps[i]; st.Refilled() {
+		for _, r := range st.Copy.Records {
+			newest = max(newest, r.Time)
+		}
+	} else if s.asked.ReadOnce(p.Frame) == nil {
+		newest = s.asked.Partitions[i].Batch.MaxTimestamp
+	}
+	return newest
+}

@@ -1,0 +1,110 @@
+package keying
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// countLeftOut counts the records of a batch that are left out.
+func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
+	s.cfg.Stats.KeysLeftOut.Add(uint64(n))
+	if n > 0 && len(kb.Counters) > 0 {
+		written := writtenOf(kb)
+		for _, c := range kb.Counters {
+			if !written[c.Record] {
+				s.noticeCounter(kb.Topic, c.Header)
+			}
+		}
+	}
+	changed := kb.Verdict.Changed
+	if s.cfg.Stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.cfg.changed.ForName(s.client.Name()) {
+		s.client.Log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
+	}
+}
+
+// writtenOf reports for each record of a batch whether it is written for this batch: now, or in an
+// earlier turn, into the slot of the batch's own claim.
+func writtenOf(kb *keyed.Batch) []bool {
+	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
+	if kb.Made != nil {
+		for _, r := range kb.Made.Records() {
+			claimed[r.Key] = true
+		}
+	}
+	for i, r := range kb.Records {
+		written[i] = claimed[r.Key] || r.Key == keys.Key{}
+		delete(claimed, r.Key) // a second record with this key is left out
+	}
+	for _, i := range kb.Verdict.Write {
+		written[i] = true
+	}
+	return written
+}
+
+// Observe counts the records that keyed.Rule.Observe is about: those whose keys were stored
+// before. r is the broker's answer to p.
+func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
+	k := s.cfg.Keys
+	if k == nil || !k.Rules().Observes() || s.asked.ReadOnce(p.Frame) != nil {
+		return
+	}
+	for j := range r.Partitions {
+		told := &r.Partitions[j]
+		i := s.asked.IndexOf(told, j)
+		if i < 0 || told.ErrorCode != wire.None || told.BaseOffset < 0 {
+			continue
+		}
+		if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
+			s.seeKeys(&s.asked.Partitions[i], s.asked.RecordsOf(i), rule, told.BaseOffset)
+		}
+	}
+}
+
+// seeKeys counts the repeats in a batch that is stored at an offset.
+func (s *Step) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
+	if part.Batch.Transactional() { // enforce stores it as usual
+		s.skipKeys(part, keysInTransaction)
+		return
+	}
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		s.skipKeys(part, keysUnreadable)
+		return
+	}
+	identity, topic := rule.Identity(s.client.Topics.ID(part.Topic, part.TopicID)), s.client.Topics.Name(part.Topic, part.TopicID)
+	all, declared := decoded.Keys(&identity)
+	s.countMissing(part, len(all)-declared)
+	again, next := 0, 0
+	see := func(to int) (n int) { // the records from next on
+		n = s.cfg.Keys.See(all[next:to], part.Index, offset+int64(next))
+		again, next = again+n, to
+		return n
+	}
+	for _, c := range decoded.Counters(&identity) {
+		if see(c.Record); see(c.Record+1) > 0 {
+			s.noticeCounter(topic, c.Header)
+		}
+	}
+	see(len(all))
+	if s.cfg.Stats.KeysRepeated.Add(uint64(again)); again > 0 && s.cfg.repeats.ForName(topic) {
+		s.client.Log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
+	}
+}
+
+// countOtherValues counts the records of a stored batch whose record key had another value before.
+// They are new messages. But then the record key is not an id, and the user should know.
+func (s *Step) countOtherValues(kb *keyed.Batch) {
+	if kb.Values == nil {
+		return
+	}
+	n := s.cfg.Keys.OtherValues(kb)
+	s.cfg.Stats.OtherValues.Add(uint64(n))
+	if n > 0 && s.cfg.values.ForName(s.client.Name()) {
+		s.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
+	}
+}

@@ -1,0 +1,313 @@
+// Package keying is the step for topics that have a rule for idempotency keys. It leaves out the records
+// whose keys are stored, and writes the others into slots. The rules are in dedup/keys.
+package keying
+
+import (
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/windows"
+)
+
+// Config is what the steps of all connections share.
+type Config struct {
+	*step.Common
+	Keys    *keyed.Keys // nil if no topic has keys
+	Windows *windows.Table
+
+	changed, values, repeats notices.Once
+}
+
+// Step is the step of one connection.
+type Step struct {
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View // the request that is being decided on
+	asked  *step.View // the request that is being settled; it is read when needed
+	ask    *ask.Broker
+	ids    *ownids.Producers
+
+	replaceValues func(i int)
+	aheadSince    int64 // see NoteBacklog
+}
+
+// Init prepares s for a client. replaceValues is called for each batch that may replace older values of
+// its record keys.
+func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
+	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
+	s.ids, s.replaceValues = ids, replaceValues
+}
+
+// Decide handles the batches of topics that have a keyed.Rule. It leaves out the records whose
+// keys are stored. The others get a producer id of Oncegate's, also if the client has one. So a
+// retry can be written into the same slot later, whoever sends it. loans.go has an exception.
+func (s *Step) Decide(p *step.Request) error {
+	k := s.cfg.Keys
+	if k == nil {
+		return nil
+	}
+	var all []*keyed.Batch
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		if part.Problem != wire.BatchOK || part.Batch.Control() {
+			continue // the broker will refuse it
+		}
+		if code := s.learnName(part); code != wire.None {
+			p.Batches[i].AnswerLocally(step.Failure(code))
+			s.checkOrder(i, &keyed.Batch{}) // the topic may have a rule; then those behind it must fail as well
+			continue
+		}
+		rule := s.ruleAtStart(part, s.keyRule(part.Topic, part.TopicID))
+		if !rule.Enforced() {
+			continue
+		}
+		topic := s.client.Topics.Name(part.Topic, part.TopicID)
+		if s.client.OwnLogin.Load() {
+			s.skipKeys(part, keysNeedALogin)
+			continue
+		}
+		if part.Batch.Transactional() { // a record of a transaction that is aborted was never stored
+			s.skipKeys(part, keysInTransaction)
+			continue
+		}
+		if k.IsUnread(topic) {
+			p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
+			s.checkOrder(i, &keyed.Batch{Rule: rule})
+			continue
+		}
+		p.HaveStamps()
+		kb, err := s.openBatch(p, i, topic, rule)
+		if err := s.decided(p, i, rule, err); err != nil {
+			return err
+		}
+		if kb != nil { // otherwise the batch may still be recognised as a retry
+			s.replaceValues(i)
+			all = append(all, kb)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	if p.WithoutAcks {
+		p.Keyed = all
+	}
+	if err := s.look(p, all...); err != nil {
+		s.client.Log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
+	}
+	var shorter step.Replacements
+	for _, kb := range all {
+		rest, err := s.storeBatch(p, kb)
+		if err != nil || p.Batches[kb.Index].Answer.ErrorCode != wire.None {
+			k.GiveUp(kb)
+		}
+		if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
+			return err
+		}
+		shorter.Add(kb.Index, rest)
+	}
+	return s.view.Replace(p, shorter)
+}
+
+// RecordBytes is the memory that a record with a key takes while it is in flight.
+const RecordBytes = 128
+
+// Memory returns the memory that Decide needs for the request, in bytes. The request's
+// size says nothing of that: a few compressed kilobytes can hold many thousand records.
+func (s *Step) Memory() (need int64) {
+	if s.cfg.Keys == nil {
+		return 0
+	}
+	mayHaveKeys, of := false, -1
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		if part.TopicIndex != of {
+			unnamed := len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
+			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).Enforced(), part.TopicIndex
+		}
+		if n := part.Batch.RecordCount; mayHaveKeys && part.Problem == wire.BatchOK && n <= records.MaxRecords {
+			need += int64(n) * RecordBytes
+		}
+	}
+	return need
+}
+
+// decided is called after a step of the decision on batch i. If the step has failed, the client
+// gets a retriable error for the batch.
+func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) error {
+	if err != nil {
+		if s.client.Ctx.Err() != nil {
+			return err
+		}
+		s.client.Log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.client.Topics.Name(s.view.Partitions[i].Topic, s.view.Partitions[i].TopicID)), zap.Error(err))
+		p.Stamps[i].Leave()
+		code := int16(wire.RequestTimedOut)
+		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, ask.ErrNoTopic) { // then clients ask for the topic again
+			code = wire.UnknownTopicOrPartition
+		}
+		p.Batches[i].AnswerLocally(step.Failure(code))
+	}
+	if b := &p.Batches[i]; b.Fate == step.Local && b.Answer.ErrorCode != wire.None {
+		// Those behind it must fail as well, even if it was the producer's first.
+		s.checkOrder(i, &keyed.Batch{Rule: rule})
+	}
+	return nil
+}
+
+// learnName makes sure that the name of a batch's topic is known, if the client uses only the
+// id. Otherwise nobody could say whether the topic has a rule. If there is no such topic,
+// learnName returns the error that a broker would give.
+func (s *Step) learnName(part *wire.ProducePartition) (code int16) {
+	if len(part.Topic) > 0 || s.client.OwnLogin.Load() {
+		return wire.None
+	}
+	switch name, err := s.ask.NameOf(part); {
+	case name != "":
+		return wire.None
+	case err != nil:
+		return wire.NotLeaderOrFollower // the client will ask for the topic again, and then Oncegate learns its name
+	}
+	return wire.UnknownTopicID
+}
+
+// openBatch reads the keys of batch i, and waits until it is the batch's turn. It returns nil if
+// the batch needs no slot of its own.
+func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
+	kb, err := s.readKeys(p, i, topic, rule)
+	if kb == nil || err != nil {
+		return nil, err
+	}
+	code, err := s.inOrder(i, kb)
+	if code != wire.None {
+		p.Batches[i].AnswerLocally(step.Failure(code))
+	}
+	if code != wire.None || err != nil {
+		return nil, err
+	}
+	kb.Borrows, kb.Link = s.borrows(kb), uint64(s.client.Link)
+	return kb, nil
+}
+
+// storeBatch decides on a batch. If only some of its records have to be written, it returns a
+// batch of them. If it leaves the batch as it is, others decide on it.
+func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
+	k, part, b, st, topic := s.cfg.Keys, &s.view.Partitions[kb.Index], &p.Batches[kb.Index], &p.Stamps[kb.Index], kb.Topic
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	written := 0 // records that went into new slots, and were read back
+	for sure := false; ; {
+		if !kb.Looked {
+			err := s.look(p, kb)
+			if err == ask.ErrUnstampable {
+				s.skipKeys(part, keysNeedProducerIDs)
+				k.Forget(kb) // the broker checks the client's own sequences
+				return nil, nil
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if !sure && k.Knows(kb) {
+			// A batch of nothing but known records never reaches a broker. So nobody else would
+			// notice that the topic was deleted and created again.
+			s.conn.Flush()
+			if err := s.ask.Topics(topic); err != nil {
+				return nil, err
+			}
+			switch now := s.client.Topics.ID([]byte(topic), [16]byte{}); {
+			case now == kb.TopicID:
+				sure = true
+			case part.TopicID == kb.TopicID: // the client means the old topic, and the broker will tell it
+				st.Leave()
+				return nil, nil
+			default:
+				st.Leave()
+				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
+					return nil, err
+				}
+				continue
+			}
+		}
+		kb.Verdict = k.Submit(kb, s.isForgotten)
+		switch kb.Lacks {
+		case keys.LacksState:
+			if err := s.recall(kb, deadline); err != nil {
+				return nil, err
+			}
+			continue
+		case keys.LacksSlot:
+			kb.Borrows, kb.Looked = false, false
+			continue
+		}
+		s.noteLoan(kb)
+		v := &kb.Verdict
+		if v.Claim == nil || v.Claim.Slot != kb.Mine || !v.Last {
+			st.Leave()
+		}
+		if v.Claim == nil {
+			k.Stored(kb)
+			s.countLeftOut(kb, max(0, len(kb.Records)-written))
+			b.Written = written > 0
+			a := step.Failure(wire.None)
+			a.BaseOffset = v.Offset(part.Index, step.UnknownOffset)
+			b.AnswerLocally(a)
+			return nil, nil
+		}
+		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
+		if v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
+			return s.sendKeyed(p, kb)
+		}
+		switch refusal, err := s.fillSlot(p, kb, deadline); {
+		case err != nil:
+			return nil, err
+		case refusal == nil:
+		case v.Claim.Slot.Partition == part.Index:
+			b.AnswerLocally(*refusal)
+			return nil, nil
+		case isRefusedEverywhere(refusal.ErrorCode):
+			refusal.LogStartOffset = step.UnknownOffset // it is that of another partition
+			b.AnswerLocally(*refusal)
+			return nil, nil
+		default:
+			return nil, sarama.KError(refusal.ErrorCode)
+		}
+		if v.Claim == kb.Made {
+			written += len(v.Write)
+		}
+		kb.Looked = k.Store != nil && kb.Continues()
+	}
+}
+
+// sendKeyed puts the records that have to be written into the slot of their claim, and makes
+// them a part of the client's request.
+func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
+	v, st := &kb.Verdict, &p.Stamps[kb.Index]
+	st.Keyed = kb
+	some := s.view.RecordsOf(kb.Index)
+	if left := len(kb.Records) - len(v.Write); left > 0 {
+		if some, err = kb.ToWrite(some); err != nil {
+			return nil, err
+		}
+		rest = some
+		s.countLeftOut(kb, left)
+		s.cfg.Stats.PartlyLeftOut.Add(1)
+		s.cfg.Stats.Clients.Retried(s.client.Name())
+	}
+	slot := v.Claim.Slot
+	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
+	st.Seal(some, int32(len(v.Write)))
+	kb.Uses(slot)
+	p.Batches[kb.Index].Fate = step.Keyed
+	return rest, nil
+}

@@ -1,0 +1,125 @@
+package keying
+
+import (
+	"context"
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// reserveSlot finds a new slot for a batch. The slot is used once keys are claimed for it.
+func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err error) {
+	part := &s.view.Partitions[kb.Index]
+	for again := true; again; again = s.ids.HandlesAt != s.client.Topics.Version() {
+		s.ids.HandlesAt = s.client.Topics.Version()
+		*st = step.Stamp{}
+		st.Place = stamp.Place{Topic: s.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index}
+	}
+	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
+	from, err := s.logEndOf(kb.Topic, at)
+	if err == nil {
+		err = s.ids.Have()
+	}
+	if err == nil {
+		err = s.takeKeyedLane(kb, st, at)
+	}
+	return keys.Slot{Topic: s.client.Topics.ID(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
+}
+
+// logEndOf returns an offset that the next batch of a partition can't lie before.
+func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
+	from, known := s.cfg.Keys.End(at)
+	if known {
+		return from, nil
+	}
+	s.conn.Flush()
+	if from, err = s.cfg.Cluster.End(topic, at.Index); err == nil {
+		s.cfg.Keys.Passed(at, from)
+	}
+	return from, err
+}
+
+// takeKeyedLane finds a lane for a batch with keys. It prefers a free lane, then a parked one that
+// can go on, then another producer, and then it waits. TakeLane would give up the producers of
+// parked lanes.
+func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partition) error {
+	for {
+		parked := 0
+		for _, p := range s.ids.All() {
+			if _, _, is := p.Parked(at); is {
+				parked++
+			} else if t, slot, ok := p.Take(at, s.client.Link, s.cfg.Clock.Seconds(), true); ok {
+				st.Turn, st.Slot = t, slot
+				return nil
+			}
+		}
+		if parked > 0 && s.unpark(kb, at) {
+			if err := s.ids.Have(); err != nil {
+				return err
+			}
+			continue
+		}
+		if parked == ownids.Most || s.ask.Unstampable() {
+			return s.ids.TakeLane(st, true)
+		}
+		err := s.ids.Have() // it gives back those that are spoiled
+		switch {
+		case err != nil:
+		case len(s.ids.All()) < ownids.Most:
+			if err = s.ids.Add(); err == ask.ErrUnstampable { // the producers that the session has must do
+				return s.ids.TakeLane(st, true)
+			}
+		default:
+			err = s.ids.AwaitAnswer()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// unpark reads the slot at which a lane is parked. If it is not filled, the producer is given up.
+// unpark returns false if the batch has yet to write into all such slots.
+func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
+	for _, p := range s.ids.All() {
+		slot, from, is := p.Parked(at)
+		if !is || slices.ContainsFunc(kb.Unused, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
+			continue
+		}
+		s.conn.Flush()
+		ctx, cancel := context.WithTimeout(s.client.Ctx, s.cfg.GiveUp)
+		_, held, _ := s.errand(kb.Topic, at.Index).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, from)
+		cancel()
+		s.noteFilled(at, held)
+		if _, _, still := p.Parked(at); still {
+			p.Spoil()
+		}
+		return true
+	}
+	return false
+}
+
+// noteFilled lets the lane go on that is parked at the slot of a batch from the log. If Kafka has no
+// idempotence, Oncegate checks the sequences itself, and does not see what others have written.
+func (s *Step) noteFilled(at topics.Partition, held []byte) {
+	if held == nil || s.cfg.Dialer.Emulates() {
+		return
+	}
+	h, _ := wire.PeekBatch(held)
+	for _, p := range s.ids.All() {
+		p.Filled(at, stamp.Slot{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence}, h.LastOffsetDelta+1)
+	}
+}
+
+// errand returns a way to the leader of a partition, beside the session's own connection.
+func (s *Step) errand(topic string, index int32) upstream.Errand {
+	return s.cfg.Keys.Errands.To(s.cfg.Cluster, topic, index)
+}

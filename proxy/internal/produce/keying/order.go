@@ -1,0 +1,76 @@
+package keying
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// inOrder returns an error code for a batch that is out of order. If the client has a producer
+// id, its earlier batches are settled first. A success for a later batch would tell
+// some clients that the earlier ones are stored, too.
+func (s *Step) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
+	s.readStamp(i, kb)
+	if kb.Producer.ID >= 0 {
+		if err := s.awaitKeyed(func(other *keyed.Batch) bool { return other.Producer == kb.Producer }); err != nil {
+			return wire.None, err
+		}
+	}
+	k := s.cfg.Keys
+	switch standing := s.checkOrder(i, kb); {
+	case standing == keys.InOrder:
+		return wire.None, nil
+	case standing == keys.OldEpoch:
+		return wire.InvalidProducerEpoch, nil
+	case standing == keys.Stale, k.Store == nil:
+		return wire.OutOfOrderSequenceNumber, nil
+	}
+	// The missing batches may have gone through another Oncegate. The client's retry will tell.
+	if k.Resumes(kb, uint64(s.client.Link)) {
+		return wire.None, nil
+	}
+	return wire.NotEnoughReplicas, nil
+}
+
+// checkOrder returns how a batch stands to those before it. It does not wait.
+func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
+	s.readStamp(i, kb)
+	if kb.Producer.ID < 0 {
+		return keys.InOrder
+	}
+	return s.cfg.Keys.Check(kb, s.cfg.Clock.Seconds())
+}
+
+// readStamp reads the client's own stamp from batch i.
+func (s *Step) readStamp(i int, kb *keyed.Batch) {
+	part := &s.view.Partitions[i]
+	h := &part.Batch
+	kb.Producer = keys.Producer{Topic: s.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
+	kb.Epoch, kb.First, kb.Last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
+}
+
+// awaitKeyed waits until the broker has answered those of the session's batches with keys that match.
+func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
+	for s.hasInFlight(matches) {
+		if err := s.ids.AwaitAnswer(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasInFlight reports whether a batch that matches awaits its answer in this session.
+func (s *Step) hasInFlight(matches func(*keyed.Batch) bool) bool {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for i := 0; s.conn.Queued(i) != nil; i++ {
+		p := s.conn.Queued(i)
+		for j := range p.Stamps {
+			if kb := p.Stamps[j].Keyed; kb != nil && p.Batches[j].Fate == step.Keyed && matches(kb) {
+				return true
+			}
+		}
+	}
+	return false
+}

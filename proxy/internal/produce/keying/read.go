@@ -1,0 +1,102 @@
+package keying
+
+import (
+	"errors"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't
+// be used.
+func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
+	part := &s.view.Partitions[i]
+	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: part.Batch.BaseTimestamp, TopicID: s.client.Topics.ID(part.Topic, part.TopicID)}
+	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
+		metadata, err := s.ask.Newest(kmsg.Metadata)
+		if exists := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID)); metadata >= ask.WithTopicIDs && !exists {
+			return nil, sarama.ErrUnknownTopicOrPartition // it may be so new that the broker does not know it yet
+		}
+		if err == nil {
+			s.skipKeys(part, keysNeedTopicIDs)
+		}
+		return nil, err
+	}
+	if rule.By != records.ByHeader {
+		compacted, err := s.cfg.Keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
+		if err != nil {
+			return nil, err
+		}
+		if compacted {
+			s.skipKeys(part, keysOfCompacted)
+			return nil, nil
+		}
+	}
+	kb.Identity = rule.Identity(kb.TopicID)
+	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.cfg.Keys.Store != nil
+	raw := s.view.RecordsOf(i)
+	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
+		p.Batches[i].AnswerLocally(step.Failure(wire.CorruptMessage))
+		return nil, nil
+	}
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		if part.Batch.ProducerID < 0 {
+			s.skipKeys(part, keysUnreadable)
+			return nil, nil // it is too large, or the broker will refuse it
+		}
+		if part.Batch.RecordCount > records.MaxRecords {
+			p.Batches[i].AnswerLocally(step.Failure(wire.MessageTooLarge)) // some clients then split it
+			return nil, nil
+		}
+		s.skipKeys(part, keysUnreadable)
+		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
+		kb.Records = make([]keys.Record, part.Batch.RecordCount)
+		return kb, nil
+	}
+	if rule.By == records.ByKey {
+		kb.Values = decoded.Values(kb.Identity.Scope)
+	}
+	kb.Timestamp = decoded.Oldest()
+	declared := 0
+	kb.Records, declared = decoded.Keys(&kb.Identity)
+	kb.Counters = decoded.Counters(&kb.Identity)
+	s.countMissing(part, len(kb.Records)-declared)
+	if declared == 0 && part.Batch.ProducerID < 0 {
+		return nil, nil // it is stamped like others without a producer id
+	}
+	return kb, nil
+}
+
+// askCompacts asks whether batch i's topic is compacted. If the brokers will never tell, a rule by
+// record key can't be used, and a rule by content is enforced as the user has asked.
+func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
+	s.conn.Flush()
+	if rule.By == records.ByKey {
+		if compacted, err = s.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+			s.client.Notice(notices.Notice{
+				What:   "producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
+				Remedy: "give it that right, or use header:NAME in the rule", Topic: topic, Severe: true,
+			})
+		}
+		return compacted, err
+	}
+	compacted, told, err := s.ask.ViewLog(i).Compacts(s.client.Ctx)
+	if told || err != nil && !upstream.IsFinal(err) {
+		return compacted, err
+	}
+	s.client.Notice(notices.Notice{
+		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be left out",
+		Remedy: "give Oncegate's user DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule", Topic: topic,
+	})
+	return false, nil
+}

@@ -1,0 +1,183 @@
+package keying
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// look reserves a new slot for each of some batches, and finds out what is known of their keys.
+func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
+	for _, kb := range all {
+		st := &p.Stamps[kb.Index]
+		st.Leave()
+		if kb.Borrows {
+			kb.Mine, err = s.ownSlot(kb)
+		} else {
+			kb.Mine, err = s.reserveSlot(kb, st)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	k := s.cfg.Keys
+	if k.Store == nil {
+		k.Look(all)
+		return nil
+	}
+	s.conn.Flush()
+	forwarded, err := k.Claim(s.client.Ctx, all)
+	s.cfg.Stats.KeysUnchecked.Add(uint64(forwarded))
+	for _, kb := range all {
+		if kb.Claimed {
+			p.Stamps[kb.Index].Keyed = kb
+		}
+	}
+	return err
+}
+
+// fillSlot writes records into the slot in which their keys are pending, and finds out what the
+// slot holds. The slot may be in another partition than the client's batch. If the leader of
+// that partition refuses the records, fillSlot returns its answer.
+func (s *Step) fillSlot(p *step.Request, kb *keyed.Batch, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
+	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
+	defer cancel()
+	k, v := s.cfg.Keys, &kb.Verdict
+	slot := v.Claim.Slot
+	// These records take another connection. They must not overtake the client's earlier batches.
+	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
+		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == slot.Partition
+	})
+	if err != nil {
+		return nil, err
+	}
+	some, err := kb.ToWrite(s.view.RecordsOf(kb.Index))
+	if err != nil {
+		return nil, err
+	}
+	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
+	s.conn.Flush()
+	if expired := k.IsExpired(kb); expired || s.isForgotten(kb, v.Claim) {
+		switch known, err := s.readSlot(ctx, kb, slot.From, expired); {
+		case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // the second search reports it
+		case err != nil:
+			return nil, err
+		case known:
+			return nil, nil
+		}
+	}
+	switch open, err := k.Join(ctx, kb); {
+	case err != nil:
+		return nil, err
+	case !open:
+		return nil, s.leaveClosed(ctx, kb)
+	}
+	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
+	code, from := told.Code, told.Offset
+	switch {
+	case err != nil:
+		return nil, err
+	case code == wire.None && v.Sure:
+		k.Acknowledged(kb, from)
+		return nil, nil
+	case code == wire.None:
+	case isTaken(code):
+		k.Taken(kb)
+		from = slot.From
+	default:
+		if wire.NeverStored(code) && !told.Resent {
+			k.Refused(kb)
+		}
+		a := wire.Refused(*told.Whole, v.Write)
+		return &a, nil
+	}
+	found, err := s.readSlot(ctx, kb, from, false)
+	if err == nil && !found && v.Claim.Borrowed() && isTaken(code) {
+		// An earlier process may have filled the slot before its keys were claimed.
+		if found, err = s.readSlot(ctx, kb, step.UnknownOffset, false); err == nil && !found {
+			k.Found(kb, nil, step.UnknownOffset)
+			return nil, nil
+		}
+	}
+	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) || err == nil && !found && k.SearchedInVain(v.Claim) {
+		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
+			zap.String("topic", kb.Topic), zap.Int32("partition", slot.Partition), zap.Error(err))
+		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
+		k.Found(kb, nil, step.UnknownOffset)
+		kb.Blind = true
+		return nil, nil
+	}
+	if err == nil && !found {
+		err = outcome.ErrNotFound
+	}
+	return nil, err
+}
+
+// leaveClosed sets the keys of a closed slot free. It looks into the slot first: an Oncegate of an
+// earlier release writes there without being counted.
+func (s *Step) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
+	slot := kb.Verdict.Claim.Slot
+	offset, held, err := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
+	switch {
+	case held != nil:
+		return s.noteHeld(kb, offset, held)
+	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed):
+		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
+		return nil
+	}
+	return err
+}
+
+// isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
+// They remember it for a day, counted from the timestamps of its records. After that they would
+// fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
+func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
+	return time.Since(time.UnixMilli(min(c.At, kb.Timestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
+}
+
+// readSlot reads what the slot of a claim holds. It searches the log from an offset on, or from
+// the batch's time on if the offset is negative. found is false if all in-sync replicas have nothing
+// there yet. If the claim has expired, the records in the slot don't count.
+func (s *Step) readSlot(ctx context.Context, kb *keyed.Batch, from int64, expired bool) (found bool, err error) {
+	slot := kb.Verdict.Claim.Slot
+	offset, held, err := s.errand(kb.Topic, slot.Partition).FindBatch(ctx, slot.ProducerID, slot.Epoch, slot.First, from, time.UnixMilli(kb.Timestamp))
+	if err != nil || held == nil {
+		return false, err
+	}
+	if expired {
+		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
+		return true, nil
+	}
+	err = s.noteHeld(kb, offset, held)
+	return err == nil, err
+}
+
+// noteHeld records the batch that the log has in the slot of a claim.
+func (s *Step) noteHeld(kb *keyed.Batch, offset int64, held []byte) error {
+	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, held)
+	decoded, whole, err := records.DecodeStored(held)
+	if err != nil {
+		return err
+	}
+	if !whole {
+		offset = step.UnknownOffset
+	}
+	all, _ := decoded.Keys(&kb.Identity)
+	marks := make([]uint64, len(all))
+	for i := range all {
+		marks[i] = all[i].Mark
+	}
+	s.cfg.Keys.Found(kb, marks, offset)
+	return nil
+}

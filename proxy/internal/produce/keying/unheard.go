@@ -1,0 +1,345 @@
+package keying
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// A client with acks=0 gets no answer, and never sends a batch again. But a key counts as stored only
+// on the broker's word. So Oncegate writes the batches with keys in a request of its own, with acks=all,
+// and does what a client would do after an error. The client's next request waits meanwhile. If that
+// fails, the batch goes to the broker as it came: a duplicate is better than a loss.
+
+var keysNotInTime = notices.Notice{
+	What:   "messages with acks=0 are stored without a look at their keys while the keys or Kafka's replicas are not available, since their client would not send them again",
+	Remedy: "set acks=all in the client",
+}
+
+var keysTooSlow = notices.Notice{
+	What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
+	Remedy: "let the client send larger batches (linger.ms)",
+}
+
+// BehindFor is how long such a client may be ahead before Oncegate says so.
+const BehindFor = 5 * time.Second
+
+// NoteBacklog says if the client has been ahead for long. It gets no answers, so it can't notice.
+func (s *Step) NoteBacklog(isAhead bool) {
+	switch now := s.cfg.Clock.Now(); {
+	case !isAhead:
+		s.aheadSince = 0
+	case s.aheadSince == 0:
+		s.aheadSince = now
+	case now-s.aheadSince > int64(BehindFor):
+		s.client.NoticeOnce(keysTooSlow)
+	}
+}
+
+const (
+	unheardAttempts = 5
+	// unheardTimeout is the time that the followers get, in milliseconds. The client has not asked
+	// to wait for them.
+	unheardTimeout = 5000
+	// After a trouble that has taken time, or a producer id, a partition's keys are not used for
+	// pauseFactor times as long, within these limits.
+	pauseFactor   = 4
+	shortestPause = time.Second
+	longestPause  = 30 * time.Second
+)
+
+// unheard is one batch of a request with acks=0.
+type unheard struct {
+	next     unheardStep
+	appended bool   // the leader has it, or it was on a connection that broke. That is all that acks=0 gets
+	lags     bool   // the partition has too few replicas, or slow ones
+	stored   []bool // for each record: an attempt has found it stored; nil if none is
+}
+
+// unheardStep is what is yet to be done with such a batch.
+type unheardStep uint8
+
+const (
+	stepWrite  unheardStep = iota // store it by its keys
+	stepNone                      // it is stored, or refused
+	stepPass                      // forward it, since it has no keys to use
+	stepGiveUp                    // forward it, though it has
+)
+
+// NoticePassed says why the rules are not applied to a request with acks=0 that passes as it came.
+func (s *Step) NoticePassed(tooLarge bool) {
+	if s.cfg.Keys == nil {
+		return
+	}
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		if rule := s.keyRule(part.Topic, part.TopicID); rule != nil && tooLarge {
+			s.skipKeys(part, keysUnreadable)
+		} else {
+			s.noticeUnheard(part, rule)
+		}
+	}
+}
+
+// noticeUnheard says why a rule is not applied to a batch with acks=0.
+func (s *Step) noticeUnheard(part *wire.ProducePartition, rule *keyed.Rule) {
+	switch {
+	case rule == nil:
+	case rule.Observe:
+		s.skipKeys(part, keysUnanswered)
+	case s.client.OwnLogin.Load():
+		s.skipKeys(part, keysNeedALogin)
+	}
+}
+
+// StoreUnheard stores the batches of a request with acks=0 by their keys. It returns a request of the
+// others, nil if there are none. That has to be forwarded, and the view is of it.
+func (s *Step) StoreUnheard(request []byte) (rest []byte, err error) {
+	var asked wire.Produce
+	if err := asked.Peek(request[frame.LengthPrefix:]); err != nil {
+		return nil, err
+	}
+	k, began, all := s.cfg.Keys, time.Now(), make([]unheard, len(asked.Partitions))
+	partitionOf := func(i int) keyed.Partition {
+		part := &asked.Partitions[i]
+		return keyed.Partition{Topic: string(part.Topic), TopicID: part.TopicID, Index: part.Index}
+	}
+	// only returns a copy of the request with some batches, and makes it the current one. It returns
+	// nil if there are none.
+	only := func(steps ...unheardStep) (some []byte, indexes []int, err error) {
+		for i := range all {
+			if slices.Contains(steps, all[i].next) {
+				indexes = append(indexes, i)
+			}
+		}
+		if indexes == nil {
+			return nil, nil, nil
+		}
+		some = asked.AppendSplit(make([]byte, frame.LengthPrefix, len(request)), request[frame.LengthPrefix:], func(i int) bool { return slices.Contains(steps, all[i].next) })
+		frame.SetLength(some)
+		return some, indexes, s.view.Read(some)
+	}
+	late := s.cfg.Draining.Load() && k.IsLate(began)
+	for i := range all {
+		if late || k.IsPaused(partitionOf(i), began) {
+			all[i].next = stepGiveUp
+		}
+	}
+	for attempt := 1; ; attempt++ {
+		some, indexes, err := only(stepWrite)
+		if some == nil {
+			break
+		}
+		if err == nil {
+			err = s.tryUnheard(some, func(i int) *unheard { return &all[indexes[i]] })
+		}
+		if err != nil && s.client.Ctx.Err() != nil {
+			return nil, err
+		}
+		took := time.Since(began)
+		for _, i := range indexes {
+			u := &all[i]
+			if u.next == stepWrite && (attempt == unheardAttempts || took > unheardTimeout*time.Millisecond) {
+				u.next = stepGiveUp
+			}
+			if u.next == stepGiveUp && (u.lags || took > shortestPause) {
+				k.Pause(partitionOf(i), time.Now().Add(min(max(shortestPause, pauseFactor*took), longestPause)))
+			}
+			if u.next == stepGiveUp && (u.appended || u.stored != nil && !slices.Contains(u.stored, false)) {
+				u.next = stepNone
+			}
+		}
+	}
+	rest, indexes, err := only(stepPass, stepGiveUp)
+	if rest == nil || err != nil {
+		return nil, err
+	}
+	rest = s.withoutStored(rest, func(i int) []bool { return all[indexes[i]].stored })
+	for n := range s.view.Partitions {
+		part := &s.view.Partitions[n]
+		if rule := s.keyRule(part.Topic, part.TopicID); all[indexes[n]].next == stepGiveUp && rule.Enforced() {
+			s.cfg.Stats.KeysUnchecked.Add(uint64(max(0, part.Batch.RecordCount)))
+			s.noticeRule(part, keysNotInTime)
+		} else if !rule.Enforced() {
+			s.noticeUnheard(part, rule)
+		}
+	}
+	return rest, nil
+}
+
+// withoutStored returns the current request without the records that are known to be stored. Otherwise
+// what an attempt has written would be stored twice.
+func (s *Step) withoutStored(request []byte, storedOf func(i int) []bool) []byte {
+	var shorter step.Replacements
+	for i := range s.view.Partitions {
+		stored := storedOf(i)
+		if stored == nil {
+			continue
+		}
+		if decoded, err := records.Decode(s.view.RecordsOf(i)); err == nil {
+			if some, err := decoded.Subset(func(n int) bool { return !stored[n] }); err == nil {
+				shorter.Add(i, some)
+			}
+		}
+	}
+	p := step.Request{Frame: request}
+	if s.view.Replace(&p, shorter) != nil {
+		return request
+	}
+	return p.Frame
+}
+
+// tryUnheard makes one attempt to store the batches of the current request by their keys. It changes
+// the request. of returns the state of a batch.
+func (s *Step) tryUnheard(request []byte, of func(i int) *unheard) error {
+	p := &step.Request{Version: s.view.Header.Version, Since: s.cfg.Clock.Now(), WithoutAcks: true, Frame: request, Sent: request}
+	p.AddBatches(s.view)
+	defer s.takeBackKeyed(p)
+	err := s.conn.Connect()
+	if err == nil {
+		_, err = s.ask.ConfirmTopics()
+	}
+	if err == nil {
+		err = s.Decide(p)
+	}
+	if err != nil {
+		return err
+	}
+	for i := range p.Batches {
+		switch b, u := &p.Batches[i], of(i); {
+		case b.Fate == step.Untracked:
+			u.next = stepPass
+		case b.Fate != step.Local:
+		case b.Answer.ErrorCode == wire.None:
+			u.next = stepNone
+			s.client.CountOwn(b, &s.view.Partitions[i])
+		case isRefusedAnyway(b.Answer.ErrorCode) && !kerr.IsRetriable(kerr.ErrorForCode(b.Answer.ErrorCode)):
+			s.refuseUnheard(u, b.Answer.ErrorCode)
+		case b.Answer.ErrorCode != wire.RequestTimedOut:
+			u.next = stepGiveUp
+		}
+	}
+	for _, kb := range p.Keyed {
+		if stored := s.cfg.Keys.StoredOf(kb); stored != nil {
+			of(kb.Index).stored = stored
+		}
+	}
+	if !p.HasKeys() {
+		return nil
+	}
+	return s.writeUnheard(p, of)
+}
+
+// takeBackKeyed frees the lanes of the batches that got no answer from the broker.
+func (s *Step) takeBackKeyed(p *step.Request) {
+	for i := range p.Stamps {
+		if p.Batches[i].Fate != step.Settled {
+			p.Stamps[i].Leave()
+		}
+	}
+}
+
+// writeUnheard sends the batches of p that have slots, and waits for the broker's answer.
+func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = p.Version, -1, unheardTimeout
+	last := -1
+	for i := range p.Batches {
+		part := &s.view.Partitions[i]
+		if p.Batches[i].Fate != step.Keyed {
+			continue
+		}
+		if part.TopicIndex != last {
+			last, req.Topics = part.TopicIndex, append(req.Topics, kmsg.ProduceRequestTopic{Topic: string(part.Topic), TopicID: part.TopicID})
+		}
+		topic := &req.Topics[len(req.Topics)-1]
+		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: part.Index, Records: s.view.RecordsOf(i)})
+		s.cfg.Stats.Stamped.Add(1)
+		s.cfg.Stats.RecordsProtected.Add(uint64(part.Batch.RecordCount))
+	}
+	s.cfg.Stats.AcksRaised.Add(1)
+	uplink := s.client.Uplinks.Load()
+	resp, err := s.ask.Send(req)
+	p.Resent = s.client.Uplinks.Load() != uplink
+	for i := range p.Batches {
+		if p.Batches[i].Fate == step.Keyed && (err != nil || p.Resent) {
+			of(i).appended = true // from now on, only a copy in the same slot is safe
+			of(i).endIfKeyless(p.Stamps[i].Keyed)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {
+		for _, told := range topic.Partitions {
+			i := s.view.Find([]byte(topic.Topic), topic.TopicID, told.Partition)
+			if i < 0 || p.Batches[i].Fate != step.Keyed {
+				continue
+			}
+			kb := p.Stamps[i].Keyed
+			s.recordKeyed(p, i, told.ErrorCode, told.BaseOffset)
+			s.decideUnheard(of(i), told.ErrorCode)
+			if !isTaken(told.ErrorCode) {
+				of(i).endIfKeyless(kb)
+			}
+		}
+	}
+	return nil
+}
+
+// endIfKeyless is called after an attempt that may have stored the batch. It ends the attempts if a
+// record has no key, since the next one would store that record again.
+func (u *unheard) endIfKeyless(kb *keyed.Batch) {
+	if u.next == stepWrite && slices.ContainsFunc(kb.Records, func(r keys.Record) bool { return r.Key == keys.Key{} }) {
+		u.next, u.appended = stepGiveUp, true
+	}
+}
+
+// decideUnheard decides what follows from the broker's answer to a batch.
+func (s *Step) decideUnheard(u *unheard, code int16) {
+	switch {
+	case code == wire.None:
+		u.next = stepNone
+	case isTaken(code): // the next attempt reads what the slot holds
+	case code == wire.NotLeaderOrFollower: // the next attempt goes to the new leader, and the client has to find it, too
+		s.conn.StopReading()
+	case code == wire.RequestTimedOut:
+		u.appended, u.lags = true, true
+	case code == wire.NotEnoughReplicasAfterAppend:
+		u.next, u.appended, u.lags = stepGiveUp, true, true
+	case isRefusedAnyway(code):
+		s.refuseUnheard(u, code)
+	case wire.NeverStored(code): // the error may be about the acks or the stamp, which the client has not asked for
+		u.next, u.lags = stepGiveUp, true
+	}
+}
+
+// isRefusedAnyway reports whether a broker would have given an error to the batch as it came, too.
+func isRefusedAnyway(code int16) bool {
+	switch kerr.ErrorForCode(code) {
+	case kerr.CorruptMessage, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidTopicException, kerr.TopicAuthorizationFailed,
+		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidTimestamp, kerr.InvalidRecord, kerr.UnsupportedCompressionType:
+		return true
+	}
+	return false
+}
+
+// refuseUnheard ends the connection of a client whose batch is refused, as a broker does. Then the
+// client asks for metadata again. The requests that have arrived are still handled.
+func (s *Step) refuseUnheard(u *unheard, code int16) {
+	u.next = stepNone
+	s.cfg.Stats.Clients.Failed(s.client.Name(), code)
+	s.client.Log().Info("the broker refused a batch with acks=0; closing the client's connection, as Kafka does", zap.Int16("code", code))
+	s.conn.StopReading()
+}

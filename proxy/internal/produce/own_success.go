@@ -1,0 +1,118 @@
+package produce
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// A success that Oncegate gives by itself also tells where the log starts, and when the records were
+// appended. Both come from the brokers' earlier answers. What those don't tell is asked for. If that
+// fails, the field says "unknown": the success itself is sure.
+
+// ownSuccess is a batch of a request that is answered as stored, and does not go upstream.
+type ownSuccess struct {
+	i  int
+	at topics.Partition
+}
+
+// completeSuccesses sets the log start offset and the log append time of p's own successes.
+func (s *Pipeline) completeSuccesses(p *step.Request) {
+	var topic topics.Cursor
+	var noStart, noTime []ownSuccess
+	for i := range p.Batches {
+		b, part := &p.Batches[i], &s.view.Partitions[i]
+		if b.Fate != step.Local || b.Answer.ErrorCode != wire.None {
+			continue
+		}
+		one := ownSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
+		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].Place.Client != ""
+		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
+			a := &b.Answer
+			a.LogStartOffset = l.Start
+			// A retry with sequences costs no round trip. Known keys may come in masses, so the
+			// question is shared by all that come within a second.
+			if p.Version >= withLogStart && !tracked && (hadCopy || l.Start < 0 || l.StartAt != s.cfg.Clock.Seconds()) {
+				noStart = append(noStart, one)
+			}
+			if l.Clock != topics.Producers {
+				a.LogAppendTime = l.TimeOf(a.BaseOffset)
+			}
+			switch {
+			case a.LogAppendTime >= 0:
+			case tracked && l.Clock != topics.Brokers: // as Kafka answers a duplicate
+				a.LogAppendTime = part.Batch.MaxTimestamp
+			case l.Clock != topics.Producers && !l.Hidden && a.BaseOffset >= 0:
+				noTime = append(noTime, one)
+			}
+		})
+	}
+	if len(noStart)+len(noTime) > 0 && !s.client.Gone.Load() {
+		s.askStarts(p, noStart)
+		s.readTimes(p, noTime)
+	}
+}
+
+// askStarts asks where the logs of some batches start, in one request.
+func (s *Pipeline) askStarts(p *step.Request, all []ownSuccess) {
+	if len(all) == 0 {
+		return
+	}
+	const oldest = -2
+	type topicPartition struct {
+		topic string
+		index int32
+	}
+	asked := make(map[topicPartition]ownSuccess, len(all))
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version = 1 // Kafka 0.10.1
+	for _, one := range all {
+		name := s.client.Topics.NameOf(one.at.Topic)
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
+		}
+		last := &req.Topics[len(req.Topics)-1]
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: one.at.Index, Timestamp: oldest})
+		asked[topicPartition{name, one.at.Index}] = one
+	}
+	resp, err := s.ask.SendIfOffered(s.client.Ctx, req)
+	if err != nil {
+		return
+	}
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, told := range t.Partitions {
+			if one, ok := asked[topicPartition{t.Topic, told.Partition}]; ok && told.ErrorCode == wire.None {
+				p.Batches[one.i].Answer.LogStartOffset = told.Offset
+				s.client.Topics.WithLog(one.at, func(l *topics.Log) { l.Start, l.StartAt = told.Offset, s.cfg.Clock.Seconds() })
+			}
+		}
+	}
+}
+
+// readTimes reads from the logs when some batches were appended. One partition is enough to learn
+// that a topic has no such times, or may not be read.
+func (s *Pipeline) readTimes(p *step.Request, all []ownSuccess) {
+	var topic uint32
+	var clock topics.Clock
+	var hidden bool
+	for _, one := range all {
+		a := &p.Batches[one.i].Answer
+		if one.at.Topic != topic || clock != topics.Producers && !hidden {
+			h, err := s.ask.ViewLog(one.i).HeaderAt(s.client.Ctx, a.BaseOffset)
+			topic, clock, hidden = one.at.Topic, topics.UnknownClock, upstream.IsFinal(err)
+			if h != nil && h.LogAppendTime() {
+				clock, a.LogAppendTime = topics.Brokers, h.MaxTimestamp
+			} else if h != nil {
+				clock = topics.Producers
+			}
+		}
+		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
+			if l.Hidden = hidden; l.Clock == topics.UnknownClock {
+				l.Clock = clock
+			}
+		})
+	}
+}

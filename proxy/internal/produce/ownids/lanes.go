@@ -1,0 +1,63 @@
+package ownids
+
+import (
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// Most is how many batches without a producer id may be in flight for one
+// partition of a session.
+const Most = dedup.MaxInFlight
+
+// TakeLane finds a lane for a batch. It waits while too many batches for the same partition are
+// in flight.
+func (s *Producers) TakeLane(st *step.Stamp, hasKeys bool) error {
+	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
+	for {
+		for range s.all {
+			s.next %= len(s.all)
+			if t, slot, ok := s.all[s.next].Take(at, s.client.Link, s.cfg.Clock.Seconds(), hasKeys); ok {
+				st.Turn, st.Slot = t, slot
+				return nil
+			}
+			s.next++
+		}
+		if err := s.Have(); err != nil {
+			return err
+		}
+		if len(s.all) < Most && !s.ask.Unstampable() {
+			err := s.Add()
+			if err == nil {
+				continue
+			}
+			if err != ask.ErrUnstampable {
+				return err
+			}
+			// The producers that the session has must do.
+		}
+		if err := s.AwaitAnswer(); err != nil {
+			return err
+		}
+	}
+}
+
+// AwaitAnswer waits until the broker has answered a batch. It may return sooner, so the caller has to
+// look again at what it waits for.
+func (s *Producers) AwaitAnswer() error {
+	if !s.wanted.Swap(true) {
+		return nil // the answer may have come before anybody knew that it is wanted
+	}
+	return s.conn.Wait(nil, nil)
+}
+
+// Awaits reports whether AwaitAnswer waits, or is about to.
+func (s *Producers) Awaits() bool { return s.wanted.Load() }
+
+// Answered ends AwaitAnswer. It is for the goroutine that reads the answers.
+func (s *Producers) Answered() {
+	if s.wanted.Load() && s.wanted.CompareAndSwap(true, false) {
+		s.conn.Wake()
+	}
+}

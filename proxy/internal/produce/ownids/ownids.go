@@ -1,0 +1,187 @@
+// Package ownids gets producer ids of Oncegate's own for a connection, and finds a lane for each batch
+// that needs one.
+package ownids
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Config is what the producers of all connections share.
+type Config struct {
+	*step.Common
+	Pool    *lanes.Pool
+	Contact *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
+}
+
+// Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
+// it is for the goroutine that reads the requests.
+type Producers struct {
+	// HandlesAt is the version of the topics' handles in the request that is being decided on.
+	HandlesAt uint64
+
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View
+	ask    *ask.Broker
+
+	all    []*lanes.Producer // changed under conn's lock
+	next   int               // the one that had a free lane last; it is tried first
+	had    atomic.Bool
+	wanted atomic.Bool // a batch waits until another one is answered
+}
+
+// Init prepares s for a client, whose requests are read into view.
+func (s *Producers) Init(cfg *Config, client *step.Client, view *step.View, broker *ask.Broker) {
+	s.cfg, s.client, s.conn, s.view, s.ask = cfg, client, client.Conn, view, broker
+}
+
+// All returns the producers. The caller must not change the list.
+func (s *Producers) All() []*lanes.Producer { return s.all }
+
+// HadAny reports whether the connection has ever had a producer. Any goroutine may call it.
+func (s *Producers) HadAny() bool { return s.had.Load() }
+
+// Close gives all producers back.
+func (s *Producers) Close() {
+	for _, p := range s.all {
+		s.giveBack(p)
+	}
+}
+
+// NamesByID is the first Produce version that names topics by id (KIP-516).
+const NamesByID = 13
+
+// need returns what a producer must suit to stamp the session's request.
+func (s *Producers) need() lanes.Need {
+	return lanes.Need{
+		Topics: s.client.Topics, Version: s.HandlesAt, Contact: s.cfg.Contact.Load(), ByID: s.view.Header.Version >= NamesByID,
+		OwnLogin: s.client.OwnLogin.Load(), User: s.client.User, Confirmed: s.ask.Confirmed(),
+	}
+}
+
+// giveBack lets other sessions use a producer.
+func (s *Producers) giveBack(p *lanes.Producer) {
+	s.tell(p, s.cfg.Departed.Note)
+	s.cfg.Pool.Put(p)
+}
+
+// Have makes sure that the session has a producer that can stamp its request, and
+// gives back those that can't.
+func (s *Producers) Have() error {
+	need := s.need()
+	for i := len(s.all) - 1; i >= 0; i-- {
+		if p := s.all[i]; !p.Suits(&need) {
+			s.giveBack(p)
+			s.conn.Lock()
+			s.all = slices.Delete(s.all, i, i+1)
+			s.conn.Unlock()
+		}
+	}
+	if len(s.all) > 0 {
+		return nil
+	}
+	return s.Add()
+}
+
+// Add gives the session one more producer, a free one or a new one.
+func (s *Producers) Add() (err error) {
+	need := s.need()
+	p := s.cfg.Pool.Take(&need)
+	if p == nil {
+		if p, err = s.newProducer(); err != nil {
+			return err
+		}
+	}
+	s.had.Store(true)
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	s.all = append(s.all, p)
+	return nil
+}
+
+// newProducer returns a producer with an id that the brokers have just given.
+func (s *Producers) newProducer() (*lanes.Producer, error) {
+	if s.client.OwnLogin.Load() {
+		return s.newProducerOfClient()
+	}
+	s.conn.Flush()
+	need := s.need() // before the id is given
+	id, epoch, err := s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
+	if errors.Is(err, upstream.ErrOtherCluster) || !s.client.SameCluster() { // the client has to connect again
+		s.conn.Kill()
+		return nil, s.client.Ctx.Err()
+	}
+	if err != nil {
+		return nil, s.noProducer(err)
+	}
+	return lanes.New(id, epoch, &need, 0), nil
+}
+
+// newProducerOfClient returns a producer whose id the client's own login gets.
+func (s *Producers) newProducerOfClient() (*lanes.Producer, error) {
+	witness := uint32(0)
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		handle := s.client.Topics.Known(part.Topic, part.TopicID)
+		if s.ask.IsConfirmed(handle) {
+			witness = handle
+			break
+		}
+	}
+	if witness == 0 {
+		return nil, ask.ErrUnstampable // the broker doesn't know the topics, and will refuse the batches
+	}
+	id, epoch, err := s.ask.ProducerID()
+	if err != nil {
+		return nil, err
+	}
+	need := s.need()
+	return lanes.New(id, epoch, &need, witness), nil
+}
+
+func (s *Producers) noProducer(err error) error {
+	if errors.Is(err, upstream.ErrNoProducerIDs) {
+		s.ask.NoteUnstampable(err)
+		return ask.ErrUnstampable
+	}
+	s.client.Log().Warn("no producer id for a client's batch; the client gets a retriable error", zap.Error(err))
+	return err
+}
+
+// Look adds what the producers have stamped to the status page. Any goroutine may call it.
+func (s *Producers) Look(lines roster.Lines) {
+	s.conn.Lock()
+	all := slices.Clone(s.all)
+	s.conn.Unlock()
+	for _, p := range all {
+		s.tell(p, lines.Add)
+	}
+}
+
+// tell calls f for each partition that a producer has stamped batches for in this session.
+func (s *Producers) tell(p *lanes.Producer, f func(roster.Line, roster.Entry)) {
+	p.Look(s.client.Link, func(v lanes.View) {
+		w, how := roster.Entry{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.cfg.Clock.At(v.Used)}, roster.ByStamp
+		if v.InFlight {
+			w.InFlight = 1
+		}
+		if v.Keyed {
+			how = roster.ByKey
+		}
+		if w.Stored+w.InFlight > 0 {
+			f(roster.Line{Owner: s.client.Owner(), Topic: v.Topic, Partition: v.Index, How: how}, w)
+		}
+	})
+}

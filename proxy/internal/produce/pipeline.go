@@ -1,0 +1,112 @@
+// Package produce takes a Produce request through the steps, there and back.
+//
+// On the way there (decide.go), keying, stamping and tracking each take the batches that are theirs.
+// What Oncegate answers itself is cut out of the request. On the way back (settle.go), each batch's
+// step learns the broker's answer, and the answers are merged. delivery.go tells the steps what has
+// reached the client.
+package produce
+
+import (
+	"sync/atomic"
+
+	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/stamping"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/tracking"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/writers"
+)
+
+// Config is what the pipelines of all connections share. The settings are those of proxy.Config.
+type Config struct {
+	*step.Common
+	Stamp, RaiseAcks bool
+	MemoryBudget     int64
+
+	Windows   *windows.Table
+	Receipts  *outcome.Receipts
+	Keys      *keyed.Keys      // nil if no topic has keys
+	Journal   *journal.Journal // nil for none
+	Producers *lanes.Pool
+	Writers   *writers.Table
+	Ends      *peer.Watch
+	Contact   *atomic.Uint64 // see ownids.Config
+
+	ask      ask.Config
+	ids      ownids.Config
+	tracking tracking.Config
+	stamping stamping.Config
+	keying   keying.Config
+}
+
+// Share gives each step its part of c, and returns c. It must be called before the first connection.
+func (c *Config) Share() *Config {
+	c.ask = ask.Config{Common: c.Common}
+	c.ids = ownids.Config{Common: c.Common, Pool: c.Producers, Contact: c.Contact}
+	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
+	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends}
+	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
+	return c
+}
+
+// Pipeline takes the Produce requests of one connection through the steps.
+type Pipeline struct {
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+
+	ask      ask.Broker
+	ids      ownids.Producers
+	tracking tracking.Step
+	stamping stamping.Step
+	keying   keying.Step
+
+	view step.View // used by the goroutine that reads the requests
+
+	// Used by the goroutine that reads the answers.
+	asked    step.View
+	answered wire.ProduceResponse
+	index    partitionIndex
+	rewrite  Rewriter
+
+	passes atomic.Uint32 // the roster.How of the last request, if it passed without Oncegate's protection
+}
+
+// Rewriter replaces the brokers' addresses in a Produce answer.
+type Rewriter func(version int16, answer []byte) ([]byte, error)
+
+// Init prepares s for a client. The caller must call Close.
+func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
+	s.cfg, s.client, s.conn, s.rewrite = cfg, client, client.Conn, rewrite
+	replaceValues := s.stamping.ReplaceValues
+	s.ask.Init(&cfg.ask, client, &s.view)
+	s.ids.Init(&cfg.ids, client, &s.view, &s.ask)
+	s.tracking.Init(&cfg.tracking, client, &s.view, &s.asked, &s.ask, replaceValues)
+	s.stamping.Init(&cfg.stamping, client, &s.view, &s.asked, &s.ask, &s.ids)
+	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues)
+}
+
+// Join is called before the first request of a client, and again after Leave.
+func (s *Pipeline) Join() { s.stamping.Join() }
+
+// Leave is called before the client gets another name or user.
+func (s *Pipeline) Leave() { s.stamping.Leave() }
+
+// Close is called when the connection is over, and all its requests are settled or lost.
+func (s *Pipeline) Close() {
+	s.stamping.Leave()
+	s.ids.Close()
+	s.noteDeparture()
+}
+
+// OwnIDs returns the connection's producer ids of Oncegate's own. Only with those does it matter which
+// answers arrive.
+func (s *Pipeline) OwnIDs() *ownids.Producers { return &s.ids }

@@ -1,0 +1,127 @@
+package stamping
+
+import (
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/outcome"
+)
+
+// Only the connection knows which answers have reached the client. This file draws the conclusions.
+
+// Missed holds copies that were just opened. Their records still have to be read; see ReadMissed.
+type Missed []opened
+
+type opened struct {
+	outcome.Unread
+	batch []byte
+	chunk *frame.Chunk // the memory in which batch lies; nil for none
+}
+
+// Miss records that p's client surely gets no success for it, and adds to all what that opens. The
+// connection is locked.
+func (s *Step) Miss(p *step.Request, all Missed) Missed {
+	for i := range p.Stamps {
+		all = append(all, s.missOne(p, i)...)
+	}
+	return all
+}
+
+// missOne is Miss for one batch.
+func (s *Step) missOne(p *step.Request, i int) Missed {
+	u, isNew := s.cfg.Receipts.Missed(&p.Stamps[i].Batch)
+	if !isNew {
+		return nil
+	}
+	s.cfg.Stats.Doubts.Add(1)
+	batch := p.Records(i)
+	if batch == nil {
+		return nil
+	}
+	if p.Chunk != nil {
+		p.Chunk.Retain()
+	}
+	return Missed{{u, batch, p.Chunk}}
+}
+
+// ReadMissed reads the records of copies. That takes time, so the connection must not be locked.
+func (s *Step) ReadMissed(all Missed) {
+	for _, u := range all {
+		s.cfg.Receipts.Read(u.Unread, u.batch)
+		if u.chunk != nil {
+			u.chunk.Release()
+		}
+	}
+}
+
+// Queued is called when p has entered the queue. If its client has closed the connection meanwhile,
+// Queued returns what p leaves open. The connection is locked.
+func (s *Step) Queued(p *step.Request) Missed {
+	s.deciding = nil
+	if s.client.Ended.Load() {
+		return s.Miss(p, nil)
+	}
+	return nil
+}
+
+// Fail records that the client is about to get an error for the batches of p without an
+// answer.
+func (s *Step) Fail(p *step.Request) {
+	s.conn.Lock()
+	var missed Missed
+	for i := range p.Stamps {
+		if p.Batches[i].Fate != step.Local { // Oncegate has answered the others itself
+			missed = append(missed, s.missOne(p, i)...)
+		}
+	}
+	s.conn.Unlock()
+	s.ReadMissed(missed)
+}
+
+// Ending holds the client's retries back until ended is called. By then, it must be noted which answers
+// this connection has missed.
+func (s *Step) Ending() (ended func()) {
+	client := s.client.Digest()
+	s.cfg.Receipts.Ending(client)
+	return func() { s.cfg.Receipts.Ended(client) }
+}
+
+// Telling writes to the journal that the answer to p is about to be written; the connection is locked.
+func (s *Step) Telling(p *step.Request) {
+	for i := range p.Stamps {
+		s.cfg.Receipts.Telling(&p.Stamps[i].Batch)
+	}
+}
+
+// Told records that the answer to p has arrived, or may have.
+func (s *Step) Told(p *step.Request) {
+	for i := range p.Stamps {
+		s.cfg.Receipts.Told(&p.Stamps[i].Batch)
+	}
+}
+
+// holdClaims makes ReturnClaims give back the claims for a batch of p that isn't in the queue
+// yet; the connection is locked.
+func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
+	s.deciding = p
+	if s.client.Ended.Load() {
+		s.returnClaims(st)
+	}
+}
+
+// ReturnClaims gives back the claims of the request that is being decided on, since its client has
+// gone. The connection is locked.
+func (s *Step) ReturnClaims() {
+	if s.deciding != nil {
+		for i := range s.deciding.Stamps {
+			s.returnClaims(&s.deciding.Stamps[i])
+		}
+	}
+}
+
+// returnClaims gives back the claims of a batch that isn't in the queue yet; the connection is locked.
+func (s *Step) returnClaims(st *step.Stamp) {
+	if st.Claims != nil {
+		s.cfg.Receipts.Undo(st.Claims, nil)
+		st.Claims = nil
+	}
+}

@@ -1,0 +1,239 @@
+// Package stamping is the step for batches without a producer id. It gives them one of Oncegate's own,
+// and leaves out the records that a client sends again after it has missed their answer. The rules are
+// in dedup/stamp.
+package stamping
+
+import (
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/writers"
+)
+
+// Config is what the steps of all connections share.
+type Config struct {
+	*step.Common
+	Stamp    bool // if it is not set, no batch is stamped
+	Receipts *outcome.Receipts
+	Journal  *journal.Journal // nil for none
+	Writers  *writers.Table
+	Ends     *peer.Watch
+}
+
+// Step is the step of one connection.
+type Step struct {
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View // the request that is being decided on
+	asked  *step.View // the request that is being settled; it is read when needed
+	ask    *ask.Broker
+	ids    *ownids.Producers
+
+	writer *writers.Writer // the client that the connection belongs to; nil before its first request
+	looked look            // see isNewest
+	solo   solo            // the last one that begins has found
+	sureOf int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
+
+	deciding *step.Request // it has claimed copies and is not in the queue yet; guarded by conn's lock
+	landed   []landed      // see keepsOrder; used by the goroutine that reads the answers
+}
+
+// Init prepares s for a client.
+func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers) {
+	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
+	s.ids = ids
+}
+
+// stampable reports whether batch i has no producer id and can get one. It can't if it is
+// decided on already.
+func (s *Step) stampable(p *step.Request, i int) bool {
+	part := &s.view.Partitions[i]
+	return p.Batches[i].Fate == step.Untracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional() &&
+		!s.client.Topics.RefusesStamps(part)
+}
+
+// Wants reports whether a batch of p has no producer id, and is to get one.
+func (s *Step) Wants(p *step.Request) bool {
+	if !s.cfg.Stamp {
+		return false
+	}
+	for i := range s.view.Partitions {
+		if s.stampable(p, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// Decide makes the batches without a producer id safe to send twice. Records that are a
+// retry of stored ones are left out. The others get a producer id and sequence of Oncegate's.
+// If records were left out, p.Frame is a new frame afterwards.
+func (s *Step) Decide(p *step.Request) error {
+	if s.ask.Unstampable() || !s.Wants(p) {
+		return nil
+	}
+	p.HaveStamps()
+	if s.findPlaces(p); !s.isNewest(p) {
+		return ErrOvertaken
+	}
+	// This comes before anything is changed: if there is no producer id, the request is
+	// forwarded as it came.
+	switch err := s.ids.Have(); {
+	case err == ask.ErrUnstampable:
+		for i := range p.Stamps {
+			if p.Stamps[i].Place.Client != "" {
+				p.Stamps[i] = step.Stamp{}
+				s.ReplaceValues(i)
+			}
+		}
+		return nil
+	case err != nil:
+		return s.withoutStamps(p, err)
+	}
+	var shorter step.Replacements
+	var policy policyOf
+	s.sureOf = -1
+	for i := range s.view.Partitions {
+		if !s.stampable(p, i) {
+			continue
+		}
+		rest, err := s.leaveOut(p, i, &policy)
+		if err != nil {
+			return s.withoutStamps(p, err)
+		}
+		shorter.Add(i, rest)
+	}
+	if err := s.view.Replace(p, shorter); err != nil {
+		return err
+	}
+	// A topic may have got another handle while a retry had to wait.
+	if s.ids.HandlesAt != s.client.Topics.Version() {
+		s.findPlaces(p)
+		if err := s.ids.Have(); err != nil {
+			return s.withoutStamps(p, err)
+		}
+	}
+	for i := range s.view.Partitions {
+		if !s.stampable(p, i) {
+			continue
+		}
+		if err := s.stamp(p, i); err != nil {
+			return s.withoutStamps(p, err)
+		}
+	}
+	if s.client.Gone.Load() && !s.isNewest(p) { // stamping may have taken a while
+		return ErrOvertaken
+	}
+	return nil
+}
+
+// withoutStamps answers the batches that can't be stamped now with a retriable error.
+func (s *Step) withoutStamps(p *step.Request, err error) error {
+	if s.client.Ctx.Err() != nil {
+		return err
+	}
+	code := int16(wire.RequestTimedOut)
+	if errors.Is(err, sarama.ErrNotLeaderForPartition) {
+		code = wire.NotLeaderOrFollower
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
+	for i := range p.Stamps {
+		if p.Stamps[i].Place.Client != "" {
+			s.unstamp(&p.Stamps[i])
+			p.Batches[i].AnswerLocally(step.Failure(code))
+		}
+	}
+	return nil
+}
+
+// unstamp undoes what was decided on a batch that is not sent after all; the connection is locked.
+func (s *Step) unstamp(st *step.Stamp) {
+	if st.Claims != nil || st.Copy != nil {
+		s.cfg.Receipts.Undo(st.Claims, st.Copy)
+	}
+	st.Leave()
+}
+
+// findPlaces sets the places of the batches that are to be stamped. The topics' handles are
+// all of one version.
+func (s *Step) findPlaces(p *step.Request) {
+	for again := true; again; {
+		s.ids.HandlesAt = s.client.Topics.Version()
+		var topic topics.Cursor
+		for i := range s.view.Partitions {
+			if part := &s.view.Partitions[i]; s.stampable(p, i) {
+				p.Stamps[i].Place = stamp.Place{Client: s.client.Digest(), Topic: topic.Of(s.client.Topics, part), Partition: part.Index}
+			}
+		}
+		again = s.ids.HandlesAt != s.client.Topics.Version()
+	}
+}
+
+// stamp gives a batch its place in a lane.
+func (s *Step) stamp(p *step.Request, i int) error {
+	part, st := &s.view.Partitions[i], &p.Stamps[i]
+	if err := s.ids.TakeLane(st, false); err != nil {
+		return err
+	}
+	b := s.view.RecordsOf(i)
+	st.Seal(b, part.Batch.RecordCount)
+	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First
+	st.Sent, p.Batches[i].Fate = true, step.Stamped
+	return nil
+}
+
+// Undo takes back what was decided on a request that is not forwarded after all. It also frees the
+// lanes of batches with keys. The connection is locked.
+func (s *Step) Undo(p *step.Request) {
+	for i := range p.Stamps {
+		s.unstamp(&p.Stamps[i])
+	}
+	s.deciding = nil
+}
+
+// Queueing is called just before p goes upstream; the connection is locked.
+func (s *Step) Queueing(p *step.Request) error {
+	if s.client.Ended.Load() {
+		if newest, _ := s.begins(p); !newest { // its retry has come since the last check
+			return ErrOvertaken
+		}
+	}
+	s.noteSending(p)
+	return nil
+}
+
+// noteSending notes in the journal which stamped batches of p are about to go upstream; the connection is locked.
+func (s *Step) noteSending(p *step.Request) {
+	if s.cfg.Journal == nil || len(p.Stamps) == 0 {
+		return
+	}
+	// A client on another machine may come back through another Oncegate, and write newer values.
+	again := s.client.Host == peer.Loopback && !s.client.OwnLogin.Load()
+	now := time.Now().UnixMilli()
+	topic, of := outcome.Topic{}, -1
+	for i := range p.Stamps {
+		st, part := &p.Stamps[i], &s.view.Partitions[i]
+		if p.Batches[i].Fate != step.Stamped || st.Refilled() { // the older batch in that slot has its note
+			continue
+		}
+		if part.TopicIndex != of {
+			topic, of = s.client.Topics.Describe(part.Topic, part.TopicID), part.TopicIndex
+		}
+		s.cfg.Receipts.Sending(&st.Batch, topic, now, again, s.view.RecordsOf(i), p.Chunk)
+	}
+}

@@ -1,0 +1,124 @@
+package stamping
+
+import (
+	"errors"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/writers"
+)
+
+// A client may have several connections, and its retry comes over another one than the original.
+
+// ErrOvertaken ends a connection whose client has sent its requests again over a newer one.
+var ErrOvertaken = errors.New("the client has come back on another connection")
+
+// Join records that the connection belongs to the client as it is named now.
+func (s *Step) Join() { s.writer = s.cfg.Writers.Joins(s.client.Digest()) }
+
+// Leave records that the connection no longer belongs to the client that it belonged to.
+func (s *Step) Leave() {
+	if s.writer != nil {
+		s.cfg.Writers.Leaves(s.writer)
+		s.writer = nil
+	}
+}
+
+// isNewest reports whether the request is the last that the client has sent for its
+// partitions. It isn't if the client has closed this connection and has written to one of the
+// partitions over a newer one. The newer connection has brought its retry already.
+func (s *Step) isNewest(p *step.Request) bool {
+	before := s.writer.Joined()
+	newest, alone := s.begins(p)
+	if !alone {
+		// The client may have closed another connection, and now send again what it sent there.
+		// One look is enough for requests that were read together, unless other connections matter now.
+		if now := (look{s.conn.Reads(), s.writer.Joined()}); now != s.looked {
+			s.looked = now
+			s.lookBeside(p, now.joined != before)
+			s.cfg.Ends.Look()
+		}
+		s.overtake(p)
+	}
+	return newest || !s.client.Gone.Load()
+}
+
+// look is the moment in which a session looked for connections that have ended.
+type look struct{ reads, joined uint64 }
+
+// lookEvery is how often the same connections are looked at.
+const lookEvery = 50 * time.Millisecond
+
+// lookBeside looks for the end of the client's connections that write to p's partitions, this one
+// included. joins is set if this connection has just begun to write to one of them.
+func (s *Step) lookBeside(p *step.Request, joins bool) {
+	now := s.cfg.Clock.Now()
+	for i := range p.Stamps {
+		at := p.Stamps[i].Place
+		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, joins, now, int64(lookEvery)) {
+			if other := s.cfg.Clients.Find(link); other != nil {
+				other.Conn.LookForEnd(now, joins)
+			}
+		}
+	}
+}
+
+// overtake looks for the client's batches that still wait at earlier leaders of p's partitions.
+// After a kill, they must not be sent to the new leader: p may hold newer values.
+func (s *Step) overtake(p *step.Request) {
+	if s.cfg.Journal == nil {
+		return
+	}
+	for i := range p.Stamps {
+		at := p.Stamps[i].Place
+		for _, link := range s.writer.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {
+			if other := s.cfg.Clients.Find(link); other != nil && other.Endpoint != s.client.Endpoint {
+				leaveToClient(other.Conn, at)
+			}
+		}
+	}
+}
+
+// leaveToClient notes that only the client may send its unanswered batches for a place again.
+func leaveToClient(conn step.Conn, at stamp.Place) {
+	conn.Lock()
+	defer conn.Unlock()
+	for i := 0; conn.Queued(i) != nil; i++ {
+		stamps := conn.Queued(i).Stamps
+		for j := range stamps {
+			if stamps[j].Place == at {
+				stamps[j].LeaveToClient()
+			}
+		}
+	}
+}
+
+// begins records that the client writes to p's partitions over this connection. newest is
+// false if the client has written to one of them over a newer connection. alone is false if it
+// has written to one over another connection that may still be open.
+func (s *Step) begins(p *step.Request) (newest, alone bool) {
+	newest, alone = true, true
+	for i := range p.Stamps {
+		at := &p.Stamps[i].Place
+		now := solo{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
+		if at.Client == "" || now == s.solo {
+			continue
+		}
+		n, a := s.writer.Begins(s.client.Link, now.to, s.cfg.Clients.Has)
+		if n && a {
+			s.solo = now
+		}
+		newest, alone = newest && n, alone && a
+	}
+	return newest, alone
+}
+
+// solo is a partition that a client writes to over one connection only. That stays true until
+// writer.Joined changes. It saves a lock that all connections of the client share.
+type solo struct {
+	writer *writers.Writer
+	to     topics.Partition
+	joined uint64 // read before writer.Begins, so that no join is missed
+}

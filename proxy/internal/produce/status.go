@@ -1,0 +1,161 @@
+package produce
+
+import (
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+)
+
+// countForwarded tells the counters which batches of p go upstream, and how.
+func (s *Pipeline) countForwarded(p *step.Request) {
+	var asTheyCame, stamped, unprotected, protectedRecords uint64
+	var how roster.How
+	for i := range p.Batches {
+		switch p.Batches[i].Fate {
+		case step.Tracked:
+			asTheyCame++
+		case step.Checked:
+			asTheyCame++
+			how = roster.InTransaction
+		case step.Stamped, step.Keyed:
+			stamped++
+		case step.Untracked:
+			unprotected++
+			continue
+		default:
+			continue
+		}
+		protectedRecords += uint64(max(0, s.view.Partitions[i].Batch.RecordCount))
+	}
+	if unprotected > 0 {
+		how = s.unstamped()
+	}
+	s.notePassing(how)
+	counters := s.cfg.Stats
+	if p.Waited {
+		counters.Waited.Add(asTheyCame)
+	} else if asTheyCame > 0 {
+		counters.Forwarded.Add(asTheyCame)
+	}
+	if stamped > 0 {
+		counters.Stamped.Add(stamped)
+	}
+	if protectedRecords > 0 {
+		counters.RecordsProtected.Add(protectedRecords)
+	}
+	if unprotected > 0 {
+		counters.Unprotected.Add(unprotected)
+	}
+}
+
+// unstamped returns why batches without a producer id pass as they are.
+func (s *Pipeline) unstamped() roster.How {
+	if !s.cfg.Stamp {
+		return roster.StampIsOff
+	}
+	return roster.NoneIsGiven
+}
+
+// notePassing notes how a request passes that Oncegate does not protect; 0 if it does. It says so if
+// nobody does.
+func (s *Pipeline) notePassing(how roster.How) {
+	if s.passes.Load() != uint32(how) {
+		s.passes.Store(uint32(how))
+		s.noticePassing(how)
+	}
+}
+
+// noticePassing says why the session's client is not protected, if that is so.
+func (s *Pipeline) noticePassing(how roster.How) {
+	var n notices.Notice
+	switch {
+	case how == roster.NotAnswered:
+		n = notices.Notice{
+			What:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",
+			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll",
+		}
+	case how == roster.StampIsOff:
+		n = notices.Notice{
+			What:   "a client is not protected: it sends no producer id, and STAMP is off",
+			Remedy: "set STAMP=on, or enable.idempotence=true in the client",
+		}
+	case how == roster.NoneIsGiven && s.cfg.ask.HasUnstamped(): // otherwise the broker refuses its batches
+		n = notices.Notice{
+			What:   "a client is not protected: it sends no producer id, and Oncegate can't add one",
+			Remedy: "'oncegate check kafka' says what is missing; if clients log in to Kafka themselves, give Oncegate a login of its own (UPSTREAM_SASL_MECHANISM)",
+		}
+	default:
+		return
+	}
+	s.client.NoticeOnce(n)
+}
+
+// Look adds the client to the status page. It holds the connection's lock for a moment only.
+func (s *Pipeline) Look(v *roster.View) {
+	owner := s.client.Owner()
+	v.Connected[owner] = true
+	if id := s.tracking.ProducerID(); id >= 0 {
+		v.Owners[id], v.InUse[id] = owner, true
+	}
+	if how := roster.How(s.passes.Load()); how != 0 {
+		v.Lines[roster.Anywhere(owner, how)] = roster.Entry{}
+	}
+	s.countAwaited(v.InFlight)
+	s.ids.Look(v.Lines)
+}
+
+// noteDeparture leaves on the status page how the client has written.
+func (s *Pipeline) noteDeparture() {
+	if how := roster.How(s.passes.Load()); how != 0 {
+		s.cfg.Departed.Note(roster.Anywhere(s.client.Owner(), how), roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
+	}
+	if id := s.tracking.ProducerID(); id >= 0 {
+		s.cfg.Departed.NoteProducer(id, s.client.Owner())
+	}
+}
+
+// mostAwaited limits how long countAwaited holds a session's lock.
+const mostAwaited = 1024
+
+// countAwaited counts the batches that have a sequence and no answer yet, by their windows.
+func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	looked := 0
+	for i := 0; s.conn.Queued(i) != nil; i++ {
+		p := s.conn.Queued(i)
+		if !p.IsForwarded() {
+			continue
+		}
+		for j := range p.Batches {
+			if looked++; looked > mostAwaited {
+				return
+			}
+			if b := &p.Batches[j].Tracked; b.Link != 0 {
+				by[b.Key]++
+			}
+		}
+	}
+}
+
+// InFlight returns how many requests wait for the broker's answer, and how many of their batches have a
+// producer id: their own, or a stamped one.
+func (s *Pipeline) InFlight() (requests, batches int) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for i := 0; s.conn.Queued(i) != nil; i++ {
+		p := s.conn.Queued(i)
+		if !p.IsForwarded() {
+			continue
+		}
+		requests++
+		for j := range p.Batches {
+			// The fate of a tracked batch changes without the lock, so it is not read.
+			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Fate == step.Checked || b.Fate == step.Stamped || b.Fate == step.Keyed {
+				batches++
+			}
+		}
+	}
+	return requests, batches
+}

@@ -1,0 +1,94 @@
+package step
+
+import (
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/windows"
+)
+
+// Batch is one partition of a Produce request.
+type Batch struct {
+	Fate      Fate
+	Partition int32 // its number
+	Own       bool  // the client gets Answer, not the broker's
+	Retry     bool  // it is known to be a retry, and goes upstream all the same
+	Written   bool  // Local: it is no duplicate; its records were written beside the request
+	NotLeader bool  // asked about its producer, the broker said that it does not lead the partition
+	Answer    wire.PartitionAnswer
+	Tracked   windows.Batch // set if it has come with a sequence
+}
+
+// Reword replaces the broker's answer for b by one with this code.
+func (b *Batch) Reword(code int16) { b.Own, b.Answer = true, Failure(code) }
+
+// AnswerLocally gives b an answer of Oncegate's own. It does not go upstream.
+func (b *Batch) AnswerLocally(a wire.PartitionAnswer) { b.Fate, b.Own, b.Answer = Local, true, a }
+
+// Fate says who answers a batch, and what is known of it.
+type Fate uint8
+
+const (
+	Untracked Fate = iota // the broker; Oncegate does not follow the batch
+	Checked               // the broker, which recognises a copy by its sequence (for example, in a transaction)
+	Tracked               // the broker; a window of dedup waits for the answer
+	Stamped               // the broker; the batch has a stamp, whose outcome is awaited
+	Keyed                 // the same, for a batch whose records have keys
+	Settled               // the broker has answered
+	Local                 // Oncegate itself
+)
+
+// What an answer says if a field is not known.
+const (
+	UnknownOffset    = -1
+	UnknownTimestamp = -1
+)
+
+// Failure returns an answer with a code, and nothing else.
+func Failure(code int16) wire.PartitionAnswer {
+	return wire.PartitionAnswer{ErrorCode: code, BaseOffset: UnknownOffset, LogAppendTime: UnknownTimestamp, LogStartOffset: UnknownOffset}
+}
+
+// RaisedTimeout is the time that the followers get to acknowledge a batch if its client asked
+// only for the leader's acknowledgement, in milliseconds. The client's own timeout was not
+// meant for the followers.
+const RaisedTimeout = 30_000
+
+// Stamp is what is known of a batch that has a producer id of Oncegate's own.
+type Stamp struct {
+	outcome.Batch
+	Turn  lanes.Turn
+	Keyed *keyed.Batch // if the fate is Keyed; receipts then know nothing of the batch
+}
+
+// Seal writes the slot into a batch of so many records.
+func (st *Stamp) Seal(b []byte, count int32) {
+	wire.StampBatch(b, st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First)
+	st.Turn.Records = count
+}
+
+// Leave gives up a slot that nothing was written into. If keys may be pending in it, it can't be
+// used for other records.
+func (st *Stamp) Leave() {
+	if st.Keyed != nil {
+		st.Turn.Park(st.Keyed.Mine.From)
+	} else {
+		st.Turn.Free(false)
+	}
+	*st = Stamp{}
+}
+
+// IsPartial reports whether only some of the client's records were sent.
+func (st *Stamp) IsPartial() bool { return st.Claims != nil && !st.Refilled() }
+
+// IndexesOf returns the indexes of the records that are claimed, or of those that are not.
+func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {
+	for at, c := range claims {
+		if (c.Copy != nil) == claimed {
+			all = append(all, at)
+		}
+	}
+	return all
+}

@@ -1,0 +1,161 @@
+package step
+
+import (
+	"context"
+	"crypto/sha256"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/clock"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Common is what all connections share, and every step needs.
+type Common struct {
+	Dialer   *upstream.Dialer
+	Cluster  *upstream.Cluster
+	Kafka    *endpoint.Kafka
+	GiveUp   time.Duration // see proxy.Config
+	Clock    *clock.Clock
+	Log      *zap.Logger
+	Stats    *stats.Counters
+	Notices  notices.Board
+	Departed roster.Departed
+	Clients  Clients
+	Draining atomic.Bool // the proxy is being shut down
+}
+
+// Clients finds the clients that are connected, or whose end is not noted yet, by their links.
+type Clients struct{ byLink sync.Map }
+
+// Add makes c known.
+func (all *Clients) Add(c *Client) { all.byLink.Store(c.Link, c) }
+
+// Remove undoes Add.
+func (all *Clients) Remove(c *Client) { all.byLink.Delete(c.Link) }
+
+// Find returns nil if there is no such client.
+func (all *Clients) Find(l dedup.Link) *Client {
+	found, _ := all.byLink.Load(l)
+	c, _ := found.(*Client)
+	return c
+}
+
+// Has reports whether Find finds a client.
+func (all *Clients) Has(l dedup.Link) bool { return all.Find(l) != nil }
+
+// Wake wakes the connection of a link, unless it has ended.
+func (all *Clients) Wake(l dedup.Link) {
+	if c := all.Find(l); c != nil {
+		c.Conn.Wake()
+	}
+}
+
+// Client is what is known of the other end of one connection. The connection keeps it up to date.
+type Client struct {
+	Common   *Common
+	Conn     Conn
+	Ctx      context.Context // ends when the connection is torn down
+	Link     dedup.Link
+	Endpoint *endpoint.Endpoint
+	Topics   *topics.Table // of the cluster that the connection leads to
+	Host     string        // all loopback addresses are one host
+	Addr     net.Addr
+	User     string // the user that the client has logged in as, or its certificate's subject
+
+	OwnLogin atomic.Bool // the client has logged in to the broker itself
+	Gone     atomic.Bool // it has closed its connection
+	// Ended is set once it is noted which answers the client has missed. It is changed under Conn's lock.
+	Ended atomic.Bool
+	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
+	// have been sent twice.
+	Uplinks atomic.Uint32
+
+	who atomic.Pointer[who]
+}
+
+// who is how the client has named itself.
+type who struct {
+	name, digest string
+	log          *zap.Logger
+}
+
+// SetName sets the client id. It must be called first, and after User has changed.
+func (c *Client) SetName(id string) {
+	sum := sha256.Sum256([]byte(c.User + "\x00" + id + "\x00" + c.Host))
+	log := c.Common.Log.WithLazy(zap.String("client_id", id), zap.Stringer("client", c.Addr), zap.Stringer("broker", c.Endpoint))
+	c.who.Store(&who{id, string(sum[:16]), log})
+}
+
+// Name returns the client id.
+func (c *Client) Name() string { return c.who.Load().name }
+
+// Digest tells clients apart by user, client id and host. It holds no name, since the journal stores it.
+func (c *Client) Digest() string { return c.who.Load().digest }
+
+// Log returns a log that names the client.
+func (c *Client) Log() *zap.Logger { return c.who.Load().log }
+
+// Owner returns the client as the status page names it.
+func (c *Client) Owner() roster.Owner { return roster.Owner{Name: c.Name(), Host: c.Host} }
+
+// SameCluster reports whether the upstream addresses still lead to the cluster that the connection's
+// producer ids and topics belong to.
+func (c *Client) SameCluster() bool { return c.Topics == c.Common.Kafka.Topics() }
+
+// TopicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been
+// deleted and created again.
+func (c *Client) TopicUnknown(told *wire.ProduceResponsePartition) {
+	c.Topics.Missing(told.Topic)
+	c.Common.Cluster.Refresh()
+}
+
+// Notice says once that protection is off or weaker than the user has asked for: in the log and
+// on the status page. A repeat is cheap.
+func (c *Client) Notice(n notices.Notice) { c.Common.Notices.Say(c.Log(), n) }
+
+// NoticeOnce is Notice, once for each client. A client without an id is named by its host.
+func (c *Client) NoticeOnce(n notices.Notice) {
+	if n.Client = c.Name(); n.Client == "" {
+		n.Detail = c.Host
+	}
+	c.Notice(n)
+}
+
+// NoteStopped remembers that a duplicate of the client was stopped.
+func (c *Client) NoteStopped(how stats.How, topic []byte, id [16]byte, partition int32, offset int64) {
+	name := c.Topics.NameOf(c.Topics.Known(topic, id))
+	c.Common.Stats.Stopped.Add(stats.Stopped{At: time.Now(), Client: c.Name(), Topic: name, Partition: partition, Offset: offset, How: how})
+}
+
+// CountOwn tells the counters of Oncegate's own answer to a batch.
+func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
+	if code := b.Answer.ErrorCode; code != wire.None {
+		c.Common.Stats.Refused.Add(1)
+		c.Common.Stats.Clients.Failed(c.Name(), code)
+		return
+	}
+	if b.Written {
+		c.Common.Stats.Stamped.Add(1)
+		return
+	}
+	c.Common.Stats.Duplicates.Add(1)
+	c.Common.Stats.BytesSaved.Add(uint64(part.End - part.Start))
+	c.Common.Stats.Clients.Retried(c.Name())
+	how := stats.LeftOut
+	if b.Tracked.Link != 0 {
+		how = stats.Answered
+	}
+	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Answer.BaseOffset)
+}

@@ -1,0 +1,130 @@
+// Package step has what the steps of a Produce request share: the request, its batches, its client,
+// and the way back to the connection.
+//
+// A step decides on some of the batches in the goroutine that reads the requests, where it may wait and
+// ask the broker. It settles them in the goroutine that reads the answers.
+package step
+
+import (
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// Request is a request of a client, and what was decided on its batches.
+type Request struct {
+	Version     int16
+	Resent      bool  // a copy was sent over an upstream connection that broke
+	Waited      bool  // it waited for another batch before it went upstream
+	WithoutAcks bool  // its client wants no answer (acks=0); it is never in the queue
+	Timed       bool  // by the connection's stopwatch
+	Since       int64 // when it came, by Clock.Now
+
+	// Frame is the client's frame with its length prefix. Sent is what goes upstream: the
+	// same bytes, or a part of the request. Chunk keeps the memory of both as long as the
+	// request may have to be sent again. They are nil if it may not be.
+	Frame, Sent []byte
+	Chunk       *frame.Chunk
+	Answer      []byte // with its length prefix; set if Oncegate answers the whole request itself
+	Split       []byte // memory for Sent, if that is only a part of the client's frame
+
+	// Topic and TopicID name the topic if the request has only one, and are zero otherwise. Topic
+	// is a part of Frame.
+	Topic   []byte
+	TopicID [16]byte
+
+	// Batches holds the state of each partition in a Produce request, in the request's order.
+	// Stamps holds more about the batches that have a producer id of Oncegate's own. It is
+	// empty if there are none.
+	Batches []Batch
+	Stamps  []Stamp
+	// Keyed holds the batches with keys. It is set only if WithoutAcks is.
+	Keyed []*keyed.Batch
+
+	records [][]byte // the bytes of each batch; see Records
+}
+
+// Reset makes p empty, and keeps its memory.
+func (p *Request) Reset() {
+	clear(p.Stamps) // they point to copies and records
+	*p = Request{Batches: p.Batches[:0], Stamps: p.Stamps[:0], Answer: p.Answer[:0], Split: p.Split[:0]}
+}
+
+// AddBatches adds an undecided batch for each partition of v.
+func (p *Request) AddBatches(v *View) {
+	for i := range v.Partitions {
+		p.Batches = append(p.Batches, Batch{Partition: v.Partitions[i].Index})
+	}
+}
+
+// HaveStamps makes Stamps as long as Batches.
+func (p *Request) HaveStamps() {
+	for len(p.Stamps) < len(p.Batches) {
+		p.Stamps = append(p.Stamps, Stamp{})
+	}
+}
+
+// Records returns the bytes of batch i, nil if the request can't be read. It is for code that has no
+// View of the request. The connection is locked.
+func (p *Request) Records(i int) []byte {
+	if len(p.records) == 0 {
+		var v View
+		if v.Read(p.Frame) != nil {
+			return nil
+		}
+		for at := range v.Partitions {
+			p.records = append(p.records, v.RecordsOf(at))
+		}
+	}
+	return p.records[i]
+}
+
+// IsForwarded reports whether a request in the queue has batches that the broker is to answer.
+func (p *Request) IsForwarded() bool { return len(p.Batches) > 0 && len(p.Answer) == 0 }
+
+// IsSplit reports whether only a part of the client's request went upstream.
+func (p *Request) IsSplit() bool {
+	return len(p.Sent) > 0 && &p.Sent[0] != &p.Frame[0]
+}
+
+// Repeatable reports whether the Produce request can be sent twice without harm, because the
+// broker recognises the second copy. A batch without a sequence would be stored twice.
+func (p *Request) Repeatable() bool {
+	for i := range p.Batches {
+		if p.Batches[i].Fate == Untracked {
+			return false
+		}
+	}
+	return len(p.Batches) > 0
+}
+
+// HasOwnSequences reports whether an unanswered batch was forwarded with its client's sequences.
+func (p *Request) HasOwnSequences() bool {
+	for i := range p.Batches {
+		if f := p.Batches[i].Fate; f == Tracked || f == Checked {
+			return true
+		}
+	}
+	return false
+}
+
+// HasKeys reports whether a batch of p has records with keys.
+func (p *Request) HasKeys() bool {
+	for i := range p.Batches {
+		if p.Batches[i].Fate == Keyed {
+			return true
+		}
+	}
+	return false
+}
+
+// TellsOfStamps reports whether the answer to p tells the client that stamped batches are
+// stored.
+func (p *Request) TellsOfStamps() bool {
+	for i := range p.Stamps {
+		if st := &p.Stamps[i]; st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil {
+			return true
+		}
+	}
+	return false
+}

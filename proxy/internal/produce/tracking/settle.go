@@ -1,0 +1,94 @@
+package tracking
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Settle records the broker's answer for a batch with its client's own sequences.
+func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
+	b := &p.Batches[i]
+	table, now := s.cfg.Windows, s.cfg.Clock.Seconds()
+	switch told.ErrorCode {
+	case wire.None:
+		table.Stored(&b.Tracked, told.BaseOffset, now)
+	case wire.DuplicateSequenceNumber:
+		// The broker has the batch, but no longer knows its offset. That is a success. kafkajs
+		// takes this code for a failure, so the client never sees it.
+		table.Stored(&b.Tracked, step.UnknownOffset, now)
+		b.Retry = true
+		b.Reword(wire.None)
+	case wire.UnknownTopicOrPartition, wire.UnknownTopicID:
+		if table.IsFirst(&b.Tracked) {
+			s.cfg.Cluster.Refresh() // keep the topic's handle: it holds back the batches behind this one
+		} else {
+			s.client.TopicUnknown(told)
+		}
+		table.Failed(&b.Tracked, told.ErrorCode, now)
+	case wire.OutOfOrderSequenceNumber:
+		offset, ok, err := s.findForgotten(p, i)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			table.Failed(&b.Tracked, told.ErrorCode, now)
+			break
+		}
+		table.Stored(&b.Tracked, offset, now)
+		b.Retry = true
+		b.Reword(wire.None)
+		b.Answer.BaseOffset = offset
+	default:
+		table.Failed(&b.Tracked, told.ErrorCode, now)
+	}
+	b.Fate = step.Settled
+	return nil
+}
+
+// findForgotten looks in the log for batch i, which a broker called out of order. After a
+// restart, a broker remembers only the newest batch of each producer, and takes retries of
+// older ones for gaps. If the batch isn't there, the broker's answer counts. If that can't be told
+// just now, the session ends, and the client sends the batch again.
+func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err error) {
+	b := &p.Batches[i]
+	from, may := s.cfg.Windows.MayBeStored(&b.Tracked)
+	if !may || s.client.OwnLogin.Load() || s.client.Gone.Load() || s.asked.ReadOnce(p.Frame) != nil {
+		return 0, false, nil
+	}
+	s.conn.FlushAnswers()
+	// The client waits meanwhile, also for the answers of its other partitions.
+	ctx, cancel := context.WithDeadline(s.client.Ctx, s.cfg.Clock.After(p.Since, s.cfg.GiveUp))
+	defer cancel()
+	part, cluster := &s.asked.Partitions[i], s.cfg.Cluster
+	topic := s.client.Topics.Name(part.Topic, part.TopicID)
+	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last) {
+		return 0, false, nil
+	}
+	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.First, from, time.UnixMilli(part.Batch.BaseTimestamp))
+	if upstream.IsTemporary(err) {
+		s.client.Log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
+			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
+		return 0, false, step.ErrCopyRefused
+	}
+	if err != nil && s.client.Ctx.Err() == nil && s.cfg.gap.For(b.Tracked.ProducerID) {
+		s.client.Log().Warn("can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",
+			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
+	}
+	if err != nil || found == nil {
+		return 0, false, nil
+	}
+	// The client may use a sequence again for an equal message. A retry has its old timestamp.
+	old, _ := wire.PeekBatch(found)
+	if !old.LogAppendTime() && old.BaseTimestamp != part.Batch.BaseTimestamp {
+		return 0, false, nil
+	}
+	same, _ := records.Same(found, s.asked.RecordsOf(i))
+	return offset, same, nil
+}

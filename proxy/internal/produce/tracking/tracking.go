@@ -1,0 +1,172 @@
+// Package tracking is the step for batches that come with their client's own sequences. It answers the
+// retry of a stored batch, and holds back what would leave a gap. The rules are in dedup.
+package tracking
+
+import (
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/windows"
+)
+
+// Config is what the steps of all connections share.
+type Config struct {
+	*step.Common
+	Windows *windows.Table
+
+	reuse, gap notices.Once
+}
+
+// Step is the step of one connection.
+type Step struct {
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View // the request that is being decided on
+	asked  *step.View // the request that is being settled; it is read when needed
+	ask    *ask.Broker
+
+	replaceValues func(i int)
+	producerID    atomic.Int64 // one more than the one that came last; 0 = none
+}
+
+// Init prepares s for a client. replaceValues is called for each batch that may replace older values of
+// its record keys.
+func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, replaceValues func(i int)) {
+	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
+	s.replaceValues = replaceValues
+}
+
+// ProducerID returns the client's producer id that came last, −1 if none has. Any goroutine may call it.
+func (s *Step) ProducerID() int64 { return s.producerID.Load() - 1 }
+
+// Lost records that a batch gets no answer, or is not forwarded after all.
+func (s *Step) Lost(b *step.Batch) { s.cfg.Windows.Lost(&b.Tracked) }
+
+// sequenced reports whether the broker recognises a retry of the batch by its sequence.
+func sequenced(part *wire.ProducePartition) bool {
+	return part.Problem == wire.BatchOK && part.Batch.ProducerID >= 0 && part.Batch.BaseSequence >= 0 && !part.Batch.Control()
+}
+
+// Decide gets a verdict on every batch that came with a sequence. If one of them has to wait for
+// its producer's first batch of that partition, the whole request waits.
+func (s *Step) Decide(p *step.Request) error {
+	leader := s.client.Endpoint.Leader()
+	var topic topics.Cursor
+	producerID := int64(-1)
+	for i := range s.view.Partitions {
+		part, b := &s.view.Partitions[i], &p.Batches[i]
+		if b.Fate != step.Untracked || !sequenced(part) {
+			continue
+		}
+		s.replaceValues(i)
+		if part.Batch.Transactional() {
+			b.Fate = step.Checked // the broker handles transactions
+			continue
+		}
+		b.Tracked.Batch = dedup.Batch{
+			Key:   dedup.Key{Topic: topic.Of(s.client.Topics, part), Partition: part.Index, ProducerID: part.Batch.ProducerID},
+			Epoch: part.Batch.ProducerEpoch, First: part.Batch.BaseSequence, Last: part.Batch.LastSequence(), CRC: part.Batch.CRC,
+			Link: s.client.Link, Leader: leader,
+		}
+		producerID = part.Batch.ProducerID
+	}
+	if producerID < 0 {
+		return nil
+	}
+	if s.producerID.Load() != producerID+1 {
+		s.producerID.Store(producerID + 1)
+	}
+	// If the broker stays silent, the session ends. An error for a waiting batch would leave a gap.
+	for !s.submitAll(p) {
+		p.Waited = true
+		s.cfg.Stats.Waits.Add(1)
+		if err := s.conn.Wait(nil, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isUndecided reports whether the batch has a sequence, and the core has given no verdict yet.
+func isUndecided(b *step.Batch) bool { return b.Fate == step.Untracked && b.Tracked.Link != 0 }
+
+// submitAll gets a verdict on the undecided batches. It returns false if some of them have to wait.
+func (s *Step) submitAll(p *step.Request) bool {
+	done := true
+	var unknown []int
+	for i := range p.Batches {
+		if !isUndecided(&p.Batches[i]) {
+			continue
+		}
+		switch s.submit(p, i) {
+		case dedup.Wait:
+			done = false
+		case dedup.Ask:
+			unknown = append(unknown, i)
+		}
+	}
+	if len(unknown) > 0 {
+		s.askKnown(p, unknown)
+		for _, i := range unknown {
+			b := &p.Batches[i]
+			if b.Fate != step.Local || b.Tracked.Known == dedup.Yes { // otherwise it stays held back
+				b.Fate, b.Own = step.Untracked, false
+				done = s.submit(p, i) != dedup.Wait && done
+			}
+			if b.Fate == step.Local && b.Answer.ErrorCode != wire.None && b.NotLeader {
+				b.Reword(wire.NotLeaderOrFollower)
+			}
+		}
+	}
+	return done
+}
+
+// submit asks the core about batch i.
+func (s *Step) submit(p *step.Request, i int) dedup.Kind {
+	part, b := &s.view.Partitions[i], &p.Batches[i]
+	v := s.cfg.Windows.Submit(&b.Tracked, s.cfg.Clock.Seconds())
+	b.Retry = v.Retry
+	if v.Reused {
+		s.noteReuse(part, &b.Tracked.Batch)
+	}
+	switch v.Kind {
+	case dedup.Forward:
+		b.Fate = step.Tracked
+	case dedup.Hold:
+		b.AnswerLocally(step.Failure(v.Code))
+		if v.MayBeStale {
+			return dedup.Ask
+		}
+	case dedup.Duplicate:
+		// If the topic is not confirmed, only the broker knows whether it still exists, and
+		// whether this client may learn what it holds.
+		if !s.ask.IsConfirmed(b.Tracked.Key.Topic) || s.client.OwnLogin.Load() {
+			b.Fate = step.Tracked
+			break
+		}
+		b.AnswerLocally(wire.PartitionAnswer{BaseOffset: v.Offset, LogAppendTime: step.UnknownTimestamp, LogStartOffset: step.UnknownOffset})
+	}
+	return v.Kind
+}
+
+// noteReuse counts a batch that has the sequences of a stored one but another CRC. It logs
+// this once per producer. Some clients use sequences twice when they send concurrently.
+// Brokers then acknowledge records that they never stored.
+func (s *Step) noteReuse(part *wire.ProducePartition, b *dedup.Batch) {
+	s.cfg.Stats.Reused.Add(1)
+	if !s.cfg.reuse.For(b.ProducerID) {
+		return
+	}
+	s.client.Log().Warn("sequence reused: a batch has the sequence of a stored one but other content (CRC); either the client encodes its retries anew, or it used the sequence for new records, which are then lost",
+		zap.String("topic", s.client.Topics.Name(part.Topic, part.TopicID)), zap.Int32("partition", b.Partition),
+		zap.Int64("producer_id", b.ProducerID), zap.Int16("producer_epoch", b.Epoch),
+		zap.Int32("first_sequence", b.First), zap.Int32("last_sequence", b.Last))
+}

@@ -1,0 +1,60 @@
+// Package relay carries one client's requests to its broker, and the answers back. It knows frames,
+// their order and their memory. What becomes of a batch is decided in package produce.
+//
+// A request is read in requests.go, and written in uplink.go. If that connection breaks, it is repaired
+// where this is safe (repair.go). Answers come back in the order of the requests (answers.go), and go to
+// the client (outbox.go).
+package relay
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/listen"
+	"github.com/oncegate/oncegate/proxy/internal/login"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// Config is what all sessions share. The settings are those of proxy.Config.
+type Config struct {
+	*step.Common
+	MaxFrame              int
+	FrameTimeout, MaxIdle time.Duration
+	Jitter                func(time.Duration) time.Duration
+	Neighbour             func(net.Conn) (peer.End, bool) // see peer.Neighbour
+
+	Budget *budget.Budget // memory for requests in flight
+	Room   *budget.Budget // memory for answers that are read as a whole; see NewRoom
+	// Journal lends the memory that requests with stamps are read into; nil if there is no journal.
+	Journal func(size int) *frame.Chunk
+	// Ends tells at once when a client has closed its connection; nil if no batch is stamped.
+	Ends *peer.Watch
+
+	Listeners *listen.Listeners
+	Login     *login.Config
+	Produce   *produce.Config
+
+	endings    sync.WaitGroup // clients' ends that are being noted
+	remembered atomic.Int64   // bytes that sessions keep of answered requests
+}
+
+// Wait waits until the ends of all clients are noted. No session may be left, and Ends must be closed.
+func (c *Config) Wait() { c.endings.Wait() }
+
+// Accepted is a connection that is ready to be served.
+type Accepted struct {
+	Socket     net.Conn
+	Link       dedup.Link
+	Endpoint   *endpoint.Endpoint
+	Host       string        // all loopback addresses are one host
+	Share      *budget.Share // of the client's machine
+	Redirected bool          // the client uses the brokers' own addresses
+}

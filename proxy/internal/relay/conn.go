@@ -1,0 +1,41 @@
+package relay
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// conn is a session as the steps and the login see it. step.Conn and login.Client explain the methods.
+type conn struct{ s *Session }
+
+func (c conn) Lock()                               { c.s.mu.Lock() }
+func (c conn) Unlock()                             { c.s.mu.Unlock() }
+func (c conn) Wake()                               { c.s.wakeUp() }
+func (c conn) FlushAnswers()                       { c.s.out.flush() }
+func (c conn) LookForEnd(now int64, mayProbe bool) { c.s.out.lookForEnd(now, mayProbe) }
+func (c conn) End()                                { c.s.out.clientEnds(anything) }
+func (c conn) Kill()                               { c.s.Kill() }
+func (c conn) Connect() error                      { return c.s.up.have() }
+func (c conn) Flush()                              { c.s.reader.flush() }
+func (c conn) Reads() uint64                       { return c.s.reader.in.Reads() }
+func (c conn) StopReading()                        { c.s.reader.in.Stop() }
+func (c conn) Log() *zap.Logger                    { return c.s.client.Log() }
+func (c conn) SetUser(user string)                 { c.s.reader.setUser(user) }
+func (c conn) LogsInItself()                       { c.s.client.OwnLogin.Store(true) }
+
+func (c conn) Question(req kmsg.Request) ([]byte, error) { return c.s.reader.question(req) }
+
+func (c conn) Wait(changed <-chan struct{}, giveUp <-chan time.Time) error {
+	return c.s.reader.await(changed, giveUp)
+}
+
+func (c conn) Queued(i int) *step.Request {
+	if i >= c.s.pending.size {
+		return nil
+	}
+	return &c.s.pending.at(i).Request
+}

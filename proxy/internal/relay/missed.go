@@ -1,0 +1,71 @@
+package relay
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
+)
+
+// noteEnd is called when a client has closed its connection. The copies that it leaves open
+// must be known before its next request is decided on, over whatever connection that comes.
+func (o *outbox) noteEnd() {
+	o.s.client.Gone.Store(true)
+	ended := func() {}
+	if o.s.pipe.OwnIDs().HadAny() {
+		ended = o.s.pipe.Ending()
+	}
+	o.s.cfg.endings.Go(func() {
+		defer ended()
+		o.clientEnds(o.arrived())
+	})
+}
+
+// anything is a number of bytes that is larger than what was ever written to a client.
+const anything = 1<<63 - 1
+
+// lastArrived returns how many of the written bytes the client has received, once it has
+// closed the connection or its half of it. Nothing more is written to the client after that.
+func (o *outbox) lastArrived() int64 {
+	o.s.client.Gone.Store(true)
+	o.s.socket.SetWriteDeadline(time.Unix(1, 0)) // ends a write that waits for the client to read
+	o.mu.Lock()
+	written := o.written.Load()
+	o.mu.Unlock()
+	return peer.Last(o.s.socket, written)
+}
+
+// clientEnds records what the client surely got no success for, once its connection is over:
+// all requests without an answer, and the answers behind the first arrived bytes. If it isn't
+// known how many bytes arrived, as after a reset, arrived covers everything that was written:
+// the client may have read it.
+func (o *outbox) clientEnds(arrived int64) {
+	if o.s.client.Ended.Load() {
+		return
+	}
+	ended := o.s.pipe.Ending()
+	defer ended()
+	o.mu.Lock()
+	o.s.mu.Lock()
+	if o.s.client.Ended.Swap(true) {
+		o.s.mu.Unlock()
+		o.mu.Unlock()
+		return
+	}
+	o.s.client.Gone.Store(true)
+	arrived = min(arrived, o.written.Load())
+	var missed produce.Missed
+	for i := range o.told.size {
+		if p := o.told.at(i); p.upTo > arrived {
+			missed = o.s.pipe.Miss(&p.Request, missed)
+		}
+	}
+	for i := range o.s.pending.size {
+		missed = o.s.pipe.Miss(&o.s.pending.at(i).Request, missed)
+	}
+	o.s.pipe.ReturnClaims()
+	o.s.mu.Unlock()
+	o.mu.Unlock()
+	o.s.pipe.ReadMissed(missed)
+	o.letGoTold(anything)
+}

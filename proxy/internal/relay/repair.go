@@ -1,0 +1,167 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// resume repairs up, a broken upstream connection. It connects again and sends every
+// unanswered request again, in order, with the same producer id, epoch and sequence. So the
+// broker appends only what it doesn't have yet. The client notices only a delay. If the
+// connection can't be repaired, resume returns false, and the session has to end.
+func (a *answers) resume(up net.Conn, cause error) bool {
+	var bad *step.ProtocolError
+	if errors.As(cause, &bad) {
+		a.s.client.Log().Error("closed a connection: "+bad.Reason, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
+		return false
+	}
+	if !a.s.up.lockBroken(up) {
+		return a.s.client.Ctx.Err() == nil
+	}
+	defer a.s.up.mu.Unlock()
+	up.Close()
+	if a.s.client.Ctx.Err() != nil {
+		return false
+	}
+	// The broker's log may have changed.
+	a.s.client.Endpoint.LeadershipDoubtful()
+	deadline, ok := a.s.up.resumable()
+	if !ok {
+		return false
+	}
+	a.s.client.Log().Info("the upstream connection broke; sending its unanswered requests again", zap.Error(cause))
+	a.s.cfg.Stats.Reconnects.Add(1)
+	for ; ; a.resumed++ {
+		if !a.s.up.pause(a.resumed, deadline) {
+			if a.s.client.Ctx.Err() != nil {
+				return false
+			}
+			a.s.cfg.Stats.GaveUp.Add(1)
+			a.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", a.s.cfg.GiveUp))
+			a.answerAll(wire.RequestTimedOut)
+			return false
+		}
+		ctx, cancel := context.WithDeadline(a.s.client.Ctx, deadline)
+		up, ends, err := a.s.client.Endpoint.Dial(ctx)
+		cancel()
+		switch {
+		case err == nil && !a.s.client.SameCluster():
+			up.Close()
+			a.answerAll(wire.NotLeaderOrFollower)
+			return false
+		case err == nil:
+			if err = a.s.up.sendAgain(up, ends); err == nil {
+				a.resumed++ // counts as a failed attempt until the broker answers
+				return true
+			}
+			up.Close()
+			if err == errClientGone {
+				return false
+			}
+		case a.s.pipe.LeaderMoved():
+			a.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
+			a.answerAll(wire.NotLeaderOrFollower)
+			return false
+		}
+		a.s.client.Log().Debug("sending again failed", zap.Int("attempt", a.resumed), zap.Error(err))
+	}
+}
+
+// resumable reports whether everything unanswered may be sent again, and until when to try.
+//
+// It may not once the client has closed its connection. The client then sends again itself, or
+// has given up, and an old value must not be stored behind a newer one. It may not either if
+// the broker may have refused a batch with acks=0: then only the end of the connection tells
+// the client.
+func (u *uplink) resumable() (deadline time.Time, ok bool) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	if u.s.client.OwnLogin.Load() || u.s.inputDone || u.s.client.Gone.Load() || !u.s.awaitsProduce() {
+		return time.Time{}, false
+	}
+	oldest := int64(0)
+	for p := range u.written() {
+		if p.Sent == nil || p.reply == replyProduce && !p.Repeatable() || oldest == 0 && p.behindUnheard {
+			return time.Time{}, false
+		}
+		if oldest == 0 {
+			oldest = p.Since
+		}
+	}
+	if oldest == 0 { // nothing was written yet
+		oldest = u.s.pending.at(0).Since
+	}
+	return u.s.cfg.Clock.After(oldest, u.s.cfg.GiveUp), true
+}
+
+// pause waits before an attempt to connect. There is no wait before the first one. After that
+// the time doubles, up to a second. It is partly random, so that many sidecars don't come back
+// at once. pause returns false when the deadline has passed.
+func (u *uplink) pause(attempt int, deadline time.Time) bool {
+	if time.Until(deadline) <= 0 || u.gaveUp.Load() {
+		return false
+	}
+	if attempt == 0 {
+		return true
+	}
+	wait := min(time.Second, 25*time.Millisecond<<min(attempt, 6))
+	wait = wait/2 + u.s.cfg.Jitter(wait/2)
+	timer := time.NewTimer(min(wait, time.Until(deadline)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return time.Now().Before(deadline)
+	case <-u.s.client.Ctx.Done():
+		return false
+	}
+}
+
+var errClientGone = errors.New("the client has closed its connection")
+
+// sendAgain writes everything that was written and has no answer to up. From then on the
+// session uses up; mu is held.
+func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
+	u.s.mu.Lock()
+	if u.s.inputDone || u.s.client.Gone.Load() { // connecting may have taken a while
+		u.s.mu.Unlock()
+		return errClientGone
+	}
+	var segments [][]byte
+	for p := range u.written() {
+		segments = append(segments, p.Sent)
+		p.Resent = true
+	}
+	u.s.watch.Forward(u.s.cfg.Clock)
+	u.adopt(up, ends)
+	u.s.mu.Unlock()
+	u.s.cfg.Stats.Resent.Add(uint64(len(segments)))
+	_, err := u.writer.Write(up, segments)
+	return err
+}
+
+// answerAll answers the Produce requests at the head of the queue with a retriable error, as far as the
+// pipeline allows that.
+func (a *answers) answerAll(code int16) {
+	for {
+		a.s.mu.Lock()
+		if a.s.pending.size == 0 || a.s.pending.at(0).reply != replyProduce {
+			a.s.mu.Unlock()
+			break
+		}
+		p := a.s.pending.at(0)
+		a.s.mu.Unlock()
+		answer := a.s.pipe.GiveUp(&p.Request, code)
+		if answer == nil {
+			break
+		}
+		a.s.out.emit(answer)
+	}
+	a.s.out.flush()
+}

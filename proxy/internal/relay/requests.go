@@ -1,0 +1,278 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/login"
+)
+
+// requests is the half of a session that reads the client's requests. Its fields are used by
+// its own goroutine only.
+type requests struct {
+	s     *Session
+	in    *frame.Reader
+	login login.Login
+	stop  stopping
+
+	joined     bool // the pipeline knows the client under its present name
+	localReady bool // one of Oncegate's own answers may be next
+}
+
+// read handles the client's requests until the client or Oncegate ends the connection.
+func (r *requests) read() error {
+	defer r.s.memory.Done()
+	for {
+		r.s.memory.Done()
+		if err := r.awaitRoom(); err != nil {
+			return err
+		}
+		size, err := r.in.Head()
+		if err != nil {
+			return err
+		}
+		token := r.login.IsToken(size)
+		if err := r.checkSize(size, token); err != nil {
+			return err
+		}
+		cost := int64(0)
+		if size > frame.MinChunk && !r.in.Buffered(frame.LengthPrefix+size) {
+			r.noteServing()
+			if cost, err = r.s.memory.TakeInSteps(int64(size)); err != nil {
+				return err
+			}
+		}
+		if r.s.parting.Load() {
+			r.s.memory.Release(cost)
+			return frame.ErrStopped
+		}
+		request, c, err := r.in.Whole(size)
+		if err != nil {
+			r.s.memory.Release(cost)
+			return err
+		}
+		r.s.pace.Note(r.s.socket, size, r.s.cfg.Clock)
+		if token {
+			err = r.routeToken(request)
+			r.passed(cost)
+		} else {
+			err = r.route(request, c, cost)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// checkSize refuses frames that are too short or too long.
+func (r *requests) checkSize(size int, token bool) error {
+	if !token && size < wire.MinFrame {
+		return &frame.Error{Reason: fmt.Sprintf("a frame of %d bytes is too short for a Kafka request", size)}
+	}
+	return r.login.CheckSize(size, token)
+}
+
+// noteServing records that the client is not idle, though the queue may be empty.
+func (r *requests) noteServing() {
+	r.s.mu.Lock()
+	r.s.serving = true
+	r.s.mu.Unlock()
+}
+
+// mostPending is how many requests of one connection may be unanswered. The bookkeeping for a
+// small request takes many times its size. Without a limit, a client that keeps sending and
+// reads no answers would use up the memory.
+const mostPending = 1024
+
+// awaitRoom waits while too many requests are unanswered. It runs before each request.
+func (r *requests) awaitRoom() error {
+	for {
+		r.s.mu.Lock()
+		full := r.s.pending.size >= mostPending
+		r.s.reads++
+		r.s.serving = false
+		r.s.mu.Unlock()
+		if !full {
+			return nil
+		}
+		if err := r.await(nil, nil); err != nil {
+			return err
+		}
+	}
+}
+
+var errGaveUp = errors.New("waited too long")
+
+// await waits until the session is woken, changed is closed, or giveUp fires.
+func (r *requests) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
+	r.flush()
+	select {
+	case <-r.s.wake:
+		return nil
+	case <-changed:
+		return nil
+	case <-giveUp:
+		return errGaveUp
+	case <-r.s.client.Ctx.Done():
+		return r.s.client.Ctx.Err()
+	}
+}
+
+// route decides by the api key what to do with a request. It is responsible for giving cost
+// back.
+func (r *requests) route(request []byte, c *frame.Chunk, cost int64) error {
+	h, err := wire.ParseRequestHeader(request[frame.LengthPrefix:])
+	if err != nil {
+		r.s.memory.Release(cost)
+		return &frame.Error{Reason: fmt.Sprintf("a request's header can't be read: %v", err)}
+	}
+	if wire.AsksWhoWeAre(&h) {
+		r.s.memory.Release(cost)
+		r.answerWith(&h, wire.WeAreOncegate())
+		return nil
+	}
+	r.setName(h.ClientID)
+	if forward, answer, err := r.login.Handle(&h, request); !forward {
+		r.s.memory.Release(cost)
+		if answer != nil {
+			r.answerWith(&h, answer)
+		}
+		return err
+	}
+	if h.Key == int16(kmsg.Produce) {
+		return r.routeProduce(&h, request, c, cost)
+	}
+	p := r.s.newPending(&h)
+	p.reply = replyFor(h.Key, h.Version)
+	if wire.IsRepeatable(h.Key) {
+		if cost == 0 && len(request) > frame.MinChunk {
+			cost = int64(len(request))
+			if err := r.s.memory.Take(cost, false); err != nil {
+				return err
+			}
+		}
+		p.keep(request, c, cost)
+		r.forward(p, request)
+		return nil
+	}
+	r.forward(p, request)
+	r.passed(cost)
+	return nil
+}
+
+// passed gives a request's memory back after the request was written.
+func (r *requests) passed(cost int64) {
+	if cost > 0 {
+		r.s.memory.Done() // the write takes as long as the broker hangs
+		r.flush()
+		r.s.memory.Release(cost)
+	}
+}
+
+func (r *requests) isTokenDue() bool { return r.login.IsToken(-1) }
+
+// routeToken handles a SASL token that has come without a Kafka header.
+func (r *requests) routeToken(request []byte) error {
+	way, answer, err := r.login.Token(request[frame.LengthPrefix:])
+	switch {
+	case err != nil:
+	case way == login.Unanswered:
+		r.forward(nil, request)
+	case way == login.Awaited:
+		p := r.s.newPending(&wire.RequestHeader{})
+		p.reply = replyToken
+		r.forward(p, request)
+	default:
+		p := r.s.newPending(&wire.RequestHeader{})
+		p.Answer = append(append(p.Answer[:0], 0, 0, 0, 0), answer...)
+		frame.SetLength(p.Answer)
+		r.enqueueAnswered(p)
+	}
+	return err
+}
+
+// setName remembers the client id of a request.
+func (r *requests) setName(clientID []byte) {
+	if name := login.Shorten(clientID); !r.joined || r.s.client.Name() != string(name) {
+		r.s.pipe.Leave()
+		r.s.client.SetName(string(name))
+		r.s.pipe.Join()
+		r.joined = true
+	}
+}
+
+// setUser records which user the client is.
+func (r *requests) setUser(user string) {
+	r.s.pipe.Leave()
+	r.s.client.User, r.joined = user, false
+	r.s.client.SetName(r.s.client.Name())
+}
+
+// forward queues a request for the broker. If p is not nil, it is queued for the answer.
+// Nothing is written before flush.
+func (r *requests) forward(p *pending, request []byte) {
+	r.s.mu.Lock()
+	if p != nil {
+		r.s.pending.push(p)
+		r.s.up.follow(p)
+	} else {
+		r.s.up.unheard, r.s.up.renewal.withoutAcks = true, true
+	}
+	r.s.up.unsent = frame.Append(r.s.up.unsent, request)
+	r.s.mu.Unlock()
+}
+
+// flush writes what was gathered, in both directions. It runs before the request goroutine
+// blocks.
+func (r *requests) flush() {
+	r.s.up.flush()
+	if r.localReady {
+		r.localReady = false
+		r.s.out.emitReady()
+		r.s.out.flush()
+	}
+}
+
+// answerWith queues one of Oncegate's own answers.
+func (r *requests) answerWith(h *wire.RequestHeader, answer kmsg.Response) {
+	p := r.s.newPending(h)
+	p.Answer = wire.AppendResponse(append(p.Answer[:0], 0, 0, 0, 0), h.CorrelationID, answer)
+	frame.SetLength(p.Answer)
+	r.enqueueAnswered(p)
+}
+
+// enqueueAnswered puts p in the queue together with its answer.
+func (r *requests) enqueueAnswered(p *pending) {
+	p.reply = replyLocal
+	r.localReady = true
+	r.s.mu.Lock()
+	missed := r.s.push(p)
+	r.s.mu.Unlock()
+	r.s.pipe.ReadMissed(missed)
+}
+
+// question sends a request of Oncegate's own over the session's connection, and waits for the
+// answer.
+func (r *requests) question(req kmsg.Request) ([]byte, error) {
+	const correlationID = wire.OwnCorrelationID
+	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, r.s.client.Name(), req)
+	frame.SetLength(request)
+
+	answer := make(chan []byte, 1)
+	p := r.s.newPending(&wire.RequestHeader{Key: req.Key(), Version: req.GetVersion(), CorrelationID: correlationID})
+	p.reply, p.asked = replyAsked, answer
+	p.keep(request, nil, 0)
+	r.forward(p, request)
+	r.flush()
+	select {
+	case a := <-answer:
+		return a, nil
+	case <-r.s.client.Ctx.Done():
+		return nil, r.s.client.Ctx.Err()
+	}
+}

@@ -1,0 +1,44 @@
+package relay
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// rewrite changes a broker's answer that carries addresses or api versions into what the client may see.
+func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err error) {
+	body := answer[frame.LengthPrefix:]
+	switch kmsg.Key(key) {
+	case kmsg.ApiVersions:
+		body, err = s.cfg.Login.Offer(version, body)
+	case kmsg.Metadata, kmsg.DescribeCluster:
+		s.cfg.Listeners.Observe(key, version, body, s.client.Digest(), s.client.Topics)
+		fallthrough
+	default:
+		body, err = s.cfg.Listeners.Rewrite(key, version, body, s.redirected)
+	}
+	if err != nil {
+		return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker's %s v%d answer can't be rewritten: %v", kmsg.NameForKey(key), version, err)}
+	}
+	return withLength(body, answer), nil
+}
+
+func (s *Session) rewriteProduced(version int16, answer []byte) ([]byte, error) {
+	return s.rewrite(int16(kmsg.Produce), version, answer)
+}
+
+// withLength puts the length prefix before a body. If body is still a part of original, it
+// returns original.
+func withLength(body, original []byte) []byte {
+	if len(body) == len(original)-frame.LengthPrefix && &body[0] == &original[frame.LengthPrefix] {
+		return original
+	}
+	answer := make([]byte, frame.LengthPrefix+len(body))
+	copy(answer[frame.LengthPrefix:], body)
+	frame.SetLength(answer)
+	return answer
+}

@@ -1,0 +1,194 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy/internal/intake"
+	"github.com/oncegate/oncegate/proxy/internal/login"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
+)
+
+// Session is one client connection and its upstream connection. It has two halves, each a
+// goroutine with fields of its own. requests reads the client, decides, and writes upstream.
+// answers reads the broker's answers, learns from them, and writes to the client. The queue of
+// pending requests connects them.
+//
+// Lock order: up.mu, out.mu, mu, then a window shard's or the receipts'.
+type Session struct {
+	cfg        *Config
+	socket     net.Conn
+	redirected bool
+	client     step.Client
+	cancel     context.CancelFunc // ends client.Ctx
+	wake       chan struct{}      // tells the request goroutine to look again at what it waits for
+	unwatch    func()             // stops watching for the end of the client's connection
+
+	pipe   produce.Pipeline
+	reader requests
+	up     uplink
+	out    outbox
+	watch  stopwatch.Watch
+	memory intake.Reader
+	pace   intake.Pace
+
+	mu        sync.Mutex // guards what follows
+	pending   queue
+	free      []*pending
+	inputDone bool  // no more requests will come
+	heard     int64 // number of answers from the broker
+	silence   silence
+	reads     int64 // how often the session has waited for the next request
+	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
+	quiet     quiet
+	idledOut  bool // closed for being idle; used by Watch only
+
+	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory
+	heldSince  atomic.Int64 // since when large answers wait to be written; 0 = none do
+	parting    atomic.Bool  // the upstream's side has ended the session
+}
+
+// New returns a session that ends with ctx at the latest. The caller must call Run or Refuse.
+func New(ctx context.Context, cfg *Config, from Accepted) *Session {
+	s := &Session{cfg: cfg, socket: from.Socket, redirected: from.Redirected, wake: make(chan struct{}, 1), unwatch: func() {}}
+	ctx, s.cancel = context.WithCancel(ctx)
+	s.client = step.Client{
+		Common: cfg.Common, Conn: conn{s}, Ctx: ctx, Link: from.Link, Endpoint: from.Endpoint, Topics: cfg.Kafka.Topics(),
+		Host: from.Host, Addr: s.socket.RemoteAddr(), User: login.Certified(s.socket),
+	}
+	s.client.SetName("")
+	s.pipe.Init(cfg.Produce, &s.client, s.rewriteProduced)
+	s.up.s, s.up.mu = s, make(chanMutex, 1)
+	s.out.s, s.out.arrived = s, sync.OnceValue(s.out.lastArrived)
+	r := &s.reader
+	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
+	r.in.AfterStop, r.in.Short = r.afterStop, r.isTokenDue
+	s.memory = intake.Reader{Ctx: ctx, Frames: r.in, Budget: cfg.Budget, Share: from.Share, Flush: r.flush, Waits: &cfg.Stats.BudgetWaits}
+	r.login.Init(ctx, cfg.Login, conn{s}, from.Host)
+	return s
+}
+
+// Refuse closes the connection without serving it.
+func (s *Session) Refuse() {
+	s.cancel()
+	s.reader.login.End()
+	s.socket.Close()
+}
+
+// Client returns what is known of the client.
+func (s *Session) Client() *step.Client { return &s.client }
+
+// Pipeline returns what handles the client's Produce requests.
+func (s *Session) Pipeline() *produce.Pipeline { return &s.pipe }
+
+func (s *Session) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run serves the session until both sides are done.
+func (s *Session) Run() {
+	s.cfg.Clients.Add(&s.client)
+	defer s.cfg.Clients.Remove(&s.client)
+	if s.cfg.Ends != nil {
+		s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteEnd)
+	}
+	err := s.reader.read()
+	if s.parting.Load() {
+		err = frame.ErrStopped
+	}
+	s.logEnd(err)
+	if isEnd(err) {
+		s.out.clientEnds(s.out.arrived())
+	}
+	s.reader.flush()
+	s.mu.Lock()
+	s.inputDone = true
+	finished := s.isFinished()
+	s.mu.Unlock()
+	if finished {
+		s.cancel() // before the lock, which a renewal may hold
+	}
+	s.up.mu.Lock()
+	up := s.up.conn
+	s.up.mu.Unlock()
+	if up != nil {
+		if finished {
+			s.finish()
+		}
+		<-s.up.done
+		s.linger()
+	}
+	s.tearDown()
+}
+
+// Kill ends the session from outside.
+func (s *Session) Kill() {
+	s.cancel()
+	peer.Cut(s.socket)
+	if up := s.up.current(); up != nil {
+		up.Close()
+	}
+}
+
+// isEnd reports whether reading from a client ended because the client closed the connection,
+// or because it broke.
+func isEnd(err error) bool {
+	var bad *frame.Error
+	return err != frame.ErrStopped && err != login.ErrRefused && !errors.As(err, &bad)
+}
+
+func (s *Session) logEnd(err error) {
+	var bad *frame.Error
+	switch {
+	case errors.As(err, &bad):
+		s.cfg.Stats.BadFrames.Add(1)
+		s.client.Log().Warn("closed a client connection: " + bad.Reason)
+	case err != io.EOF && err != frame.ErrStopped && err != login.ErrRefused && !errors.Is(err, net.ErrClosed):
+		s.client.Log().Debug("a client connection broke", zap.Error(err))
+	}
+}
+
+// tearDown ends what is left of the session. For batches without an answer, it is unknown
+// whether they are stored.
+func (s *Session) tearDown() {
+	s.cancel()
+	s.unwatch()
+	s.out.clientEnds(anything) // first, since Close may write; see peer.Cut
+	s.socket.Close()
+	s.up.awaitRenewal()
+	s.reader.login.End()
+	if s.up.conn != nil {
+		s.up.conn.Close()
+		s.client.Endpoint.Disconnected()
+	}
+	s.mu.Lock()
+	left := make([]*pending, 0, s.pending.size)
+	for s.pending.size > 0 {
+		left = append(left, s.pending.pop())
+	}
+	s.mu.Unlock()
+	for _, p := range left {
+		s.pipe.Lost(&p.Request)
+		s.letGo(p)
+	}
+	s.out.mu.Lock()
+	spent := s.out.spent
+	s.out.spent = nil
+	s.out.mu.Unlock()
+	s.letGoAll(spent)
+	s.pipe.Close()
+	s.reader.in.Drop()
+}

@@ -1,0 +1,117 @@
+package relay
+
+// Watch does what a session needs once a second. It closes connections that are idle or hold others up,
+// and frees the memory of answered requests. scarce and crowded say whether others wait for
+// Config.Budget and for Config.Room.
+func (s *Session) Watch(now int64, scarce, crowded bool) {
+	s.watchBroker(now, scarce)
+	s.watchClient(now, crowded)
+	s.pace.Watch(s.socket, now)
+}
+
+// silence is the time since which an upstream connection has sent nothing.
+type silence struct {
+	heard int64 // the session's heard when it was last checked
+	since int64
+}
+
+// watchBroker closes an upstream connection that has been silent for longer than GiveUp, if its
+// client has gone, or if others wait for its memory. A half-open connection never breaks by itself.
+//
+// While the client waits, Oncegate waits, too. The broker may be slow, or may throttle the client,
+// and only the client knows how long that may take.
+func (s *Session) watchBroker(now int64, scarce bool) {
+	limit := now - int64(s.cfg.GiveUp)
+	s.mu.Lock()
+	ending := s.isFinished() // only the end of the connection is missing; see peer.EndRequests
+	if s.heard != s.silence.heard || s.pending.size == 0 && !ending || s.awaitsRoom.Load() {
+		s.silence = silence{s.heard, now}
+	}
+	silent := s.silence.since < limit
+	old := s.pending.size > 0 && s.pending.at(0).Since < limit
+	over, crowds := s.inputDone, scarce && silent && s.holdsMemory(limit)
+	owes := ending || old && (over || s.pending.at(0).answeredAtOnce())
+	up := s.up.conn
+	s.mu.Unlock()
+	if !silent {
+		return
+	}
+	s.out.lookForEnd(now, false)
+	switch {
+	case crowds && (!owes || s.up.gaveUp.Load()):
+		// A client that reads no answers must not hold memory that others wait for. Closing its
+		// upstream connection doesn't end such a session.
+		s.Kill()
+	case owes && (over || crowds || s.client.Gone.Load()) && up != nil && s.up.gaveUp.CompareAndSwap(false, true):
+		up.Close()
+	}
+}
+
+// holdsMemory reports whether a request from before the given time holds memory of the budget;
+// mu is held.
+func (s *Session) holdsMemory(before int64) bool {
+	for i := range s.pending.size {
+		if p := s.pending.at(i); p.cost > 0 && p.Since < before {
+			return true
+		}
+	}
+	return false
+}
+
+// watchClient closes a client's connection that is idle. If others wait for the room that its
+// answers take (crowded), it also closes one that reads nothing.
+func (s *Session) watchClient(now int64, crowded bool) {
+	s.mu.Lock()
+	idle, told := s.isIdle(now), s.out.told.size
+	s.mu.Unlock()
+	switch {
+	case crowded && s.readsNothing(now):
+		s.Kill()
+	case idle && s.idledOut: // it was stopped before, but does not read its answers
+		s.Kill()
+	case idle:
+		s.client.Log().Debug("closed an idle client connection")
+		s.idledOut = true
+		s.reader.in.Stop() // requests that have arrived are still handled
+	case s.isAstray():
+		s.reader.in.Stop()
+	}
+	if told > 0 {
+		s.out.forgetArrived()
+	}
+}
+
+// quiet is the time since which a client has sent no request and waits for no answer.
+type quiet struct {
+	reads int64 // the session's reads when it was last checked
+	since int64
+}
+
+// isIdle reports whether a client has been quiet for too long; mu is held. A connection that
+// has sent no request yet gets less time, since clients introduce themselves at once.
+func (s *Session) isIdle(now int64) bool {
+	if s.reads == 0 || s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
+		s.quiet = quiet{s.reads, now}
+	}
+	limit := s.cfg.MaxIdle
+	if s.reads == 1 {
+		limit = min(limit, s.cfg.FrameTimeout)
+	}
+	return limit > 0 && now-s.quiet.since > int64(limit)
+}
+
+// isAstray reports whether the session has to end, since it may lead to another broker than its
+// client thinks. That is also so if it came through a spare listener, and that is gone by now.
+func (s *Session) isAstray() bool {
+	if e := s.client.Endpoint; e.Spare != 0 {
+		return s.cfg.Listeners.HasClosed(e)
+	}
+	if s.redirected || !s.cfg.Listeners.IsStuck(s.client.Digest(), s.socket, s.client.Link) {
+		return false
+	}
+	// With acks=0, a broker closes the connection itself if it refuses a batch. Closing a good one
+	// could lose records.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.up.unheard
+}
