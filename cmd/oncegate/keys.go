@@ -32,7 +32,10 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent}
 	rules := make([]keyed.Rule, len(from))
 	for i, r := range from {
-		rules[i] = keyed.Rule{Topics: string(r.Topics), By: by[r.By], Header: r.Header, Observe: !r.Enforce, Deliveries: string(r.Deliveries)}
+		rules[i] = keyed.Rule{
+			Topics: string(r.Topics), By: by[r.By], Header: r.Header, Parts: r.Parts, Observe: !r.Enforce, Deliveries: string(r.Deliveries),
+			Window: r.Window, RejectConflicts: r.RejectConflicts, RejectMissing: r.RejectMissing,
+		}
 	}
 	return rules
 }

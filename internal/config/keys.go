@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/match"
 )
@@ -12,9 +13,15 @@ import (
 // KeyRule says what makes the records of some topics unique.
 type KeyRule struct {
 	Topics  match.Topics
-	By      string // "header", "key" or "content"
-	Header  string // its exact name
+	By      string // "header", "key", "content" or "parts"
+	Header  string // for "header": its exact name
+	Parts   string // for "parts": the identity in its canonical text
 	Enforce bool   // otherwise records are only counted
+
+	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
+	RejectConflicts bool          // conflict=reject
+	RejectMissing   bool          // missing=reject
+
 	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
 	Deliveries match.Deliveries
 

@@ -23,6 +23,15 @@ type Rule struct {
 	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
 	Deliveries string
+	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id.
+	Parts string
+	// Window is how long the rule's keys count. 0 stands for Config.Window.
+	Window time.Duration
+	// RejectConflicts refuses a record whose id is known with another record key or value. Otherwise
+	// it is left out.
+	RejectConflicts bool
+	// RejectMissing refuses a record without an id. Otherwise it is stored.
+	RejectMissing bool
 }
 
 // Identity returns what makes the records of the topic with this id unique.
@@ -52,11 +61,14 @@ func newRules(all []Rule, window time.Duration) *Rules {
 }
 
 // sum returns a number made from the rules. Oncegates of different releases are compared by it, so
-// a rule without Deliveries adds nothing for them.
+// a field that an earlier release does not have adds nothing while it is zero.
 func sum(all []Rule, window time.Duration) uint32 {
 	texts := make([]string, len(all))
 	for i, r := range all {
 		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
+		if r.Parts != "" || r.Window != 0 || r.RejectConflicts || r.RejectMissing {
+			texts[i] += fmt.Sprintf("{%q %d %t %t}", r.Parts, r.Window, r.RejectConflicts, r.RejectMissing)
+		}
 	}
 	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))
 }

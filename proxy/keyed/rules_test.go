@@ -27,3 +27,15 @@ func TestTheSumOfRulesIsThatOfEarlierReleases(t *testing.T) {
 		t.Error("other delivery headers give the same sum")
 	}
 }
+
+func TestEachOptionChangesTheSumOfRules(t *testing.T) {
+	t.Parallel()
+	seen := map[uint32]Rule{}
+	for _, r := range []Rule{{}, {Parts: "json:id"}, {Parts: "json:ID"}, {Window: time.Minute}, {Window: time.Second}, {RejectConflicts: true}, {RejectMissing: true}} {
+		got := sum([]Rule{r}, time.Hour)
+		if other, taken := seen[got]; taken {
+			t.Errorf("%+v has the sum of %+v", r, other)
+		}
+		seen[got] = r
+	}
+}
