@@ -202,14 +202,11 @@ func (p *Proxy) relayConfig() *relay.Config {
 	}
 	r := &relay.Config{
 		Common: p.common, MaxFrame: c.MaxFrame, FrameTimeout: c.FrameTimeout, MaxIdle: c.MaxIdle, Jitter: c.Jitter, Neighbour: c.neighbour,
-		Budget: p.budget, Room: relay.NewRoom(c.MemoryBudget), Listeners: p.listeners, Produce: steps.Share(),
+		Budget: p.budget, Room: relay.NewRoom(c.MemoryBudget), Ends: p.ends, Listeners: p.listeners, Produce: steps.Share(),
 		Login: &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
 	}
 	if c.Journal != nil {
 		r.Journal = c.Journal.Chunk
-	}
-	if c.Stamp {
-		r.Ends = p.ends
 	}
 	return r
 }

@@ -35,7 +35,7 @@ type Config struct {
 	Room   *budget.Budget // memory for answers that are read as a whole; see NewRoom
 	// Journal lends the memory that requests with stamps are read into; nil if there is no journal.
 	Journal func(size int) *frame.Chunk
-	// Ends tells at once when a client has closed its connection; nil if no batch is stamped.
+	// Ends tells at once when a client has closed its connection.
 	Ends *peer.Watch
 
 	Listeners *listen.Listeners

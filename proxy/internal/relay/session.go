@@ -60,7 +60,7 @@ type Session struct {
 
 // New returns a session that ends with ctx at the latest. The caller must call Run or Refuse.
 func New(ctx context.Context, cfg *Config, from Accepted) *Session {
-	s := &Session{cfg: cfg, socket: from.Socket, redirected: from.Redirected, wake: make(chan struct{}, 1), unwatch: func() {}}
+	s := &Session{cfg: cfg, socket: from.Socket, redirected: from.Redirected, wake: make(chan struct{}, 1)}
 	ctx, s.cancel = context.WithCancel(ctx)
 	s.client = step.Client{
 		Common: cfg.Common, Conn: conn{s}, Ctx: ctx, Link: from.Link, Endpoint: from.Endpoint, Topics: cfg.Kafka.Topics(),
@@ -102,9 +102,8 @@ func (s *Session) wakeUp() {
 func (s *Session) Run() {
 	s.cfg.Clients.Add(&s.client)
 	defer s.cfg.Clients.Remove(&s.client)
-	if s.cfg.Ends != nil {
-		s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteEnd)
-	}
+	// The request goroutine can't see the client's end while it waits for a broker.
+	s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteEnd)
 	err := s.reader.read()
 	if s.parting.Load() {
 		err = frame.ErrStopped
