@@ -1,0 +1,189 @@
+// Package steptest lets tests run a step against a fake connection.
+package steptest
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap/zaptest"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/clock"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/writers"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Topic is the only topic, and TopicID its id at first.
+const Topic = "orders"
+
+var TopicID = [16]byte{1}
+
+// Version is the version of the Produce requests.
+const Version = 9
+
+// World is what the connections of a test share. Its cluster is never run, so nothing is dialled.
+type World struct {
+	*step.Common
+	Windows  *windows.Table
+	Receipts *outcome.Receipts
+	Pool     lanes.Pool
+	Writers  writers.Table
+	Contact  atomic.Uint64
+	Ends     *peer.Watch
+	// TopicID is the id that the broker tells. Change it to create the topic again.
+	TopicID [16]byte
+
+	t        *testing.T
+	endpoint *endpoint.Endpoint
+	links    dedup.Link
+}
+
+// NewWorld returns a world in which Oncegate has ten producer ids, from 100 on.
+func NewWorld(t *testing.T) *World {
+	t.Helper()
+	up := upstream.Config{Brokers: []string{"127.0.0.1:1"}, Log: zaptest.NewLogger(t)}
+	dialer := upstream.NewDialer(up)
+	cluster := upstream.NewCluster(up, dialer)
+	w := &World{t: t, TopicID: TopicID, Common: &step.Common{
+		Dialer: dialer, Cluster: cluster, Kafka: endpoint.NewKafka(dialer, cluster, up.Brokers, up.Log),
+		GiveUp: time.Minute, Clock: clock.New(), Log: up.Log, Stats: new(stats.Counters),
+	}}
+	w.endpoint = endpoint.New(w.Kafka, 0, up.Brokers[0])
+	w.Windows = windows.New(dedup.Options{}, w.Clients.Wake)
+	w.Receipts = outcome.New(outcome.Config{TTL: time.Minute, Memory: 1 << 20, GiveUp: time.Minute, Dialer: dialer, Log: up.Log})
+	var err error
+	if w.Ends, err = peer.NewWatch(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { w.Ends.Close() })
+	w.Kafka.Topics().Learn(Topic, TopicID)
+	w.Lease(100)
+	return w
+}
+
+// Lease gives Oncegate ten producer ids. It takes first, then the next ones.
+func (w *World) Lease(first int64) {
+	known := w.Kafka.Topics()
+	for id := first + 9; id >= first; id-- {
+		w.Pool.Put(lanes.New(id, 0, &lanes.Need{Topics: known, Version: known.Version()}, 0))
+	}
+}
+
+// Conn is a step.Conn without a socket or a goroutine, and what the steps need beside it.
+type Conn struct {
+	sync.Mutex
+	Client      *step.Client
+	View, Asked step.View
+	Ask         ask.Broker
+	IDs         ownids.Producers
+
+	// Queue holds the requests without an answer.
+	Queue []*step.Request
+	// Questions holds what the broker was asked.
+	Questions []kmsg.Key
+	// Broker answers questions. If it is nil or returns nil, the broker knows the topic, and no producer.
+	Broker func(kmsg.Request) kmsg.Response
+	// Meanwhile is what happens while a step waits. It is used once. Without it, waiting fails the test.
+	Meanwhile func()
+	// What the steps have done to the connection.
+	Killed, Stopped bool
+
+	world *World
+	woken bool
+}
+
+// Connect returns a new connection of the client "app" on this machine.
+func (w *World) Connect() *Conn {
+	w.links++
+	c := &Conn{world: w}
+	c.Client = &step.Client{
+		Common: w.Common, Conn: c, Ctx: w.t.Context(), Link: w.links, Endpoint: w.endpoint, Topics: w.Kafka.Topics(),
+		Host: peer.Loopback, Addr: &net.TCPAddr{},
+	}
+	c.Client.SetName("app")
+	w.Clients.Add(c.Client)
+	c.Ask.Init(&ask.Config{Common: w.Common}, c.Client, &c.View)
+	c.IDs.Init(&ownids.Config{Common: w.Common, Pool: &w.Pool, Contact: &w.Contact}, c.Client, &c.View, &c.Ask)
+	return c
+}
+
+func (c *Conn) Wake()                  { c.woken = true }
+func (c *Conn) FlushAnswers()          {}
+func (c *Conn) LookForEnd(int64, bool) {}
+func (c *Conn) Kill()                  { c.Killed = true }
+func (c *Conn) Connect() error         { return nil }
+func (c *Conn) Flush()                 {}
+func (c *Conn) Reads() uint64          { return 0 }
+func (c *Conn) StopReading()           { c.Stopped = true }
+
+func (c *Conn) End() {
+	c.Client.Gone.Store(true)
+	c.Client.Ended.Store(true)
+}
+
+func (c *Conn) Queued(i int) *step.Request {
+	if i >= len(c.Queue) {
+		return nil
+	}
+	return c.Queue[i]
+}
+
+// Wait fails the test if nothing ends the wait.
+func (c *Conn) Wait(changed <-chan struct{}, _ <-chan time.Time) error {
+	if meanwhile := c.Meanwhile; meanwhile != nil && !c.woken {
+		c.Meanwhile = nil
+		meanwhile()
+	}
+	select {
+	case <-changed:
+	default:
+		if !c.woken {
+			c.world.t.Fatal("the step waits for ever")
+		}
+	}
+	c.woken = false
+	return nil
+}
+
+func (c *Conn) Question(req kmsg.Request) ([]byte, error) {
+	c.Questions = append(c.Questions, kmsg.Key(req.Key()))
+	var resp kmsg.Response
+	if c.Broker != nil {
+		resp = c.Broker(req)
+	}
+	if resp == nil {
+		resp = c.world.usualAnswer(req)
+	}
+	resp.SetVersion(req.GetVersion())
+	return wire.AppendResponse(nil, wire.OwnCorrelationID, resp), nil
+}
+
+func (w *World) usualAnswer(req kmsg.Request) kmsg.Response {
+	switch resp := req.ResponseKind().(type) {
+	case *kmsg.ApiVersionsResponse:
+		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)}, {ApiKey: int16(kmsg.InitProducerID)}}
+		return resp
+	case *kmsg.MetadataResponse:
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(Topic), TopicID: w.TopicID}}
+		return resp
+	case *kmsg.DescribeProducersResponse:
+		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{}}}}
+		return resp
+	}
+	w.t.Fatalf("the broker has no answer to %s", kmsg.NameForKey(req.Key()))
+	return nil
+}
