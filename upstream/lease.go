@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/internal/backoff"
 )
 
 // ErrNoProducerIDs means that the brokers give Oncegate no producer ids, and that trying again
@@ -41,16 +43,16 @@ func (c *Cluster) LeaseProducerID(clusterID string) (id int64, epoch int16, err 
 // controller. That happens after the broker's start, and after each thousand ids.
 func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*sarama.InitProducerIDResponse, error) {
 	deadline := time.Now().Add(limit)
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	var pauses backoff.Pauses
+	for {
 		r, err := c.initProducerID(clusterID)
 		if err == nil && r.Err != sarama.ErrNoError {
 			err = r.Err
 		}
 		// The broker calls this COORDINATOR_LOAD_IN_PROGRESS.
-		if !errors.Is(err, sarama.ErrOffsetsLoadInProgress) || time.Now().Add(wait).After(deadline) {
+		if !errors.Is(err, sarama.ErrOffsetsLoadInProgress) || !pauses.Wait(c.life, deadline) {
 			return r, err
 		}
-		time.Sleep(wait)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -128,15 +129,11 @@ func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
 	ctx, cancel := context.WithDeadline(ctx, time.UnixMilli(u.note.At).Add(s.giveUp))
 	defer cancel()
 	err = errTooOld
-	for wait := 10 * time.Millisecond; ctx.Err() == nil; wait = min(2*wait, 500*time.Millisecond) {
+	for pauses := new(backoff.Pauses); ctx.Err() == nil; pauses.Wait(ctx, time.Time{}) {
 		offset, err = s.attempt(ctx, u)
 		var refusal *kerr.Error
 		if err == nil || err == errOtherTopic || errors.As(err, &refusal) && meaning.OfCode(refusal.Code).Retry == meaning.Never {
 			break
-		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
 		}
 	}
 	return offset, err

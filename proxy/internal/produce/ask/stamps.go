@@ -1,6 +1,7 @@
 package ask
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -64,7 +66,8 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 		return 0, 0, ErrUnstampable
 	}
 	deadline := time.Now().Add(b.cfg.GiveUp)
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 500*time.Millisecond) {
+	var pauses backoff.Pauses
+	for {
 		asked := time.Now()
 		resp, err := b.Send(kmsg.NewPtrInitProducerIDRequest())
 		b.client.Endpoint.Mute.Note(asked, err == nil)
@@ -78,13 +81,8 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 		case !kerr.IsRetriable(err):
 			b.StopStamping(fmt.Sprintf("they answer %v to the client's user, who needs WRITE on a topic", err))
 			return 0, 0, ErrUnstampable
-		case time.Now().Add(wait).After(deadline):
-			return 0, 0, errors.New("the broker is still waiting for producer ids")
-		}
-		select {
-		case <-time.After(wait):
-		case <-b.client.Ctx.Done():
-			return 0, 0, b.client.Ctx.Err()
+		case !pauses.Wait(b.client.Ctx, deadline):
+			return 0, 0, cmp.Or(b.client.Ctx.Err(), errors.New("the broker is still waiting for producer ids"))
 		}
 	}
 }

@@ -1,0 +1,33 @@
+// Package backoff paces the attempts at something that a broker can't do just yet.
+package backoff
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	first   = 10 * time.Millisecond
+	longest = 500 * time.Millisecond
+)
+
+// Pauses are the pauses between the attempts of one task. They double from 10 to 500 ms. The zero value
+// is ready for use.
+type Pauses struct{ last time.Duration }
+
+// Wait pauses. It returns false if ctx ends meanwhile, and at once if the pause would end after the
+// deadline. A zero deadline is none.
+func (p *Pauses) Wait(ctx context.Context, deadline time.Time) bool {
+	p.last = min(max(first, 2*p.last), longest)
+	if !deadline.IsZero() && time.Now().Add(p.last).After(deadline) {
+		return false
+	}
+	timer := time.NewTimer(p.last)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
