@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // cell is one run of a library.
@@ -164,9 +165,7 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.Hi
 			time.Sleep(pause)
 		}
 		if i == records/2 {
-			for deadline := time.Now().Add(startLimit); silent.Load() > 0 && time.Now().Before(deadline); {
-				time.Sleep(pause)
-			}
+			wait.For(startLimit, func() bool { return silent.Load() == 0 })
 		}
 		if c.disturb != nil && !c.disturbed && (silent.Load() == 0 && c.answered.Load() >= records/10 || i >= records/2) {
 			c.disturbed = true
@@ -210,9 +209,7 @@ func (c *cell) complain(trouble string) {
 // read returns the topic's log, read directly from Kafka.
 func (w *world) read(t *testing.T, topic string) (log []audit.Entry) {
 	t.Helper()
-	// A broker may still be storing requests from connections that are closed by now.
-	time.Sleep(200 * time.Millisecond)
-	w.cluster.AwaitInSync(t, topic)
+	w.cluster.AwaitStored(t, topic)
 	client, err := kgo.NewClient(kgo.SeedBrokers(w.cluster.Bootstrap()...))
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +237,7 @@ func (w *world) compressed(t *testing.T, c *cell, topic string, records int) (n 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(w.cluster.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(w.cluster.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

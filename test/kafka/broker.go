@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Broker is one process of a cluster: a broker, a controller or both. It keeps its
@@ -75,8 +76,13 @@ func (b *Broker) Kill() {
 	}
 }
 
-// Pause suspends the broker (SIGSTOP). Its connections stay open.
-func (b *Broker) Pause() { b.signal(syscall.SIGSTOP) }
+// Pause suspends the broker (SIGSTOP), and waits until it stands still. Its connections stay open.
+func (b *Broker) Pause() {
+	if p := b.last(); p != nil {
+		p.Signal(syscall.SIGSTOP)
+		wait.For(wait.Limit, p.Stopped)
+	}
+}
 
 // Resume continues a paused broker.
 func (b *Broker) Resume() { b.signal(syscall.SIGCONT) }

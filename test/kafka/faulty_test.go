@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"testing"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/faults"
 )
@@ -23,7 +22,9 @@ func TestBreakInTurns(t *testing.T) {
 			if n := len(c.Break(t, new(faults.Plan))); n != 2 {
 				t.Errorf("%d fault proxies for 2 brokers", n)
 			}
-			time.Sleep(20 * time.Millisecond) // the others try it too
+			if c.broken.TryLock() {
+				t.Error("another test could take its turn now")
+			}
 		})
 	}
 }
