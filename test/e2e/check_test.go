@@ -11,13 +11,14 @@ import (
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
+// shortFetches makes a consumer's last request end soon. AwaitStored waits for it.
+var shortFetches = kgo.FetchMaxWait(100 * time.Millisecond)
+
 // checkLog reads the whole topic directly from Kafka. It compares it with the records that
 // the clients sent, and with the answers that they got.
 func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *audit.History) *audit.Report {
 	t.Helper()
-	// A broker may still be storing requests from connections that are closed by now.
-	time.Sleep(200 * time.Millisecond)
-	c.AwaitInSync(t, topic)
+	c.AwaitStored(t, topic)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...))
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func testConsumers(t *testing.T, c *kafka.Cluster) {
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)
 	a := newAnswers(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	if err := produceFranz(ctx, workload{client: "p", bootstrap: []string{o.Bootstrap()}, topic: topic, count: records, idempotent: true, answers: a}); err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ type consumption struct {
 }
 
 func consumeFranz(ctx context.Context, in consumption) error {
-	opts := []kgo.Opt{kgo.SeedBrokers(in.bootstrap), kgo.ConsumeTopics(in.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())}
+	opts := []kgo.Opt{kgo.SeedBrokers(in.bootstrap), kgo.ConsumeTopics(in.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), shortFetches}
 	if in.group != "" {
 		opts = append(opts, kgo.ConsumerGroup(in.group), kgo.DisableAutoCommit())
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // clickers are the workers of TestEqualMessages.
@@ -156,8 +158,9 @@ func TestEqualHeartbeats(t *testing.T) {
 func click(t *testing.T, l foreign.Library, bootstrap []string, topic string, h *audit.History, kill bool) {
 	sent, answered := int64(0), int64(0)
 	run := func(d time.Duration, kill bool) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
+		var begun atomic.Bool
 		clicks, err := l.Click(ctx, bootstrap, topic, clickers, func() {
 			h.SentEqual(audit.Record{Client: l.Name, Seq: sent}, "", "click")
 			sent++
@@ -169,12 +172,14 @@ func click(t *testing.T, l foreign.Library, bootstrap []string, topic string, h 
 			}
 			answered++
 			h.Ack(ack)
+			begun.Store(true)
 		})
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		time.Sleep(d)
+		wait.For(wait.Limit, begun.Load)
+		time.Sleep(d) // the length of the load
 		if kill {
 			cancel()
 		}

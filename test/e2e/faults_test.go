@@ -30,19 +30,19 @@ func TestLostAcks(t *testing.T) {
 
 func answeredRetries(t *testing.T, r *run) {
 	if r.near.Count() < 5 {
-		t.Errorf("only %d faults happened between clients and Oncegate", r.near.Count())
+		r.missed("only %d faults happened between clients and Oncegate", r.near.Count())
 	}
 	if r.gate.answered(t) == 0 {
-		t.Error("Oncegate answered no retry")
+		r.missed("Oncegate answered no retry")
 	}
 }
 
 func sentAgain(t *testing.T, r *run) {
 	if r.far.Count() < 5 {
-		t.Errorf("only %d faults happened between Oncegate and the brokers", r.far.Count())
+		r.missed("only %d faults happened between Oncegate and the brokers", r.far.Count())
 	}
 	if r.gate.resent(t) == 0 {
-		t.Error("Oncegate sent no request again")
+		r.missed("Oncegate sent no request again")
 	}
 }
 

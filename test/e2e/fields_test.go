@@ -1,10 +1,7 @@
 package e2e
 
 import (
-	endian "encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,9 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // fieldsRig is an Oncegate in front of one broker, whose next Produce answer can be held back.
@@ -27,54 +26,22 @@ type fieldsRig struct {
 
 func newFieldsRig(t *testing.T) *fieldsRig {
 	r := &fieldsRig{cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1}), hold: make(chan chan struct{}, 1)}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			go r.relay(client)
-		}
-	}()
-	r.oncegate = startOncegate(t, []string{l.Addr().String()}, "127.0.0.1", "IDEMPOTENCY_KEYS=keys-* content enforce", "IDEMPOTENCY_WINDOW=10m")
-	return r
-}
-
-func (r *fieldsRig) relay(client net.Conn) {
-	defer client.Close()
-	broker, err := net.Dial("tcp", r.cluster.Bootstrap()[0])
-	if err != nil {
-		return
-	}
-	defer broker.Close()
-	pass := func(to, from net.Conn, before func([]byte)) bool {
-		frame := make([]byte, 4)
-		if _, err := io.ReadFull(from, frame); err != nil {
-			return false
-		}
-		frame = append(frame, make([]byte, endian.BigEndian.Uint32(frame))...)
-		if _, err := io.ReadFull(from, frame[4:]); err != nil {
-			return false
-		}
-		before(frame[4:])
-		_, err := to.Write(frame)
-		return err == nil
-	}
-	for {
-		var release chan struct{}
-		if !pass(broker, client, func(request []byte) {
-			if endian.BigEndian.Uint16(request) == uint16(kmsg.Produce) && len(r.hold) > 0 {
-				release = <-r.hold
-			}
-		}) || !pass(client, broker, func([]byte) {
-			if release != nil {
-				<-release
-			}
-		}) {
+	upstream := relay.Before(t, r.cluster.Bootstrap()[0], relay.EachRequest(func(x *relay.Exchange) {
+		if x.Key != kmsg.Produce {
+			x.Pass()
 			return
 		}
-	}
+		select {
+		case release := <-r.hold:
+			answer := x.Forward()
+			<-release
+			x.Answer(answer)
+		default:
+			x.Pass()
+		}
+	}))
+	r.oncegate = startOncegate(t, []string{upstream}, "127.0.0.1", "IDEMPOTENCY_KEYS=keys-* content enforce", "IDEMPOTENCY_WINDOW=10m")
+	return r
 }
 
 // giveUpOn sends a request through Oncegate, and closes the connection before the answer. Once the
@@ -85,56 +52,34 @@ func (r *fieldsRig) giveUpOn(t *testing.T, req *kmsg.ProduceRequest, f func()) {
 	defer close(release)
 	open, end := r.Metric(t, "oncegate_open_batches"), endOffset(t, r.cluster, topic)
 	r.hold <- release
-	c := dialFields(t, r.Bootstrap())
+	c := dialRaw(t, r.Bootstrap())
 	if _, err := c.Send(req); err != nil {
 		t.Fatal(err)
 	}
-	awaitFields(t, "it is stored", func() bool { return endOffset(t, r.cluster, topic) > end })
+	wait.Until(t, "it is stored", func() bool { return endOffset(t, r.cluster, topic) > end })
 	c.Close()
-	awaitFields(t, "its copy is open", func() bool { return r.Metric(t, "oncegate_open_batches") > open })
+	wait.Until(t, "its copy is open", func() bool { return r.Metric(t, "oncegate_open_batches") > open })
 	f()
-}
-
-func awaitFields(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting until ", what)
-		}
-	}
-}
-
-func dialFields(t *testing.T, addr string) *raw.Conn {
-	t.Helper()
-	c, err := raw.Dial(addr, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
 }
 
 // wordsTo returns a request with a record for each word: "key=value", or a value without a key. A
 // word that ends in "!" has a timestamp in the far future.
 func wordsTo(topic string, version int16, words string) *kmsg.ProduceRequest {
-	b := kmsg.RecordBatch{Magic: 2, FirstTimestamp: fieldsTime, MaxTimestamp: fieldsTime}
-	for i, word := range strings.Fields(words) {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: []byte(word)}
+	var records []kmsg.Record
+	for word := range strings.FieldsSeq(words) {
+		r := kmsg.Record{Value: []byte(word)}
 		if key, _, ok := strings.Cut(word, "="); ok {
 			r.Key = []byte(key)
 		}
 		if strings.HasSuffix(word, "!") {
 			r.TimestampDelta64 = 1 << 36
 		}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		b.Records, b.LastOffsetDelta, b.NumRecords = r.AppendTo(b.Records), int32(i), int32(i)+1
+		records = append(records, r)
 	}
-	b.Length = int32(len(b.AppendTo(nil)) - 12)
-	encoded := b.AppendTo(nil)
-	wire.StampBatch(encoded, -1, -1, -1)
-	wire.SealBatch(encoded)
+	header := batches.Plain()
+	header.FirstTimestamp, header.MaxTimestamp = fieldsTime, fieldsTime
 	return &kmsg.ProduceRequest{Version: version, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
-		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: encoded}}},
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batches.Of(header, records...)}}},
 	}}
 }
 
@@ -142,7 +87,7 @@ var fieldsTime = time.Now().Add(-time.Minute).UnixMilli()
 
 func answerAt(t *testing.T, addr string, req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 	t.Helper()
-	resp, err := dialFields(t, addr).Ask(req)
+	resp, err := dialRaw(t, addr).Ask(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +116,7 @@ func TestAnswersAreKafkas(t *testing.T) {
 				r.giveUpOn(t, req, func() {})
 				return
 			}
-			awaitFields(t, "it is stored", func() bool { return raw.AnswerOf(answerAt(t, r.Bootstrap(), req)).Code == 0 })
+			wait.Until(t, "it is stored", func() bool { return raw.AnswerOf(answerAt(t, r.Bootstrap(), req)).Code == 0 })
 		}
 		t.Run(kind+" blamed", func(t *testing.T) {
 			topic := kind + "-blamed"

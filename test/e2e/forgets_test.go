@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // After a restart, a broker remembers only the newest batch of each producer. It refuses the
@@ -54,8 +55,7 @@ func TestRetryAfterTheBrokerStartedAgain(t *testing.T) {
 	conn := startOncegate(t, c.Bootstrap(), "127.0.0.1").at(t, 1)
 	metadata(t, conn, "gated")
 	req := raw.Request(one("gated", ways[1].pid, 9, "9"))
-	least := time.Hour
-	for range 5 {
+	wait.Quick(t, "the answer to a gap", 300*time.Millisecond, func() time.Duration {
 		begun := time.Now()
 		id, err := conn.Send(req)
 		if err != nil {
@@ -68,11 +68,8 @@ func TestRetryAfterTheBrokerStartedAgain(t *testing.T) {
 		if got := fmt.Sprint(raw.AnswerOf(r)); got != "{45 -1}" {
 			t.Errorf("a gap is answered %s", got)
 		}
-		least = min(least, time.Since(begun))
-	}
-	if least > 300*time.Millisecond {
-		t.Errorf("a gap takes %v", least)
-	}
+		return time.Since(begun)
+	})
 }
 
 // pipeline sends five batches at once, and returns their answers.

@@ -13,15 +13,23 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
-// program is a client without a producer id. It keeps three requests in flight until its
+// program is a client without a producer id. It keeps some requests in flight until its
 // connection ends, and never comes back.
 type program struct {
-	name        string
-	sent, acked int
-	begun       chan struct{} // closed after some answers
+	name  string
+	acked int
+	begun chan struct{} // closed after some answers
+
+	mu      sync.Mutex
+	sent    int
+	stopped bool
 }
+
+// pipelined is how many requests a program keeps in flight.
+const pipelined = 3
 
 func (p *program) run(addr, topic string) {
 	conn, err := raw.Dial(addr, limit)
@@ -30,16 +38,8 @@ func (p *program) run(addr, topic string) {
 	}
 	defer conn.Close()
 	conn.ClientID = p.name
-	for {
-		req := raw.Request(&raw.Batch{Topic: topic, PID: -1, Epoch: -1, First: -1, Values: [][]byte{fmt.Appendf(nil, "%s %d", p.name, p.sent)}})
-		id, err := conn.Send(req)
-		if err != nil {
-			return
-		}
-		if p.sent++; p.sent < 3 {
-			continue
-		}
-		r, err := conn.Receive(req, id-2)
+	for p.fill(conn, topic) {
+		r, err := conn.Receive(raw.Request(&raw.Batch{Topic: topic}), int32(p.acked+1))
 		if err != nil || raw.AnswerOf(r).Code != 0 {
 			return
 		}
@@ -47,6 +47,27 @@ func (p *program) run(addr, topic string) {
 			close(p.begun)
 		}
 	}
+}
+
+// fill sends requests until enough are in flight. It reports whether that has worked.
+func (p *program) fill(conn *raw.Conn, topic string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for ; !p.stopped && p.sent < p.acked+pipelined; p.sent++ {
+		b := &raw.Batch{Topic: topic, PID: -1, Epoch: -1, First: -1, Values: [][]byte{fmt.Appendf(nil, "%s %d", p.name, p.sent)}}
+		if _, err := conn.Send(raw.Request(b)); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// stop lets the program send no more. It returns how many requests it has sent.
+func (p *program) stop() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopped = true
+	return p.sent
 }
 
 // killAmong starts programs, and kills Oncegate when strike has returned. It returns the programs.
@@ -70,7 +91,7 @@ func awaitBegun(t *testing.T, programs []*program) {
 		select {
 		case <-p.begun:
 		case <-time.After(limit):
-			t.Errorf("%s gets no answers", p.name)
+			t.Fatalf("%s gets no answers", p.name)
 		}
 	}
 }
@@ -103,8 +124,9 @@ func writeLast(t *testing.T, o *oncegate, topic, clientID string) {
 // logOf returns the values of a partition's records up to its end.
 func logOf(t *testing.T, c *kafka.Cluster, topic string) (values []string) {
 	t.Helper()
+	c.AwaitStored(t, topic)
 	end := endOffset(t, c, topic)
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(0)}}))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(0)}}), shortFetches)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,10 +179,16 @@ func TestKilledWithFramesInFlight(t *testing.T) {
 			topic := newTopicOf(t, c, 1)
 			o := startOncegate(t, c.Bootstrap(), "127.0.0.1", "STATE_DIR="+state, "UPSTREAM_GIVE_UP=5m")
 			writeLast(t, o, topic, "first") // until the broker takes messages
+			const stamped = `oncegate_batches_total{result="stamped"}`
+			sent := o.Metric(t, stamped)
 			programs := killAmong(o, topic, 5, func(all []*program) {
 				awaitBegun(t, all)
 				c.Broker(1).Pause()
-				time.Sleep(2 * time.Second)
+				wait.Until(t, "all programs wait for answers", func() bool { return o.Metric(t, "oncegate_in_flight_requests") == pipelined*len(all) })
+				for _, p := range all {
+					sent += p.stop()
+				}
+				wait.Until(t, "Oncegate has taken all batches", func() bool { return o.Metric(t, stamped) >= sent })
 			})
 			c.Broker(1).Kill()
 			if err := c.Broker(1).Start(); err != nil {

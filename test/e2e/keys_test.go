@@ -148,8 +148,7 @@ func restartBroker(t *testing.T, cluster *kafka.Cluster) {
 // copiesOf returns how often each id is stored.
 func copiesOf(t *testing.T, cluster *kafka.Cluster, topic string) map[string]int {
 	t.Helper()
-	time.Sleep(200 * time.Millisecond) // a broker may still be storing requests of clients that have gone
-	cluster.AwaitInSync(t, topic)
+	cluster.AwaitStored(t, topic)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ends, err := cluster.Admin().ListEndOffsets(ctx, topic)
@@ -161,7 +160,7 @@ func copiesOf(t *testing.T, cluster *kafka.Cluster, topic string) map[string]int
 		o, _ := ends.Lookup(topic, p)
 		left += o.Offset
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), shortFetches)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,17 +2,18 @@ package e2e
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 const (
-	// late delays the brokers' answers while clients are killed.
+	// late delays the brokers' answers, so that a retry may come before the answer to its original.
 	late  = "seed=1 delay=500ms delay-ack=1"
 	kills = 4
 )
@@ -28,24 +29,66 @@ func TestKilledClientsSendAgain(t *testing.T) {
 	if _, err := l.Version(t.Context()); err != nil { // installs it
 		t.Fatal(err)
 	}
-	cluster.Break(t, kafka.Plan(t, late))
+	var answers sync.RWMutex // while it is locked, no answer passes
+	plan := kafka.Plan(t, late)
+	plan.Watch = func(p faults.Passage) {
+		if p.Moment == faults.Answered {
+			answers.RLock()
+			defer answers.RUnlock()
+		}
+	}
+	cluster.Break(t, plan)
 	t.Run("control", func(t *testing.T) {
-		if r := killAndRepeat(t, cluster, l, cluster.FaultyBootstrap()); r.TooMany() == 0 {
+		if r := killAndRepeat(t, cluster, l, &answers, cluster.FaultyBootstrap()); r.TooMany() == 0 {
 			t.Errorf("the kills caused no duplicates, so the test has shown nothing:\n%v", r)
 		}
 	})
 	t.Run("oncegate", func(t *testing.T) {
 		o := startOncegate(t, cluster.FaultyBootstrap(), "127.0.0.1")
-		if r := killAndRepeat(t, cluster, l, []string{o.Bootstrap()}); !r.OK() || r.Acked != kills {
+		if r := killAndRepeat(t, cluster, l, &answers, []string{o.Bootstrap()}); !r.OK() || r.Acked != kills {
 			t.Errorf("not every message is stored once:\n%v", r)
 		}
 	})
 }
 
-func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, bootstrap []string) *audit.Report {
+// killAndRepeat sends each message twice. The first time, it locks answers until the client is dead.
+func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sync.Locker, bootstrap []string) *audit.Report {
 	t.Helper()
 	topic := newTopicOf(t, c, 1)
 	h := audit.NewHistory()
+	attempt := func(r audit.Record, equal, kill bool) {
+		if kill {
+			answers.Lock()
+			defer answers.Unlock()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		p, err := l.Start(ctx, foreign.Job{Bootstrap: bootstrap, Topic: topic, Client: r.Client}, func(a foreign.Answer) {
+			ack := audit.Ack{Client: r.Client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
+			if a.Err != nil {
+				ack.Error = a.Err.Error()
+			}
+			h.Ack(ack)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		send := p.Send
+		if equal {
+			send = p.SendEqual
+		}
+		end := endOffset(t, c, topic)
+		if err := send(0, r.Client, r.Seq); err != nil {
+			t.Error(err)
+		}
+		if kill {
+			wait.Until(t, "the message is stored", func() bool { return endOffset(t, c, topic) != end })
+			cancel()
+		}
+		if err := p.Close(); err != nil && !kill {
+			t.Error(err)
+		}
+	}
 	for i := range int64(kills) {
 		r := audit.Record{Client: "killed", Seq: i}
 		equal := i%2 == 0
@@ -54,40 +97,8 @@ func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, bootstrap 
 		} else {
 			h.Sent(r)
 		}
-		var answered atomic.Bool // may come before the kill if the machine is slow
-		for _, kill := range []bool{true, false} {
-			if answered.Load() {
-				break
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			p, err := l.Start(ctx, foreign.Job{Bootstrap: bootstrap, Topic: topic, Client: r.Client}, func(a foreign.Answer) {
-				ack := audit.Ack{Client: r.Client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
-				if a.Err != nil {
-					ack.Error = a.Err.Error()
-				}
-				h.Ack(ack)
-				answered.Store(true)
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			send := p.Send
-			if equal {
-				send = p.SendEqual
-			}
-			end := endOffset(t, c, topic)
-			if err := send(0, r.Client, i); err != nil {
-				t.Error(err)
-			}
-			if kill {
-				wait.For(wait.Limit, func() bool { return endOffset(t, c, topic) != end || answered.Load() })
-				cancel()
-			}
-			if err := p.Close(); err != nil && !kill {
-				t.Error(err)
-			}
-			cancel()
-		}
+		attempt(r, equal, true)
+		attempt(r, equal, false)
 	}
 	return checkLog(t, c, topic, h)
 }

@@ -19,6 +19,7 @@ import (
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // lane is a producer and its way to Kafka.
@@ -135,9 +136,7 @@ func produceAll(t *testing.T, topic string, lanes []*lane, disturb func()) {
 		producing.Go(func() { l.err = l.produce(ctx, topic, stop) })
 	}
 	for _, l := range lanes {
-		for until := time.Now().Add(20 * time.Second); l.answered.Load() == 0 && time.Now().Before(until); {
-			time.Sleep(10 * time.Millisecond)
-		}
+		wait.For(wait.Limit, func() bool { return l.answered.Load() > 0 })
 	}
 	disturb()
 	close(stop)
@@ -219,7 +218,7 @@ func (f figures) worseThan(control figures) bool {
 // readAll returns a topic's records, read directly from Kafka.
 func readAll(t *testing.T, c *kafka.Cluster, topic string) (all []audit.Entry) {
 	t.Helper()
-	c.AwaitInSync(t, topic)
+	c.AwaitStored(t, topic)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...))
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 // These rules need a real broker. In each test, a producer decides byte by byte what it
 // sends.
 
+// exchange is how long one answer may take.
 const exchange = 30 * time.Second
 
 // at connects to Oncegate's listener for a broker.
@@ -39,6 +40,7 @@ func dialRaw(t *testing.T, addr string) *raw.Conn {
 
 func ask(t *testing.T, c *raw.Conn, req kmsg.Request) kmsg.Response {
 	t.Helper()
+	c.SetDeadline(time.Now().Add(exchange))
 	r, err := c.Ask(req)
 	if err != nil {
 		t.Fatal(err)
@@ -71,16 +73,16 @@ func one(topic string, pid int64, first int32, value string) *raw.Batch {
 	return &raw.Batch{Topic: topic, PID: pid, First: first, Values: [][]byte{[]byte(value)}}
 }
 
+// endOffset returns the high watermark of partition 0. A new leader needs a moment to know it.
 func endOffset(t *testing.T, c *kafka.Cluster, topic string) int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), exchange)
-	defer cancel()
-	ends, err := c.Admin().ListEndOffsets(ctx, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
-	o, _ := ends.Lookup(topic, 0)
-	return o.Offset
+	var end kadm.ListedOffset
+	wait.Until(t, "the end of "+topic+" is known", func() (known bool) {
+		ends, err := c.Admin().ListEndOffsets(t.Context(), topic)
+		end, known = ends.Lookup(topic, 0)
+		return err == nil && known && end.Err == nil
+	})
+	return end.Offset
 }
 
 // metadata asks for a topic's metadata, as every client does before it sends.
@@ -160,12 +162,9 @@ func leaderOf(t *testing.T, c *kafka.Cluster, topic string, partition int32) (le
 	t.Helper()
 	wait.Until(t, "the partition has a leader", func() bool {
 		m, err := c.Admin().Metadata(t.Context(), topic)
-		if err != nil {
-			t.Fatal(err)
-		}
 		p, ok := m.Topics[topic].Partitions[partition]
 		leader = p.Leader
-		return ok && leader >= 0
+		return err == nil && ok && leader >= 0
 	})
 	return leader
 }

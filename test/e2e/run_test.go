@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // scenario is a workload, and the faults that happen during it.
@@ -47,26 +49,57 @@ type run struct {
 	proxies   []*faults.Proxy // that the clients connect to
 	bootstrap []string        // for the clients
 	answers   *answers
+	misses    []string // see missed
+}
+
+// missed notes that the faults have not hit what they aim at. So the run has shown too little.
+func (r *run) missed(format string, args ...any) {
+	r.misses = append(r.misses, fmt.Sprintf(format, args...))
+}
+
+// rounds is how often a scenario runs at most.
+const rounds = 4
+
+// untilHit calls play in a subtest, and again while its faults miss. Where they strike depends on
+// the machine's speed. Each round has twice as many records as the last one. Any other failure
+// counts in every round.
+func (s scenario) untilHit(t *testing.T, name string, play func(*testing.T, *run)) {
+	t.Helper()
+	for round, again := 1, true; again; round++ {
+		again = false
+		t.Run(name, func(t *testing.T) {
+			r := &run{scenario: s, topic: newTopic(t, s.cluster), answers: newAnswers(t)}
+			play(t, r)
+			if len(r.misses) == 0 {
+				return
+			}
+			t.Log(strings.Join(r.misses, "\n"))
+			if round == rounds {
+				t.Errorf("the faults have missed in %d rounds, so the test has shown nothing", rounds)
+			}
+			again = !t.Failed()
+		})
+		s.records, s.aborted = 2*s.records, 2*s.aborted
+	}
 }
 
 // control runs the scenario directly with Kafka, with idempotence off. Some records must be
 // stored twice.
 func (s scenario) control(t *testing.T) {
-	t.Run("control", func(t *testing.T) {
+	s.untilHit(t, "control", func(t *testing.T, r *run) {
 		text := s.near
 		if text == "" {
 			text = s.far
 		}
-		r := s.prepare(t)
 		r.near = kafka.Plan(t, text)
 		r.bootstrap = s.cluster.FaultyBootstrap()
 		r.proxies = s.cluster.Break(t, r.near)
 		report := r.run(t, false)
 		t.Logf("faults %v: %s; %d duplicates of %d records", r.near, r.near.Counts(), report.TooMany(), report.Sent)
-		r.note("control", report)
 		if report.TooMany() == 0 {
-			t.Errorf("the faults caused no duplicates, so the test has shown nothing:\n%v", report)
+			r.missed("the faults caused no duplicates:\n%v", report)
 		}
+		r.note("control", report)
 	})
 }
 
@@ -74,8 +107,7 @@ func (s scenario) control(t *testing.T) {
 // stored once, in order, at the acknowledged offset. After that, check can look at what
 // Oncegate did.
 func (s scenario) through(t *testing.T, name string, check func(*testing.T, *run)) {
-	t.Run(name, func(t *testing.T) {
-		r := s.prepare(t)
+	s.untilHit(t, name, func(t *testing.T, r *run) {
 		r.near, r.far = kafka.Plan(t, s.near), kafka.Plan(t, s.far)
 		upstream := s.cluster.Bootstrap()
 		if s.far != "" {
@@ -96,18 +128,13 @@ func (s scenario) through(t *testing.T, name string, check func(*testing.T, *run
 		if s.leadersMove {
 			report.AnswersOutOfOrder = 0
 		}
-		mustBeClean(t, report, s.records*len(s.clients), s.aborted*len(s.clients))
+		mustBeClean(t, report, r.records*len(s.clients), r.aborted*len(s.clients))
 		t.Logf("near faults %v: %s; far faults %v: %s; %d retries answered by Oncegate, %d requests sent again by it",
 			r.near, r.near.Counts(), r.far, r.far.Counts(), r.gate.answered(t), r.gate.resent(t))
 		if check != nil {
 			check(t, r)
 		}
 	})
-}
-
-func (s scenario) prepare(t *testing.T) *run {
-	t.Helper()
-	return &run{scenario: s, topic: newTopic(t, s.cluster), answers: newAnswers(t)}
 }
 
 // limit is how long the producers may take for a run.
@@ -134,39 +161,38 @@ func (r *run) run(t *testing.T, idempotent bool) *audit.Report {
 			}
 		})
 		if r.disturb != nil {
-			r.await(ctx, t, name, 1)
+			r.await(t, name, 1)
 		}
 	}
 	if r.disturb != nil {
-		r.awaitMiddle(ctx, t)
+		r.awaitMiddle(t)
 		r.disturb(t, r)
 	}
 	producing.Wait()
+	if r.gate != nil {
+		wait.Until(t, "Oncegate has nothing in flight", func() bool { return r.gate.Metric(t, "oncegate_in_flight_requests") == 0 })
+	}
 	return checkLog(t, r.cluster, r.topic, r.answers.History)
 }
 
 // awaitMiddle waits until every client is in the middle of its work.
-func (r *run) awaitMiddle(ctx context.Context, t *testing.T) {
+func (r *run) awaitMiddle(t *testing.T) {
 	t.Helper()
 	for _, name := range r.clients {
-		r.await(ctx, t, name, r.records/10)
+		r.await(t, name, r.records/10)
 	}
 	for _, name := range r.clients {
 		if n := r.answers.of(name); n > r.records*9/10 {
-			t.Errorf("%s has %d of %d acknowledgements before anything is disturbed: use more records", name, n, r.records)
+			r.missed("%s has %d of %d acknowledgements before anything is disturbed", name, n, r.records)
 		}
 	}
 }
 
 // await waits until a client has n acknowledgements.
-func (r *run) await(ctx context.Context, t *testing.T, client string, n int) {
+func (r *run) await(t *testing.T, client string, n int) {
 	t.Helper()
-	for r.answers.of(client) < n {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s has only %d of %d acknowledgements after %v", client, r.answers.of(client), r.records, limit)
-		}
+	if !wait.For(limit, func() bool { return r.answers.of(client) >= n }) {
+		t.Fatalf("%s has only %d of %d acknowledgements after %v", client, r.answers.of(client), r.records, limit)
 	}
 }
 

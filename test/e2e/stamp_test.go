@@ -110,9 +110,14 @@ func produceForeign(l foreign.Library) func(context.Context, workload) error {
 
 // plainly runs the scenario through Oncegate with idempotence off. Each record must be stored
 // once, at the acknowledged offset.
-func (s scenario) plainly(t *testing.T, struck string) {
+func (s scenario) plainly(t *testing.T, name, struck string) {
 	t.Helper()
-	r := s.prepare(t)
+	s.untilHit(t, name, func(t *testing.T, r *run) { r.plainly(t, struck) })
+}
+
+func (r *run) plainly(t *testing.T, struck string) {
+	t.Helper()
+	s := r.scenario
 	r.near, r.far = kafka.Plan(t, s.near), kafka.Plan(t, s.far)
 	var arrived kafka.Successes
 	r.near.Received = arrived.Add
@@ -189,13 +194,9 @@ func TestPlainProducers(t *testing.T) {
 			control.responseTimeout = near.responseTimeout
 			control.near = fmt.Sprintf("%s delay=%v delay-ack=0.02", plan, 2*shortTimeout)
 			control.control(t)
-			t.Run("client hop", func(t *testing.T) {
-				near.plainly(t, "requests to Oncegate, and answers that come after the client has given up")
-			})
-			t.Run("upstream hop", func(t *testing.T) {
-				s.far = plan
-				s.plainly(t, "answers from the brokers to Oncegate")
-			})
+			near.plainly(t, "client hop", "requests to Oncegate, and answers that come after the client has given up")
+			s.far = plan
+			s.plainly(t, "upstream hop", "answers from the brokers to Oncegate")
 		})
 	}
 }
@@ -240,25 +241,21 @@ func TestPlainProducersSurviveKills(t *testing.T) {
 			s.control(t)
 			s.near, s.far = "", slowBrokers
 			s.env = []string{"STATE_DIR=" + t.TempDir()}
-			t.Run("oncegate killed", func(t *testing.T) {
-				s.disturb = times(*gateKills, func(t *testing.T, r *run) {
-					r.gate.Kill()
-					r.gate.Restart(t)
-				})
-				s.plainly(t, fmt.Sprintf("Oncegate is killed %d times", *gateKills))
+			s.disturb = times(*gateKills, func(t *testing.T, r *run) {
+				r.gate.Kill()
+				r.gate.Restart(t)
 			})
-			t.Run("broker killed", func(t *testing.T) {
-				s.records = 500 + 1500**brokerKills
-				s.disturb = times(*brokerKills, func(t *testing.T, r *run) {
-					b := r.cluster.Broker(r.cluster.Leader(t, r.topic, 0))
-					b.Kill()
-					time.Sleep(time.Second)
-					if err := b.Start(); err != nil {
-						t.Error(err)
-					}
-				})
-				s.plainly(t, fmt.Sprintf("a leader is killed %d times", *brokerKills))
+			s.plainly(t, "oncegate killed", fmt.Sprintf("Oncegate is killed %d times", *gateKills))
+			s.records = 500 + 1500**brokerKills
+			s.disturb = times(*brokerKills, func(t *testing.T, r *run) {
+				b := r.cluster.Broker(r.cluster.Leader(t, r.topic, 0))
+				b.Kill()
+				time.Sleep(time.Second)
+				if err := b.Start(); err != nil {
+					t.Error(err)
+				}
 			})
+			s.plainly(t, "broker killed", fmt.Sprintf("a leader is killed %d times", *brokerKills))
 		})
 	}
 }

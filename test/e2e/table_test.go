@@ -27,8 +27,11 @@ func noteClicks(library, way string, r *audit.Report) {
 	results.clicks = append(results.clicks, fmt.Sprintf("| %s | %s | %d | %d | %d | %d |", library, way, r.Acked, r.Stored, r.Unbacked, r.Surplus))
 }
 
-// note adds a line to the table.
+// note adds a line to the table, unless the faults have missed.
 func (r *run) note(struck string, report *audit.Report) {
+	if len(r.misses) > 0 {
+		return
+	}
 	var counts []string
 	for _, plan := range []*faults.Plan{r.near, r.far} {
 		if plan != nil && plan.Count() > 0 {
