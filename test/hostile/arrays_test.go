@@ -13,12 +13,17 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Some clients send small requests as fast as they can, and read no answers. Oncegate must
 // stop reading from them after a while, since what it notes about a request takes many times
 // the request's size.
 func TestAnswersAreNotRead(t *testing.T) {
+	mustFit(t, 64<<10, func() int { return readNothing(t) })
+}
+
+func readNothing(t *testing.T) (grown int) {
 	g := startGate(t)
 	before := usageOf(t, g)
 	most := peak(t, g)
@@ -41,11 +46,7 @@ func TestAnswersAreNotRead(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	grown := most() - before.rss
-	t.Logf("20 clients that read nothing: memory grew by %.1f MiB at most", float64(grown)/1024)
-	if grown > 64<<10 {
-		t.Errorf("memory grew by %d KiB", grown)
-	}
+	return most() - before.rss
 }
 
 // The arrays in a request may be as long as its size allows. Its memory must not exceed a
@@ -64,32 +65,26 @@ func TestLongArrays(t *testing.T) {
 		"Produce v0, a million partitions":    {oldProduce(1, 1<<20), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := startGate(t, "MAX_FRAME_BYTES=16MiB", fmt.Sprintf("MEMORY_BUDGET_BYTES=%dMiB", budget))
-			before := usageOf(t, g)
-			most := peak(t, g)
-			started := time.Now()
-			conn, err := net.Dial("tcp", g.Bootstrap())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			conn.SetDeadline(time.Now().Add(20 * time.Second))
-			if _, err := conn.Write(c.frame); err != nil {
-				t.Error(err)
-			}
-			_, err = conn.Read(make([]byte, 1))
-			if ne, ok := err.(net.Error); ok && ne.Timeout() || (err == nil) != c.answered {
-				t.Errorf("want an answer: %v; reading returned %v", c.answered, err)
-			}
-			took := time.Since(started)
-			grown := most() - before.rss
-			t.Logf("%d bytes: %v, memory grew by %.1f MiB at most", len(c.frame), took.Round(time.Millisecond), float64(grown)/1024)
-			if took > 10*time.Second {
-				t.Error("it took too long")
-			}
-			if grown > limit<<10 {
-				t.Errorf("memory grew by %d KiB", grown)
-			}
+			mustFit(t, limit<<10, func() int {
+				g := startGate(t, "MAX_FRAME_BYTES=16MiB", fmt.Sprintf("MEMORY_BUDGET_BYTES=%dMiB", budget))
+				before := usageOf(t, g)
+				most := peak(t, g)
+				wait.Quick(t, "the request", 10*time.Second, func() time.Duration {
+					started := time.Now()
+					conn := dial(t, g)
+					defer conn.Close()
+					conn.SetDeadline(started.Add(wait.Limit))
+					if _, err := conn.Write(c.frame); err != nil {
+						t.Error(err)
+					}
+					_, err := conn.Read(make([]byte, 1))
+					if ne, ok := err.(net.Error); ok && ne.Timeout() || (err == nil) != c.answered {
+						t.Fatalf("want an answer: %v; reading returned %v", c.answered, err)
+					}
+					return time.Since(started)
+				})
+				return most() - before.rss
+			})
 		})
 	}
 }

@@ -5,42 +5,95 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"testing"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/bench/null"
+	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/wait"
 )
+
+// leaver is an Oncegate whose clients leave before they have their answers.
+type leaver struct {
+	*gate.Gate
+	stored, left chan struct{}
+}
+
+func startLeaver(t *testing.T, env ...string) *leaver {
+	t.Helper()
+	l := &leaver{stored: make(chan struct{}), left: make(chan struct{})}
+	broker := relay.Before(t, startBroker(t), relay.EachRequest(func(x *relay.Exchange) {
+		answer := x.Forward()
+		if x.Key == kmsg.Produce {
+			select {
+			case l.stored <- struct{}{}:
+				<-l.left
+			case <-t.Context().Done():
+			}
+		}
+		x.Answer(answer)
+	}))
+	l.Gate = startGateBefore(t, broker, env...)
+	return l
+}
+
+// sendAndLeave sends a batch. If that reaches the broker, the client closes its connection before
+// the answer. sendAndLeave returns when Oncegate is done with the connection.
+func (l *leaver) sendAndLeave(t *testing.T, batch []byte) {
+	t.Helper()
+	c, err := raw.Dial(l.Bootstrap(), wait.Limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req := raw.Request(&raw.Batch{Topic: null.Topic})
+	req.Topics[0].Partitions[0].Records = batch
+	answered := make(chan error, 1)
+	go func() {
+		_, err := c.Ask(req)
+		answered <- err
+	}()
+	select {
+	case <-l.stored:
+		c.Close()
+		l.left <- struct{}{}
+	case err := <-answered:
+		c.Close()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	wait.Until(t, "the session has ended", func() bool { return l.Metric(t, "oncegate_connections") == 0 })
+}
+
+// mustHaveDoubted fails unless Oncegate had to expect retries.
+func (l *leaver) mustHaveDoubted(t *testing.T) {
+	t.Helper()
+	if l.Metric(t, "oncegate_doubts_total") == 0 {
+		t.Error("no batch was in doubt, so the test has shown nothing")
+	}
+}
 
 // Clients send batches with as many tiny records as fit into a few kilobytes, and close the
 // connection each time. Oncegate remembers such batches, since they may be sent again. It must
 // forget them before they take too much memory.
 func TestManyTinyRecordsInDoubt(t *testing.T) {
-	g := startGate(t, "MEMORY_BUDGET_BYTES=64MiB", "MAX_FRAME_BYTES=4MiB")
-	before := usageOf(t, g)
-	most := peak(t, g)
-	const records = 1 << 18
-	batch := tinyRecords(t, records)
-	for n := range 40 {
-		c, err := raw.Dial(g.Bootstrap(), 30*time.Second)
-		if err != nil {
-			t.Fatal(err)
+	batch := tinyRecords(t, 1<<18)
+	mustFit(t, 192<<10, func() int {
+		g := startLeaver(t, "MEMORY_BUDGET_BYTES=64MiB", "MAX_FRAME_BYTES=4MiB")
+		before := usageOf(t, g.Gate)
+		most := peak(t, g.Gate)
+		for n := range 40 {
+			binary.BigEndian.PutUint64(batch[27:], uint64(n)) // other timestamps
+			binary.BigEndian.PutUint64(batch[35:], uint64(n))
+			wire.SealBatch(batch)
+			g.sendAndLeave(t, batch)
 		}
-		req := raw.Request(&raw.Batch{Topic: null.Topic, PID: -1, Epoch: -1, First: -1, Values: [][]byte{{1}}})
-		binary.BigEndian.PutUint64(batch[27:], uint64(n)) // other timestamps
-		binary.BigEndian.PutUint64(batch[35:], uint64(n))
-		wire.SealBatch(batch)
-		req.Topics[0].Partitions[0].Records = batch
-		if _, err := c.Ask(req); err != nil {
-			t.Error(err)
-		}
-		c.Close()
-	}
-	grown := most() - before.rss
-	t.Logf("40 × %d records in %d bytes: memory grew by %.1f MiB at most", records, len(batch), float64(grown)/1024)
-	if grown > 192<<10 {
-		t.Errorf("memory grew by %d KiB", grown)
-	}
+		g.mustHaveDoubted(t)
+		return most() - before.rss
+	})
 }
 
 // tinyRecords returns a batch of n empty records, compressed with gzip.

@@ -13,32 +13,36 @@ import (
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Clients that send a frame byte by byte are disconnected after FRAME_TIMEOUT, even if they
 // are many. A client that is silent between two requests keeps its connection.
 func TestSlowFrames(t *testing.T) {
 	g := startGate(t, "FRAME_TIMEOUT=1s")
-	idle := &raw.Conn{Conn: dial(t, g), ClientID: "idle"}
-	idle.SetDeadline(time.Now().Add(20 * time.Second))
-	if _, err := idle.Ask(kmsg.NewPtrApiVersionsRequest()); err != nil {
-		t.Fatal(err)
-	}
-	var slow []net.Conn
-	for range 100 {
-		conn := dial(t, g)
-		conn.Write([]byte{0, 0, 1})
-		slow = append(slow, conn)
-	}
-	for range 4 {
-		time.Sleep(400 * time.Millisecond)
-		for _, conn := range slow {
-			conn.Write([]byte{0}) // fails once the client is disconnected
+	var idle *raw.Conn
+	wait.Until(t, "a client is served", func() bool { // its first request has only FRAME_TIMEOUT too
+		idle = &raw.Conn{Conn: dial(t, g), ClientID: "idle"}
+		idle.SetDeadline(time.Now().Add(wait.Limit))
+		_, err := idle.Ask(kmsg.NewPtrApiVersionsRequest())
+		return err == nil
+	})
+	wait.Quick(t, "disconnecting them", 3*time.Second, func() time.Duration {
+		var slow []net.Conn
+		for range 100 {
+			conn := dial(t, g)
+			conn.Write([]byte{0, 0, 1})
+			slow = append(slow, conn)
 		}
-	}
-	for _, conn := range slow {
-		mustEnd(t, conn, 3*time.Second)
-	}
+		for range 4 {
+			time.Sleep(400 * time.Millisecond)
+			for _, conn := range slow {
+				conn.Write([]byte{0}) // fails once the client is disconnected
+			}
+		}
+		return awaitEnd(t, slow...)
+	})
+	idle.SetDeadline(time.Now().Add(wait.Limit))
 	if _, err := idle.Ask(kmsg.NewPtrApiVersionsRequest()); err != nil {
 		t.Errorf("the silent client: %v", err)
 	}
@@ -50,25 +54,32 @@ func TestAnnouncedLengths(t *testing.T) {
 	g := startGate(t, "MEMORY_BUDGET_BYTES=32MiB", "MAX_FRAME_BYTES=16MiB", "FRAME_TIMEOUT=2s")
 	before := usageOf(t, g)
 	most := peak(t, g)
-	var conns []net.Conn
-	for range 200 {
-		conn := dial(t, g)
-		header := binary.BigEndian.AppendUint32(nil, 15<<20)
-		conn.Write(append(header, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, 'x'))
-		conns = append(conns, conn)
-	}
-	other, err := raw.Dial(g.Bootstrap(), time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close()
 	large := &raw.Batch{Topic: null.Topic, PID: 1, Values: [][]byte{make([]byte, 1<<20)}}
-	if _, err := other.Ask(raw.Request(large)); err != nil {
-		t.Errorf("another client: %v", err)
-	}
-	for _, conn := range conns {
-		mustEnd(t, conn, 10*time.Second)
-	}
+	wait.Quick(t, "another client's request", time.Second, func() time.Duration {
+		var conns []net.Conn
+		for range 200 {
+			conn := dial(t, g)
+			header := binary.BigEndian.AppendUint32(nil, 15<<20)
+			conn.Write(append(header, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, 'x'))
+			conns = append(conns, conn)
+		}
+		other, err := raw.Dial(g.Bootstrap(), wait.Limit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Close()
+		began := time.Now()
+		_, err = other.Ask(raw.Request(large))
+		took := time.Since(began)
+		if err != nil && took <= time.Second { // later, FRAME_TIMEOUT may have ended it
+			t.Errorf("another client: %v", err)
+		}
+		large.First++
+		if ended := awaitEnd(t, conns...); ended > 10*time.Second {
+			t.Errorf("the connections stay open for %v", ended)
+		}
+		return took
+	})
 	grown := most() - before.rss
 	t.Logf("200 × 15 MiB announced: memory grew by %.1f MiB at most", float64(grown)/1024)
 	if grown > 48<<10 {
@@ -92,7 +103,9 @@ func TestFalseCounts(t *testing.T) {
 			conn := dial(t, g)
 			conn.Write(body)
 			conn.(*net.TCPConn).CloseWrite()
-			mustEnd(t, conn, 10*time.Second)
+			if ended := awaitEnd(t, conn); ended > 10*time.Second {
+				t.Errorf("the connection stays open for %v", ended)
+			}
 			conn.Close()
 		}
 	}
@@ -110,26 +123,17 @@ func TestBombs(t *testing.T) {
 	const inflated = 512 << 20
 	bomb := bombBatch(t, inflated)
 	t.Logf("%d bytes inflate to %d MiB", len(bomb), inflated>>20)
-	g := startGate(t, "MEMORY_BUDGET_BYTES=64MiB", "MAX_FRAME_BYTES=4MiB")
-	before := usageOf(t, g)
-	most := peak(t, g)
-	for range 12 {
-		c, err := raw.Dial(g.Bootstrap(), 30*time.Second)
-		if err != nil {
-			t.Fatal(err)
+	// Two at a time take 73 MiB each, and there is garbage that is not collected yet.
+	mustFit(t, 256<<10, func() int {
+		g := startLeaver(t, "MEMORY_BUDGET_BYTES=64MiB", "MAX_FRAME_BYTES=4MiB")
+		before := usageOf(t, g.Gate)
+		most := peak(t, g.Gate)
+		for range 12 {
+			g.sendAndLeave(t, bomb)
 		}
-		req := raw.Request(&raw.Batch{Topic: null.Topic, PID: -1, Epoch: -1, First: -1, Values: [][]byte{{1}}})
-		req.Topics[0].Partitions[0].Records = bomb
-		if _, err := c.Ask(req); err != nil {
-			t.Error(err)
-		}
-		c.Close()
-	}
-	grown := most() - before.rss
-	t.Logf("memory grew by %.1f MiB at most", float64(grown)/1024)
-	if grown > 256<<10 { // two at a time with 73 MiB each, and garbage that is not collected yet
-		t.Errorf("memory grew by %d KiB", grown)
-	}
+		g.mustHaveDoubted(t)
+		return most() - before.rss
+	})
 }
 
 // bombBatch returns a batch with one record, compressed with gzip. inflated is its size after

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -87,11 +88,8 @@ func converse(t *testing.T, p *proxy.Proxy, sent []byte) {
 		t.Fatal("the connection stays open")
 	}
 	checkAnswers(t, sent, got)
-	for n := 0; p.Stats().Connections.Load() > 0; n++ {
-		if n > 5000 {
-			t.Fatal("the session does not end")
-		}
-		time.Sleep(time.Millisecond)
+	if !wait.For(10*time.Second, func() bool { return p.Stats().Connections.Load() == 0 }) {
+		t.Fatal("the session does not end")
 	}
 }
 

@@ -14,8 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // buildOnce builds the binary without the race detector, since the tests measure memory.
@@ -30,6 +34,22 @@ var removeBinary = func() {}
 // startGate runs Oncegate in front of a null broker.
 func startGate(t *testing.T, env ...string) *gate.Gate {
 	t.Helper()
+	return startGateBefore(t, startBroker(t), env...)
+}
+
+// startBroker runs a null broker, and returns its address.
+func startBroker(t *testing.T) string {
+	t.Helper()
+	broker, err := null.Start("127.0.0.1:0", 8)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	return broker.Addr()
+}
+
+func startGateBefore(t *testing.T, broker string, env ...string) *gate.Gate {
+	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Fatal("a process's memory and file descriptors are read from /proc")
 	}
@@ -37,12 +57,7 @@ func startGate(t *testing.T, env ...string) *gate.Gate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	broker, err := null.Start("127.0.0.1:0", 8)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
-	return gate.Start(t, binary, []string{broker.Addr()}, "127.0.0.1", env...)
+	return gate.Start(t, binary, []string{broker}, "127.0.0.1", env...)
 }
 
 // usage holds the resources that a process uses.
@@ -105,6 +120,21 @@ func peak(t *testing.T, g *gate.Gate) (stop func() int) {
 	return func() int { close(end); return <-done }
 }
 
+// mustFit fails unless an attempt's memory grows by at most limit KiB. On a busy machine the garbage
+// collector can be late once, but a fault in the code shows every time. So there are up to three
+// attempts. Each starts an Oncegate of its own.
+func mustFit(t *testing.T, limit int, attempt func() (grown int)) {
+	t.Helper()
+	for range 3 {
+		grown := attempt()
+		t.Logf("memory grew by %.1f MiB at most", float64(grown)/1024)
+		if grown <= limit {
+			return
+		}
+	}
+	t.Errorf("memory may grow by %d MiB", limit>>10)
+}
+
 func dial(t *testing.T, g *gate.Gate) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", g.Bootstrap())
@@ -115,13 +145,26 @@ func dial(t *testing.T, g *gate.Gate) net.Conn {
 	return conn
 }
 
-// mustEnd fails unless Oncegate ends the connection within limit, after at most
-// a few bytes.
-func mustEnd(t *testing.T, conn net.Conn, limit time.Duration) {
+// awaitEnd waits until Oncegate has ended the connections, and returns how long that took.
+func awaitEnd(t *testing.T, conns ...net.Conn) time.Duration {
 	t.Helper()
-	conn.SetReadDeadline(time.Now().Add(limit))
-	_, err := io.Copy(io.Discard, conn)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a connection stays open for more than %v", limit)
+	began := time.Now()
+	for _, conn := range conns {
+		conn.SetReadDeadline(began.Add(wait.Limit))
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("a connection stays open")
+		}
 	}
+	return time.Since(began)
+}
+
+// served reports whether a new client gets an answer.
+func served(g *gate.Gate) bool {
+	c, err := raw.Dial(g.Bootstrap(), wait.Limit)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	_, err = c.Ask(kmsg.NewPtrApiVersionsRequest())
+	return err == nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/bench/null"
+	"github.com/oncegate/oncegate/test/process"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -21,7 +22,7 @@ func TestHalfSentFramesStarveNobody(t *testing.T) {
 		dial(t, g).Write(beginning)
 	}
 	wait.Until(t, "they have memory", func() bool { return g.Metric(t, "oncegate_budget_used_bytes") > 0 })
-	time.Sleep(100 * time.Millisecond)
+	wait.Until(t, "their bytes are read", func() bool { return !process.HasUnread(g.PID(), g.Port) })
 	t.Logf("8 clients that sent 5 KiB of 99 MiB hold %d KiB", g.Metric(t, "oncegate_budget_used_bytes")>>10)
 	other, err := raw.Dial(g.Bootstrap(), time.Minute)
 	if err != nil {
