@@ -3,7 +3,6 @@ package compat
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
@@ -84,20 +83,12 @@ func (m message) batch() []byte {
 	if m.id != "" {
 		r.Headers = []kmsg.Header{{Key: "id", Value: []byte(m.id)}}
 	}
-	r.Length = int32(len(r.AppendTo(nil)) - 1)
-	batch := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: created, MaxTimestamp: created, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: r.AppendTo(nil)}
+	header := batches.Plain()
+	header.PartitionLeaderEpoch, header.FirstTimestamp, header.MaxTimestamp = -1, created, created
 	if m.producer != 0 {
-		batch.ProducerID, batch.ProducerEpoch, batch.FirstSequence = m.producer, 0, m.sequence
+		header.ProducerID, header.ProducerEpoch, header.FirstSequence = m.producer, 0, m.sequence
 	}
-	return sealed(&batch)
-}
-
-// sealed returns the bytes of a batch, with its length and its checksum.
-func sealed(batch *kmsg.RecordBatch) []byte {
-	b := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
-	wire.SealBatch(b)
-	return b
+	return batches.Of(header, r)
 }
 
 func produce(topic string, batch []byte) *kmsg.ProduceRequest {

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/redis"
 )
@@ -211,7 +212,7 @@ func (k *cluster) restore(t *testing.T, topic string, log []byte, withProducers 
 		if !withProducers {
 			b.ProducerID, b.ProducerEpoch, b.FirstSequence = -1, -1, -1
 		}
-		r, err := dial(t, k.addr).Ask(produce(topic, sealed(&b)))
+		r, err := dial(t, k.addr).Ask(produce(topic, batches.Encode(b, int(b.NumRecords), b.Records)))
 		must(t, err)
 		if p := r.(*kmsg.ProduceResponse).Topics[0].Partitions[0]; p.ErrorCode != 0 || p.BaseOffset != offset {
 			t.Fatalf("restoring offset %d of %s: %+v", offset, topic, p)
