@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/test/docs"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 const checkPage = "testdata/check.md"
@@ -120,13 +120,13 @@ func TestCheckKafka(t *testing.T) {
 				t.Errorf("code %d\n%s", code, log.String())
 			}
 		}()
-		for range 100 {
-			if conn, err := net.Dial("tcp", addr); err == nil {
+		wait.Until(t, "it listens", func() bool {
+			conn, err := net.Dial("tcp", addr)
+			if err == nil {
 				conn.Close()
-				break
 			}
-			time.Sleep(20 * time.Millisecond)
-		}
+			return err == nil
+		})
 		checked(t, "Oncegate", 1, addr, "oncegate:9092")
 	})
 }

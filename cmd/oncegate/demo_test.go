@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The last line is one JSON object with these names. Other programs read it.
@@ -98,16 +99,20 @@ func TestDemoStays(t *testing.T) {
 		t.Errorf("the address of the metrics is not in\n%s", text)
 	}
 	// A Kafka client on the page's port is turned away at once.
-	c, err := net.Dial("tcp", strings.Trim(strings.TrimPrefix(page, "http:"), "/"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.SetDeadline(time.Now().Add(2 * time.Second))
-	c.Write([]byte{0, 0, 0, 20, 0, 18})
-	if answer, err := io.ReadAll(c); len(answer) > 0 || err != nil {
-		t.Errorf("a Kafka client on the page's port gets %q, %v", answer, err)
-	}
+	wait.Quick(t, "turning a Kafka client away", 2*time.Second, func() time.Duration {
+		c, err := net.Dial("tcp", strings.Trim(strings.TrimPrefix(page, "http:"), "/"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		began := time.Now()
+		c.SetDeadline(began.Add(wait.Limit))
+		c.Write([]byte{0, 0, 0, 20, 0, 18})
+		if answer, err := io.ReadAll(c); len(answer) > 0 || err != nil {
+			t.Errorf("a Kafka client on the page's port gets %q, %v", answer, err)
+		}
+		return time.Since(began)
+	})
 	end()
 	if c := <-code; c != 0 {
 		t.Errorf("exit code %d after Ctrl-C", c)

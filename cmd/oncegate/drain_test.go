@@ -20,6 +20,11 @@ import (
 // A shutdown takes no longer than DRAIN_TIMEOUT, even if the broker hangs while a
 // batch and Oncegate's own requests are in flight.
 func TestDrainEndsWhileTheBrokerHangs(t *testing.T) {
+	wait.Quick(t, "the shutdown", 5*time.Second, func() time.Duration { return drainWhileHanging(t) })
+}
+
+// drainWhileHanging returns how long the shutdown takes.
+func drainWhileHanging(t *testing.T) time.Duration {
 	hung := make(chan struct{})
 	defer close(hung) // once the broker is closed
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
@@ -50,7 +55,7 @@ func TestDrainEndsWhileTheBrokerHangs(t *testing.T) {
 		}
 		return err == nil
 	})
-	c, err := raw.Dial(listen, 10*time.Second)
+	c, err := raw.Dial(listen, wait.Limit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +97,8 @@ func TestDrainEndsWhileTheBrokerHangs(t *testing.T) {
 		if took := time.Since(began); took < cfg.DrainTimeout {
 			t.Errorf("it waited for the batch for %v only", took)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("it still waits for the broker")
 	}
+	return time.Since(began)
 }

@@ -83,7 +83,6 @@ func openTopic(t testing.TB, client *kgo.Client, name string, s Selection) *Topi
 	if err != nil {
 		t.Fatal(err)
 	}
-	topic.patience = 2 * time.Second
 	return topic
 }
 

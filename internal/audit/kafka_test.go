@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The embedded broker has no compaction, never forgets producers, and has no
@@ -65,23 +66,26 @@ func realTransactions(t *testing.T, client func(...kgo.Opt) *kgo.Client) {
 
 // A broker that has forgotten a producer stores the same sequence again.
 func realForgottenProducer(t *testing.T, client *kgo.Client) {
-	createTopic(t, client, "forgotten", 1, nil)
-	rawProduce(t, client, "forgotten", 4711, 0, 0, "a", "b")
-	rawProduce(t, client, "forgotten", 4711, 0, 0, "a", "b") // answered with the first offset
-	r := auditTopic(t, openTopic(t, client, "forgotten", Selection{}), Options{Sequence: true, Content: true})
-	if len(r.Findings) > 0 || r.Records != 2 {
-		t.Fatalf("the broker should have dropped the retry:\n%v", r)
+	var topic string
+	retry := func() *Result {
+		rawProduce(t, client, topic, 4711, 0, 0, "a", "b")
+		return auditTopic(t, openTopic(t, client, topic, Selection{}), Options{Sequence: true, Content: true})
+	}
+	// On a busy machine, the broker may forget the producer before its first retry.
+	var r *Result
+	wait.Until(t, "the broker drops a retry", func() bool {
+		topic = fmt.Sprint("forgotten-", time.Now().UnixNano())
+		createTopic(t, client, topic, 1, nil)
+		rawProduce(t, client, topic, 4711, 0, 0, "a", "b")
+		r = retry()
+		return r.Records == 2
+	})
+	if len(r.Findings) > 0 {
+		t.Fatalf("the broker has dropped the retry, but the result is\n%v", r)
 	}
 	const want = "duplicate by sequence: 0/2  first at 0/0  producer 4711 epoch 0 sequence 0 to 1" +
 		"; duplicate by content: 0/2  first at 0/0; duplicate by content: 0/3  first at 0/1"
-	for giveUp := time.Now().Add(20 * time.Second); r.Records == 2; {
-		if time.Now().After(giveUp) {
-			t.Fatal("the broker still knows the producer")
-		}
-		time.Sleep(500 * time.Millisecond)
-		rawProduce(t, client, "forgotten", 4711, 0, 0, "a", "b")
-		r = auditTopic(t, openTopic(t, client, "forgotten", Selection{}), Options{Sequence: true, Content: true})
-	}
+	wait.Until(t, "the broker has forgotten the producer", func() bool { r = retry(); return r.Records > 2 })
 	if got := found(r); got != want {
 		t.Errorf("found\n%s\nnot\n%s", got, want)
 	}
@@ -111,15 +115,12 @@ func realCompaction(t *testing.T, client func(...kgo.Opt) *kgo.Client) {
 	}
 	var r *Result
 	sent := 0
-	for giveUp := time.Now().Add(40 * time.Second); r == nil || r.Counts[Gap].Found == 0; {
-		if time.Now().After(giveUp) {
-			t.Fatal("the broker doesn't compact")
-		}
+	wait.Until(t, "the broker compacts", func() bool {
 		write(sent, sent+20)
 		sent += 20
-		time.Sleep(300 * time.Millisecond)
 		r = auditTopic(t, openTopic(t, reader, "compacted", Selection{}), Options{Sequence: true, Content: true})
-	}
+		return r.Counts[Gap].Found > 0
+	})
 	if r.Found(Gap) != 0 || r.Found(OrderBreak) != 0 || r.Found(DuplicateBySequence) != 0 || r.Records >= int64(sent) {
 		t.Errorf("of %d records written, the result is\n%v", sent, r)
 	}

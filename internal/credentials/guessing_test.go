@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func withCost(t *testing.T, cost int) string {
@@ -39,10 +41,20 @@ func try(u *Users, from, user, password string) error {
 // another user from the same host, and the same user from another host.
 func TestGuessingHoldsUpNobodyElse(t *testing.T) {
 	u := usersOf(t, "alice:"+withCost(t, bcrypt.MinCost), "bob:"+withCost(t, bcrypt.MinCost))
-	const guesses = 100
+	const many = 100
 	var refused atomic.Int32
 	var all sync.WaitGroup
-	for n := range guesses {
+	defer all.Wait()
+	begin := sync.OnceFunc(guesses.wait("test", "nobody")) // until then, all logins wait
+	defer begin()
+	awaitCallers := func(key [2]string, n int) {
+		wait.Until(t, fmt.Sprintf("%d wait at %q", n, key), func() bool {
+			guesses.mu.Lock()
+			defer guesses.mu.Unlock()
+			return guesses.waiting[key] != nil && guesses.waiting[key].callers == n
+		})
+	}
+	for n := range many {
 		all.Go(func() {
 			if try(u, "evil", "alice", fmt.Sprint("guess ", n)) == nil {
 				t.Error("a guess got in")
@@ -50,22 +62,18 @@ func TestGuessingHoldsUpNobodyElse(t *testing.T) {
 			refused.Add(1)
 		})
 	}
-	for refused.Load() < 3 { // all are under way
-		time.Sleep(time.Millisecond)
-	}
+	awaitCallers([2]string{"user of evil", "alice"}, many)
 	for _, c := range []struct{ from, user string }{{"evil", "bob"}, {"good", "alice"}} {
-		before := refused.Load()
-		if err := try(u, c.from, c.user, password); err != nil {
-			t.Errorf("%s from %s: %v", c.user, c.from, err)
-		}
-		if n := refused.Load() - before; n > 20 {
-			t.Errorf("%s from %s waited for %d guesses", c.user, c.from, n)
-		}
+		all.Go(func() {
+			if err := try(u, c.from, c.user, password); err != nil {
+				t.Errorf("%s from %s: %v", c.user, c.from, err)
+			}
+			if n := refused.Load(); n > 20 {
+				t.Errorf("%s from %s waited for %d guesses", c.user, c.from, n)
+			}
+		})
+		awaitCallers([2]string{"user of " + c.from, c.user}, 1)
 	}
-	if n := refused.Load(); n > guesses/2 {
-		t.Errorf("%d guesses were over before the other logins: the test has shown nothing", n)
-	}
-	all.Wait()
 }
 
 // processorTime returns how long this process has computed. Other processes don't change that.

@@ -55,7 +55,7 @@ func TestWatch(t *testing.T) {
 			if got != name {
 				t.Errorf("the watch reported %s, want %s", got, name)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(wait.Limit):
 			t.Errorf("the watch did not report %s", name)
 		}
 	}
@@ -74,7 +74,8 @@ func TestWatch(t *testing.T) {
 	c, s := pair(t)
 	w.Add(s, func() { reported <- "a cancelled connection" })()
 	c.Close()
-	time.Sleep(20 * time.Millisecond)
+	s.Read(make([]byte, 1)) // until the end has arrived
+	w.Look()
 	if len(reported) > 0 {
 		t.Errorf("the watch reported %s", <-reported)
 	}
@@ -88,14 +89,13 @@ func TestReceived(t *testing.T) {
 	s.Write(make([]byte, 1000))
 	wait.Until(t, "all is received", func() bool { return Received(s, 1000) == 1000 })
 	c.SetReadBuffer(4096)
-	s.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	written := int64(1000)
-	for {
+	wait.Until(t, "the buffers are full", func() bool {
+		s.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 		n, err := s.Write(make([]byte, 1<<20))
-		if written += int64(n); err != nil {
-			break
-		}
-	}
+		written += int64(n)
+		return err != nil && written > 256<<10
+	})
 	if n := Received(s, written); n >= written || n < 1000 {
 		t.Errorf("%d of %d bytes are received", n, written)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -90,11 +92,7 @@ func TestCPUAndMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.end()
-	for deadline := time.Now().Add(20 * time.Second); p.cpu() < 50*time.Millisecond; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a busy loop uses no CPU")
-		}
-	}
+	wait.Until(t, "a busy loop has used CPU", func() bool { return p.cpu() >= 50*time.Millisecond })
 	if now, peak := p.resident(); now < 100<<10 || peak < now/2 {
 		t.Errorf("%d bytes resident, %d at most", now, peak)
 	}

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // match plays the same rows directly to Kafka and through Oncegate.
@@ -296,14 +296,11 @@ func (m *match) play(t *testing.T, all []turn) string {
 func (m *match) compareLogs(t *testing.T) string {
 	t.Helper()
 	var a, b []string
-	for since := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	// After an error, a stored batch may still be on its way to the other replicas.
+	if !wait.For(exchangeTimeout, func() bool {
 		a, b = m.logOf(t, ungated).read(t, m.ways[ungated].base), m.logOf(t, gated).read(t, m.ways[gated].base)
-		// After an error, a stored batch may still be on its way to the other replicas.
-		if slices.Equal(a, b) || time.Since(since) > exchangeTimeout {
-			break
-		}
-	}
-	if !slices.Equal(a, b) {
+		return slices.Equal(a, b)
+	}) {
 		return fmt.Sprintf("the logs differ:\nKafka %v\nOncegate %v", a, b)
 	}
 	for _, record := range m.found {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 var binary string
@@ -25,7 +26,7 @@ func TestMain(m *testing.M) {
 // newClient returns a client that is closed when the test ends.
 func newClient(t *testing.T, server string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(server), kgo.RetryTimeout(10 * time.Second), kgo.RecordDeliveryTimeout(15 * time.Second)}, opts...)...)
+	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(server), kgo.RetryTimeout(10 * time.Second), kgo.RecordDeliveryTimeout(wait.Limit)}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,10 +34,10 @@ func newClient(t *testing.T, server string, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// produceFor writes records to a topic for some time, one after the other. It returns their
-// values.
+// produceFor writes records to a topic for some time, one after the other, and at least one. It
+// returns their values.
 func produceFor(ctx context.Context, c *kgo.Client, topic, name string, d time.Duration) (values []string, err error) {
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(d); len(values) == 0 || time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 		value := fmt.Sprintf("%s %d", name, len(values))
 		if err := c.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: int32(len(values) % 2), Value: []byte(value)}).FirstErr(); err != nil {
 			return values, err

@@ -142,7 +142,7 @@ func readyz(t *testing.T, g *gate.Gate, status int) string {
 // its error first.
 func warning(t *testing.T, g *gate.Gate) (last string) {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Second); last == "" && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	wait.For(wait.Limit, func() bool {
 		for line := range strings.Lines(g.Log(t)) {
 			if f := strings.SplitN(strings.TrimSpace(line), "\t", 4); len(f) >= 3 && f[1] == "warn" {
 				last = tidy(f[2])
@@ -152,7 +152,8 @@ func warning(t *testing.T, g *gate.Gate) (last string) {
 				}
 			}
 		}
-	}
+		return last != ""
+	})
 	return last
 }
 

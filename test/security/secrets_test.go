@@ -271,7 +271,7 @@ func TestSecretsDoNotLeak(t *testing.T) {
 // logInRaw authenticates with PLAIN and then requests metadata. It ignores errors.
 func logInRaw(t *testing.T, addr, user, password string) {
 	t.Helper()
-	c, err := raw.Dial(addr, 5*time.Second)
+	c, err := raw.Dial(addr, wait.Limit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,11 +324,8 @@ func (c *leakCase) run(t *testing.T, m *marks, env map[string]string) {
 	}
 	defer p.Kill()
 	if c.stops {
-		for end := time.Now().Add(10 * time.Second); p.Running() && time.Now().Before(end); {
-			time.Sleep(10 * time.Millisecond)
-		}
-		if p.Running() {
-			t.Error("Oncegate still runs after 10 s; it must refuse this configuration")
+		if !wait.For(wait.Limit, func() bool { return !p.Running() }) {
+			t.Error("Oncegate still runs; it must refuse this configuration")
 		}
 	} else {
 		c.look(t, m, env, addr, admin)
@@ -352,7 +349,7 @@ func (c *leakCase) run(t *testing.T, m *marks, env map[string]string) {
 // pages for secrets.
 func (c *leakCase) look(t *testing.T, m *marks, env map[string]string, addr, admin string) {
 	page := func(path string) (string, error) {
-		client := http.Client{Timeout: 5 * time.Second}
+		client := http.Client{Timeout: wait.Limit}
 		r, err := client.Get("http://" + admin + path)
 		if err != nil {
 			return "", err

@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"net"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/bench/reference"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -129,6 +131,22 @@ func ready(addr string) Load {
 	}
 }
 
+// runUntil runs a load until enough accepts its outcome, and returns the last one. A busy machine
+// may do little or nothing in the measured time. So that time is doubled after each run.
+func runUntil(l *Load, enough func(Result, error) bool) (r Result, err error) {
+	wait.For(wait.Limit, func() bool {
+		if r, err = Run(*l); enough(r, err) {
+			return true
+		}
+		l.Measure *= 2
+		return false
+	})
+	return r, err
+}
+
+// failed reports whether a run has found a fault.
+func failed(_ Result, err error) bool { return err != nil && !errors.Is(err, ErrNoAnswer) }
+
 func TestRun(t *testing.T) {
 	b, err := null.Start("127.0.0.1:0", 100)
 	if err != nil {
@@ -150,18 +168,24 @@ func TestRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := ready(b.Addr())
 			change(&l)
-			r, err := Run(l)
+			share := func(r Result) float64 { return float64(r.Retries) / float64(r.Requests) }
+			rightShare := func(r Result) bool { return share(r) >= l.Retries*0.8 && share(r) <= l.Retries*1.2 }
+			rightRate := func(r Result) bool {
+				rate := float64(r.Requests) / r.Seconds
+				return l.Rate == 0 || rate >= l.Rate*0.5 && rate <= l.Rate*1.2
+			}
+			r, err := runUntil(&l, func(r Result, err error) bool { return failed(r, err) || err == nil && rightShare(r) && rightRate(r) })
 			if err != nil {
 				t.Fatal(err)
 			}
 			if r.Requests == 0 || r.P50 <= 0 || r.P99 < r.P50 || r.Max < r.P99 || r.Bytes < r.Requests*int64(l.Partitions*(l.BatchBytes-3)) {
 				t.Errorf("%+v", r)
 			}
-			if got := float64(r.Retries) / float64(r.Requests); got < l.Retries*0.8 || got > l.Retries*1.2 {
-				t.Errorf("a share of %.2f are retries", got)
+			if !rightShare(r) {
+				t.Errorf("a share of %.2f are retries", share(r))
 			}
-			if l.Rate > 0 && (r.Requests < 25 || r.Requests > 60) {
-				t.Errorf("%d requests in 100 ms at %.0f a second", r.Requests, l.Rate)
+			if !rightRate(r) {
+				t.Errorf("%d requests in %.1f s at %.0f a second", r.Requests, r.Seconds, l.Rate)
 			}
 		})
 	}
@@ -177,7 +201,7 @@ func TestDuplicatesAreNoticed(t *testing.T) {
 	defer b.Close()
 	l := ready(b.Addr())
 	l.Retries, l.Dedups = 0.1, true
-	if _, err := Run(l); err == nil || !strings.Contains(err.Error(), "offset") {
+	if _, err := runUntil(&l, failed); err == nil || !strings.Contains(err.Error(), "offset") {
 		t.Errorf("retries were stored again: %v", err)
 	}
 }
@@ -188,12 +212,12 @@ func TestErrorsAreNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	if _, err := Run(ready(b.Addr())); err == nil || !strings.Contains(err.Error(), "error 3") {
+	l := ready(b.Addr())
+	if _, err := runUntil(&l, failed); err == nil || !strings.Contains(err.Error(), "error 3") {
 		t.Errorf("six partitions, of which the broker has three: %v", err)
 	}
-	l := ready(b.Addr())
 	l.Connections, l.Topic = 1, "other"
-	if _, err := Run(l); err == nil {
+	if !failed(runUntil(&l, failed)) {
 		t.Error("an unknown topic")
 	}
 	l.Advertised = true

@@ -2,6 +2,7 @@ package reference
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/bench/load"
 	"github.com/oncegate/oncegate/test/bench/null"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -49,10 +51,14 @@ func TestPass(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, size := range []int{100, 70_000, 1 << 20} {
-				if _, err := load.Run(load.Load{
-					Addr: l.Addr().String(), Topic: null.Topic, Connections: 2, InFlight: 5, BatchBytes: size, Partitions: 1,
-					Measure: 500 * time.Millisecond, Begin: func() {}, End: func() {},
-				}); err != nil {
+				wait.For(wait.Limit, func() bool {
+					_, err = load.Run(load.Load{
+						Addr: l.Addr().String(), Topic: null.Topic, Connections: 2, InFlight: 5, BatchBytes: size, Partitions: 1,
+						Measure: 500 * time.Millisecond, Begin: func() {}, End: func() {},
+					})
+					return !errors.Is(err, load.ErrNoAnswer)
+				})
+				if err != nil {
 					t.Errorf("batches of %d bytes: %v", size, err)
 				}
 			}

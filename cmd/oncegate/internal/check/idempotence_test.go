@@ -5,7 +5,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -40,7 +40,7 @@ func TestReportWithoutIdempotence(t *testing.T) {
 				k.KeepControl()
 				return nil, net.ErrClosed, true
 			})
-			up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: c.setting, Log: zap.NewNop()}
+			up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: wait.Limit, Idempotence: c.setting, Log: zap.NewNop()}
 			dialer := upstream.NewDialer(up)
 			conn, err := dialer.Dial(t.Context(), up.Brokers[0])
 			if err != nil {
@@ -79,7 +79,7 @@ func refusing(t *testing.T, code int16, may kmsg.ACLOperation, setting upstream.
 		return r, nil, req.(*kmsg.MetadataRequest).Topics == nil
 	})
 	r := New()
-	up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: setting, Log: zap.NewNop()}
+	up := upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: wait.Limit, Idempotence: setting, Log: zap.NewNop()}
 	r.Kafka(t.Context(), up, Plan{Stamp: true})
 	return r
 }
@@ -119,7 +119,7 @@ func TestReportIfNoBatchesAreTaken(t *testing.T) {
 		}
 		defer k.Close()
 		r := New()
-		r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Idempotence: upstream.AskBrokers, Log: zap.NewNop()}, Plan{})
+		r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: wait.Limit, Idempotence: upstream.AskBrokers, Log: zap.NewNop()}, Plan{})
 		if r.Ready || !strings.Contains(r.String(), says) {
 			t.Errorf("want %q:\n%s", says, r)
 		}
@@ -138,7 +138,7 @@ func TestReportWithoutTopics(t *testing.T) {
 		return nil, net.ErrClosed, req.(*kmsg.MetadataRequest).Topics == nil
 	})
 	var r Report
-	r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: 5 * time.Second, Log: zap.NewNop()}, Plan{Stamp: true})
+	r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: wait.Limit, Log: zap.NewNop()}, Plan{Stamp: true})
 	if !strings.Contains(fmt.Sprint(r.Warnings), "were not checked") {
 		t.Errorf("the report has %v, %v", r.Problems, r.Warnings)
 	}

@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -149,17 +150,29 @@ func post(address, path, body string, roots *x509.CertPool) (*response, int, err
 	return out.Response, r.StatusCode, err
 }
 
-// Two replicas have certificates that are valid for a few seconds only. They still
-// answer every review.
+// Two replicas have certificates that are valid for a minute only. They still answer every
+// review. Their clock goes on by one interval when both have looked at it.
 func TestCertificatesChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	a := &apiServer{}
 	var addresses [2]string
 	var stops [2]func() error
 	var served [2]*keeper
+	const validity = time.Minute
+	begun := time.Now()
+	var interval time.Duration
+	var passed atomic.Int64    // nanoseconds on their clock
+	var looked [2]atomic.Int64 // what it showed to each replica
 	for n := range addresses {
-		i := &injector{sidecar: sidecarOf(t, small), log: zap.NewNop(), keeper: selfMade(account(t, a), "injector", "injector", "injector", 3*time.Second, zap.NewNop())}
+		i := &injector{sidecar: sidecarOf(t, small), log: zap.NewNop(), keeper: selfMade(account(t, a), "injector", "injector", "injector", validity, zap.NewNop())}
 		served[n] = i.keeper
+		renew := i.keeper.renew
+		interval, i.keeper.interval = i.keeper.interval, 10*time.Millisecond
+		i.keeper.renew = func(ctx context.Context, _ time.Time) (*tls.Certificate, error) {
+			now := passed.Load()
+			defer looked[n].Store(now)
+			return renew(ctx, begun.Add(time.Duration(now)))
+		}
 		addresses[n], stops[n] = start(t, i)
 		defer stops[n]()
 	}
@@ -168,8 +181,9 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 	}
 	body := fmt.Sprintf(reviewOfPod, `{"metadata":{"annotations":{"oncegate.io/inject":"true","oncegate.io/upstream-brokers":"k:1"}},"spec":{"containers":[{"name":"app"}]}}`)
 	seen := make(map[string]bool)
-	reviews, begun := 0, time.Now()
-	wait.Until(t, "three certificates were used", func() bool {
+	reviews := 0
+	for passed.Load() < int64(2*validity) {
+		now := passed.Add(int64(interval))
 		for n := range addresses {
 			roots := a.trusted()
 			r, code, err := post(addresses[n], "/pods", body, roots)
@@ -177,10 +191,17 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 				t.Fatalf("replica %d, after %d reviews: %v %d %+v", n, reviews, err, code, r)
 			}
 			reviews++
-			seen[string(served[n].serving.Load().Certificate[0])] = true
+			c := served[n].serving.Load()
+			if age := time.Duration(now); begun.Add(age).After(c.Leaf.NotAfter) {
+				t.Fatalf("after %v, replica %d serves a certificate that has expired", age, n)
+			}
+			seen[string(c.Certificate[0])] = true
 		}
-		return len(seen) >= 3 && time.Since(begun) > 6*time.Second // two lifetimes
-	})
+		wait.Until(t, "both have looked at the clock", func() bool { return looked[0].Load() == now && looked[1].Load() == now })
+	}
+	if len(seen) < 3 {
+		t.Errorf("only %d certificates were used", len(seen))
+	}
 	for n := range stops {
 		if err := stops[n](); err != nil {
 			t.Errorf("replica %d: %v", n, err)

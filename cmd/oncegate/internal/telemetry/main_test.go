@@ -47,7 +47,7 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 	cfg := proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers,
 		Listen: "127.0.0.1:0", BrokerBase: kafka.Ports(t, 1), BrokerCount: 1,
-		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: time.Second, GiveUp: 2 * time.Second,
+		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: wait.Limit, GiveUp: wait.Limit,
 		Idle: time.Minute, CacheBytes: 1 << 20, RaiseAcks: true, Stamp: true, InDoubtTTL: time.Minute, ClientIDs: 10, Log: zap.NewNop(),
 	}
 	for _, c := range change {

@@ -127,6 +127,12 @@ func broken(r *rig) {
 	r.produce(c, batch(pid, 2, "c"))
 	r.produce(c, batch(pid, 2, "c"))
 	r.want("oncegate_windows_verified_total", 1)
+}
+
+// givenUp has a broker that hangs up for longer than Oncegate tries.
+func givenUp(r *rig) {
+	c := r.dial("ledger")
+	r.eventually("a batch is stored", func() bool { return r.produce(c, batch(-1, 0, "a")).Code == 0 })
 	r.hangUp(1000)
 	r.produce(c, batch(-1, 0, "d")) // with a producer id, it would get no answer
 	r.want("oncegate_upstream_gave_up_total", 1)
@@ -271,7 +277,8 @@ func TestEveryMetricMoves(t *testing.T) {
 		change func(*proxy.Config)
 	}{
 		{"tracked", tracked, nil},
-		{"broken", broken, func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond }},
+		{"broken", broken, nil},
+		{"given up", givenUp, func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond }},
 		{"stamped", stamped, withJournal(t)},
 		{"with keys", withKeys, func(c *proxy.Config) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/credentials"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -81,7 +82,7 @@ func TestReadyBeforeGuardedBrokers(t *testing.T) {
 	t.Cleanup(guarded.Close)
 	before := func(change func(*proxy.Config)) *rig {
 		return newRig(t, func(c *proxy.Config) {
-			up := upstream.Config{Brokers: guarded.ListenAddrs(), DialTimeout: time.Second, RefreshInterval: time.Minute, Log: zap.NewNop()}
+			up := upstream.Config{Brokers: guarded.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
 			c.Dialer = upstream.NewDialer(up)
 			c.Cluster, c.Bootstrap = upstream.NewCluster(up, c.Dialer), up.Brokers
 			change(c)

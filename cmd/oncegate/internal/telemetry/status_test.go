@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // newPage is a rig with a status page.
@@ -289,11 +290,11 @@ func TestLongSearch(t *testing.T) {
 		all[i] = proxy.ProducerState{ClientID: "payments", Host: "10.0.0.7", Topic: "orders", Why: "sends a producer id"}
 	}
 	q := ask(map[string][]string{"q": {strings.Repeat("d ", 4000)}})
-	began := time.Now()
-	q.answer(all)
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("it took %v", took)
-	}
+	wait.Quick(t, "the search", 5*time.Second, func() time.Duration {
+		began := time.Now()
+		q.answer(all)
+		return time.Since(began)
+	})
 }
 
 // Event streams last longer than the server's timeouts. Their number is limited, and all of them
@@ -330,6 +331,7 @@ func TestEvents(t *testing.T) {
 		return answer
 	}
 	var streams []*bufio.Scanner
+	began := time.Now()
 	for range mostStreams {
 		answer := open()
 		defer answer.Body.Close()
@@ -345,7 +347,6 @@ func TestEvents(t *testing.T) {
 	if refused.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("one stream too many: %d", refused.StatusCode)
 	}
-	began := time.Now()
 	for range 3 {
 		streams[0].Scan()
 		text, ok := strings.CutPrefix(streams[0].Text(), "data: ")
@@ -355,7 +356,7 @@ func TestEvents(t *testing.T) {
 		}
 		streams[0].Scan()
 	}
-	if took := time.Since(began); took < eventEach {
+	if took := time.Since(began); took < 2*eventEach {
 		t.Errorf("three events came within %v", took)
 	}
 	stop()

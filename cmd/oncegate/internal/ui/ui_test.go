@@ -153,7 +153,7 @@ func TestStatusPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(stop)
-	server := front(t, "127.0.0.1:0", page)
+	server := front(t, fmt.Sprint("127.0.0.1:", kafka.Ports(t, 1)), page) // no connection takes this port while it is closed
 	address := "http://" + server.Addr + "/"
 
 	b.do(chromedp.Navigate(address))
