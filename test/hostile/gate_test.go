@@ -158,9 +158,9 @@ func awaitEnd(t *testing.T, conns ...net.Conn) time.Duration {
 	return time.Since(began)
 }
 
-// served reports whether a new client gets an answer.
+// served reports whether a new client gets an answer within 10 seconds.
 func served(g *gate.Gate) bool {
-	c, err := raw.Dial(g.Bootstrap(), wait.Limit)
+	c, err := raw.Dial(g.Bootstrap(), 10*time.Second)
 	if err != nil {
 		return false
 	}
