@@ -96,8 +96,13 @@ func (r *record) deliveries(buf []header, id *Identity) []header {
 	return buf
 }
 
-// isOwn reports whether h is the header that holds the id.
-func (id *Identity) isOwn(h *header) bool { return id.By == ByHeader && string(h.name) == id.Header }
+// isOwn reports whether h is a header that holds the id, or a part of it.
+func (id *Identity) isOwn(h *header) bool {
+	if parts := id.parsed(); parts != nil {
+		return parts.ReadsHeader(h.text())
+	}
+	return id.By == ByHeader && string(h.name) == id.Header
+}
 
 // Counter is a header that looks like a retry counter, but is no part of its record's key.
 type Counter struct {

@@ -1,19 +1,23 @@
 package records
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/match"
 )
 
 // Identity says what makes the records of a topic unique.
 type Identity struct {
-	By     By
-	Header string // its exact name
+	By       By
+	Header   string             // for ByHeader: its exact name
+	Parts    string             // for ByParts: the canonical text
+	Registry *identity.Registry // for parts that read Avro
 	// Deliveries are further headers that mark a new delivery. Such headers are part of the key.
 	Deliveries match.Deliveries
 	// Scope tells the topic from all others. It must change when the topic is created anew.
@@ -35,24 +39,64 @@ const (
 	ByHeader  By = iota // a header with a value that is not empty
 	ByKey               // key and value, if the key is not empty
 	ByContent           // key and value
+	ByParts             // any other identity
 )
 
-// Keys returns the keys of the batch's records, and how many records have one of their own.
+// Keyed is what ReadKeys finds in a batch.
+type Keyed struct {
+	Records  []keys.Record
+	Declared int       // how many have an id
+	Lacking  []Lacking // the others, in their order
+}
+
+// Lacking is a record without an id.
+type Lacking struct {
+	Record    int // index in the batch
+	Tombstone bool
+	identity.Lack
+}
+
+// Keys is ReadKeys for an identity that needs no registry. It returns the keys of the batch's
+// records, and how many records have one of their own.
 func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
-	d := digester{scope: sha256.Sum256(append(binary.AppendUvarint([]byte{byte(id.By)}, uint64(len(id.Header))), id.Header+id.Scope...))}
-	all = make([]keys.Record, len(b.records))
+	got, err := b.ReadKeys(context.Background(), id)
+	if err != nil {
+		panic(err)
+	}
+	return got.Records, got.Declared
+}
+
+// ReadKeys returns the keys of the batch's records. An error is temporary: the registry gave no
+// answer.
+func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
+	src, err := newSource(id)
+	if err != nil {
+		return Keyed{}, err
+	}
+	defer src.release()
+	name, hasContent := id.Header, id.HasContent()
+	if id.By == ByParts {
+		name = src.parts.String()
+	}
+	d := digester{scope: sha256.Sum256(append(binary.AppendUvarint([]byte{byte(id.By)}, uint64(len(name))), name+id.Scope...))}
+	all := make([]keys.Record, len(b.records))
+	var lacking []Lacking
 	var keyless []int
 	for i := range b.records {
 		r := &b.records[i]
-		if what, ok := r.identity(id); ok {
-			all[i].Key = d.key(r, id, what)
+		what, lack, err := src.read(ctx, r)
+		if err != nil {
+			return Keyed{}, err
+		}
+		if lack.Why == identity.Found {
+			all[i].Key = d.key(r, id, what, !hasContent && r.isTombstone())
 			all[i].Mark = all[i].Key[0]
-			if headers := r.headersAt(); id.By == ByHeader && headers >= 0 {
+			if headers := r.headersAt(); !hasContent && headers >= 0 {
 				all[i].Sum = max(1, uint16(xxhash.Sum64(r.content[:headers])))
 			}
-			declared++
 			continue
 		}
+		lacking = append(lacking, Lacking{i, r.isTombstone(), lack})
 		all[i].Mark = d.sum(ofContent, r.content)[0]
 		if id.Sequences && b.header.ProducerID >= 0 {
 			keyless = append(keyless, i)
@@ -76,7 +120,7 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 		}
 		all[i].Key = d.sum(ofSequence, stamp[:], b.records[i].content)
 	}
-	return all, declared
+	return Keyed{all, len(all) - len(lacking), lacking}, nil
 }
 
 // Values returns two digests for each record: Key of its key, and Sum of its value. They are good
@@ -126,12 +170,13 @@ const (
 )
 
 // key returns the key of a record whose identity is what. A tombstone and a new delivery carry the
-// identity of an earlier record, but are records of their own.
-func (d *digester) key(r *record, id *Identity, what []byte) keys.Key {
+// identity of an earlier record, but are records of their own. tombstone is false if what holds the
+// value, and so tells that itself.
+func (d *digester) key(r *record, id *Identity, what []byte, tombstone bool) keys.Key {
 	d.marks, d.parts = r.deliveries(d.marks[:0], id), d.parts[:0]
 	of := ofDelivery
 	switch {
-	case id.By == ByHeader && r.isTombstone(): // for the others, what holds the value
+	case tombstone:
 		of, d.parts = ofTombstone, appendField(d.parts, r.key()) // each record key needs its own
 	case len(d.marks) == 0:
 		return d.sum(ofIdentity, what)

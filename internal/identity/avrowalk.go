@@ -1,0 +1,215 @@
+package identity
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// A value may hold at most so many items for each of its bytes, and a few more. Null takes no bytes,
+// so a tiny value can claim an array of billions.
+const (
+	itemsPerByte = 8
+	spareItems   = 256
+)
+
+// mostUnknown is how many schema ids one Reader may find unknown. After that it asks the registry no
+// more, so that a batch of garbage does not take a request for each record.
+const mostUnknown = 16
+
+// avroWalker checks a value against the schema that it was written with, and finds several paths in
+// the same pass. Its first fault sticks: after it, everything reads as zero.
+type avroWalker struct {
+	b     []byte // the rest
+	why   Why
+	items int // that may still come
+	paths []path
+	found [MaxParts]avroValue
+	twice set
+
+	schemaID uint32 // of the last record
+	schema   *avroType
+	unknown  int
+}
+
+type avroValue struct {
+	of *avroType
+	b  []byte
+}
+
+// avroSchema returns the schema that a value's prefix names.
+func (r *Reader) avroSchema(ctx context.Context, value []byte) (*avroType, Why, error) {
+	w := &r.avro
+	if !hasPrefix(value) {
+		return nil, Unreadable, nil
+	}
+	if r.Registry == nil {
+		return nil, Found, fmt.Errorf("%w: avro: needs SCHEMA_REGISTRY_URL", ErrRegistry)
+	}
+	id := binary.BigEndian.Uint32(value[1:])
+	if w.schema != nil && w.schemaID == id {
+		return w.schema, Found, nil
+	}
+	schema, asked, err := r.Registry.schema(ctx, id, w.unknown < mostUnknown)
+	switch {
+	case err != nil:
+		return nil, Found, err
+	case schema != nil:
+		w.schema, w.schemaID = schema, id
+		return schema, Found, nil
+	case asked:
+		w.unknown++
+	}
+	return nil, UnknownSchema, nil
+}
+
+func (r *Reader) scanAvro(ctx context.Context, value []byte, paths []path) (Why, error) {
+	schema, why, err := r.avroSchema(ctx, value)
+	if schema == nil {
+		return why, err
+	}
+	w := &r.avro
+	w.start(value[prefixLen:])
+	w.paths, w.twice = paths, 0
+	clear(w.found[:len(paths)])
+	if w.walk(schema, 0, allOf(paths)); len(w.b) > 0 {
+		w.fail(Unreadable)
+	}
+	return w.why, nil
+}
+
+func (w *avroWalker) start(b []byte) { w.b, w.why, w.items = b, Found, len(b)*itemsPerByte+spareItems }
+
+func (w *avroWalker) fail(why Why) {
+	if w.b = nil; w.why == Found {
+		w.why = why
+	}
+}
+
+// enter counts an item, and reports whether it may be read.
+func (w *avroWalker) enter(t *avroType, depth int) bool {
+	if w.items--; w.items < 0 || depth >= MaxDepth && t.kind >= avroRecord && t.kind != avroUnion {
+		w.fail(TooLarge)
+	}
+	return w.why == Found
+}
+
+// walk reads one value. on are the paths that lead to it or through it.
+func (w *avroWalker) walk(t *avroType, depth int, on set) {
+	before, ends := w.b, endingAt(w.paths, on, depth)
+	if on &^= ends; !w.enter(t, depth) {
+		return
+	}
+	switch t.kind {
+	case avroUnion:
+		if i := w.index(len(t.branches)); i >= 0 {
+			w.walk(t.branches[i], depth, on)
+		}
+	case avroRecord:
+		var seen set
+		for i := 0; i < len(t.fields) && w.why == Found; i++ {
+			var next set
+			for rest := on; rest != 0; rest &= rest - 1 {
+				if f, name := &t.fields[i], w.paths[rest.first()][depth].name; f.name == name || slices.Contains(f.aliases, name) {
+					next |= 1 << rest.first()
+				}
+			}
+			w.twice, seen = w.twice|seen&next, seen|next
+			w.walk(t.fields[i].of, depth+1, next)
+		}
+	case avroMap:
+		var seen set
+		w.each(func(int) {
+			next := named(w.paths, on, depth, w.bytes())
+			w.twice, seen = w.twice|seen&next, seen|next
+			w.walk(t.item, depth+1, next)
+		})
+	case avroArray:
+		w.each(func(i int) { w.walk(t.item, depth+1, numbered(w.paths, on, depth, i)) })
+	default:
+		w.scalar(t)
+	}
+	for ; ends != 0; ends &= ends - 1 {
+		w.found[ends.first()] = avroValue{t, before[:len(before)-len(w.b)]}
+	}
+}
+
+// each calls read for each item of an array or a map. They come in blocks.
+func (w *avroWalker) each(read func(index int)) {
+	index := 0
+	for count := w.long(); count != 0; count = w.long() {
+		sized, size := count < 0, int64(0)
+		if sized {
+			count, size = -count, w.long()
+		}
+		if count < 0 || count > int64(w.items) {
+			w.fail(TooLarge)
+		}
+		before := len(w.b)
+		for ; count > 0 && w.why == Found; count, index = count-1, index+1 {
+			read(index)
+		}
+		if sized && size != int64(before-len(w.b)) {
+			w.fail(Unreadable)
+		}
+	}
+}
+
+// scalar reads a value that holds no others. It returns a number, or bytes.
+func (w *avroWalker) scalar(t *avroType) (n int64, b []byte) {
+	switch t.kind {
+	case avroBoolean:
+		if b = w.take(1); len(b) == 1 && b[0] > 1 {
+			w.fail(Unreadable)
+		}
+	case avroInt:
+		if n = w.long(); n < math.MinInt32 || n > math.MaxInt32 {
+			w.fail(Unreadable)
+		}
+	case avroLong:
+		n = w.long()
+	case avroFloat:
+		b = w.take(4)
+	case avroDouble:
+		b = w.take(8)
+	case avroString, avroBytes:
+		b = w.bytes()
+	case avroFixed:
+		b = w.take(int64(t.size))
+	case avroEnum:
+		n = int64(w.index(len(t.symbols)))
+	}
+	return n, b
+}
+
+func (w *avroWalker) long() int64 {
+	n, length := binary.Varint(w.b)
+	if length <= 0 {
+		w.fail(Unreadable)
+		return 0
+	}
+	w.b = w.b[length:]
+	return n
+}
+
+// index reads a number below limit. It returns −1 after a fault.
+func (w *avroWalker) index(limit int) int {
+	if n := w.long(); w.why == Found && n >= 0 && n < int64(limit) {
+		return int(n)
+	}
+	w.fail(Unreadable)
+	return -1
+}
+
+func (w *avroWalker) bytes() []byte { return w.take(w.long()) }
+
+func (w *avroWalker) take(n int64) (b []byte) {
+	if n < 0 || n > int64(len(w.b)) {
+		w.fail(Unreadable)
+		return nil
+	}
+	b, w.b = w.b[:n], w.b[n:]
+	return b
+}

@@ -1,0 +1,210 @@
+package identity
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// Limits of Candidates.
+const (
+	MaxCandidates  = 256
+	candidateDepth = 6        // names in a path
+	candidateItems = 2        // of an array
+	candidateBytes = 1 << 10  // of a value: an id is shorter
+	candidateValue = MaxField // of a record's value
+	candidateLooks = 4 * MaxCandidates
+)
+
+// Candidate is a part that gives a record an id.
+type Candidate struct {
+	Part string // its canonical text
+	Kind Kind
+	// Value is what Read returns for the part alone. It is for comparing, not for showing.
+	Value []byte
+}
+
+// Candidates returns the parts that give a record an id: cloudevents, record-key, headers, and the
+// fields of its value that hold no others. Fields near the top come first. Avro needs the Reader to
+// have a Registry. An error is temporary, as in Read; the candidates then lack the value's fields.
+func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, error) {
+	l := lister{Reader: r}
+	l.try(KindCloudEvents, "", func() Why { return r.cloudEvent(rec) })
+	l.try(KindRecordKey, "", func() Why { r.out = append(r.out, rec.Key...); return present(rec.Key) })
+	for _, h := range rec.Headers[:min(len(rec.Headers), MaxCandidates/4)] {
+		if name := string(h.Name); canName(name) && !slices.ContainsFunc(l.all, func(c Candidate) bool { return c.Part == "header:"+name }) {
+			l.try(KindHeader, ":"+name, func() Why {
+				value, why := rec.header(name)
+				r.out = append(r.out, value...)
+				return why
+			})
+		}
+	}
+	if len(rec.Value) == 0 || len(rec.Value) > candidateValue {
+		return l.all, nil
+	}
+	if r.json.scan(rec.Value, []path{nil}) == Found {
+		list(&l, KindJSON, r.json.found[0], l.jsonChildren, l.jsonLeaf)
+		return l.all, nil
+	}
+	if r.Registry != nil {
+		why, err := r.scanAvro(ctx, rec.Value, []path{nil})
+		if err != nil {
+			return l.all, err
+		}
+		if why == Found {
+			list(&l, KindAvro, r.avro.found[0], l.avroChildren, r.avroWhole)
+			return l.all, nil
+		}
+	}
+	if message, ok := protobufMessage(rec.Value); ok && isMessage(message) {
+		list(&l, KindProtobuf, []protobufField{{kind: protowire.BytesType, bytes: message}}, protobufChildren, l.protobufLeaf)
+	}
+	return l.all, nil
+}
+
+// canName reports whether a rule can name a header.
+func canName(name string) bool {
+	id, err := parse("header:" + name)
+	return err == nil && len(id.parts) == 1 && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, func(c rune) bool { return c == ';' || !unicode.IsPrint(c) })
+}
+
+type lister struct {
+	*Reader
+	all []Candidate
+}
+
+// try adds a candidate if read appends an id.
+func (l *lister) try(kind Kind, rest string, read func() Why) {
+	l.out = l.out[:0]
+	if start := l.open(); len(l.all) < MaxCandidates && read() == Found && len(l.out) <= candidateBytes {
+		l.close(start)
+		l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out)})
+	}
+}
+
+// child is a field of a value of type V.
+type child[V any] struct {
+	name  string
+	value V
+}
+
+// list adds the fields of a value, level by level. children also says whether the value may be an id.
+func list[V any](l *lister, kind Kind, root V, children func(V) (all []child[V], isLeaf bool), read func(V) Why) {
+	type node struct {
+		path  path
+		value V
+	}
+	queue := []node{{value: root}}
+	for i := 0; i < len(queue) && len(l.all) < MaxCandidates; i++ {
+		n := queue[i]
+		all, isLeaf := children(n.value)
+		if isLeaf && i > 0 {
+			l.try(kind, ":"+n.path.String(), func() Why { return read(n.value) })
+		}
+		count := make(map[string]int, len(all))
+		for _, c := range all {
+			count[c.name]++
+		}
+		for _, c := range all {
+			if count[c.name] == 1 && c.name != "" && len(c.name) <= candidateBytes && utf8.ValidString(c.name) && len(n.path) < candidateDepth && len(queue) < candidateLooks {
+				queue = append(queue, node{append(slices.Clip(n.path), step{name: c.name}), c.value})
+			}
+		}
+	}
+}
+
+func (l *lister) jsonChildren(b []byte) (all []child[[]byte], isLeaf bool) {
+	if b[0] != '{' && b[0] != '[' {
+		return nil, true
+	}
+	s := jsonScanner{b: b}
+	for i := skipSpace(b, 1); i < len(b)-1 && (b[0] == '{' || len(all) < candidateItems); {
+		name := strconv.Itoa(len(all))
+		if b[0] == '{' {
+			end, _ := skipString(b, i)
+			name, i = string(appendUnquoted(nil, b[i+1:end-1])), skipSign(b, end)
+		}
+		end := s.value(i, 0, 0)
+		all, i = append(all, child[[]byte]{name, b[i:end]}), skipSign(b, end)
+	}
+	return all, false
+}
+
+func (l *lister) jsonLeaf(b []byte) Why {
+	if isEmptyJSON(b) {
+		return Empty
+	}
+	l.jsonValue(b, 0)
+	return Found
+}
+
+func (l *lister) avroChildren(v avroValue) (all []child[avroValue], isLeaf bool) {
+	w, t := &l.avro, v.of
+	if w.start(v.b); t.kind == avroUnion {
+		t = t.branches[w.index(len(t.branches))]
+	}
+	add := func(name string, of *avroType) {
+		before := w.b
+		if w.walk(of, 0, 0); w.why == Found && (t.kind != avroArray || len(all) < candidateItems) {
+			all = append(all, child[avroValue]{name, avroValue{of, before[:len(before)-len(w.b)]}})
+		}
+	}
+	switch t.kind {
+	case avroRecord:
+		for _, f := range t.fields {
+			add(f.name, f.of)
+		}
+	case avroMap:
+		w.each(func(int) { add(string(w.bytes()), t.item) })
+	case avroArray:
+		w.each(func(int) { add(strconv.Itoa(len(all)), t.item) })
+	default:
+		return nil, true
+	}
+	return all, false
+}
+
+// protobufChildren takes all values of one field. Bytes that can be read as a message may be one, or a
+// string, so they are listed both ways. Text that can be printed is only a string.
+func protobufChildren(values []protobufField) (all []child[[]protobufField], isLeaf bool) {
+	at := make(map[int]int)
+	for _, v := range values {
+		if !isMessage(v.bytes) || utf8.Valid(v.bytes) && !bytes.ContainsFunc(v.bytes, unicode.IsControl) {
+			return nil, true
+		}
+		for rest := v.bytes; len(rest) > 0; {
+			var f protobufField
+			f, rest, _ = nextField(rest)
+			i, known := at[int(f.number)]
+			if !known {
+				i, at[int(f.number)] = len(all), len(all)
+				all = append(all, child[[]protobufField]{name: strconv.Itoa(int(f.number))})
+			}
+			all[i].value = append(all[i].value, f)
+		}
+	}
+	return all, true
+}
+
+func (l *lister) protobufLeaf(values []protobufField) (why Why) {
+	for i := range values {
+		why = l.protobufValue(&values[i])
+	}
+	return why
+}
+
+func isMessage(b []byte) bool {
+	ok := len(b) > 0
+	for ok && len(b) > 0 {
+		_, b, ok = nextField(b)
+	}
+	return ok
+}

@@ -1,0 +1,166 @@
+// Package identity parses the text that says what makes a record unique, such as
+// json:order.id+header:source, and reads that id from one record.
+//
+// Two different ids must never give the same bytes: the second record would be left out. Where a
+// format leaves room for doubt, two values count as different, or the record has no id.
+package identity
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Beyond these limits a record has no id.
+const (
+	// MaxValue is the size of a value in which a field is looked for.
+	MaxValue = 32 << 20
+	// MaxField is the size of a field that is part of an id.
+	MaxField = 1 << 20
+	// MaxDepth is how deep JSON and Avro may be nested, anywhere in the value.
+	MaxDepth = 100
+)
+
+// Limits of an identity's text.
+const (
+	MaxParts = 16
+	MaxSteps = 32 // in one path
+)
+
+// Kind is the kind of a part.
+type Kind uint8
+
+// The kinds of parts.
+const (
+	KindHeader  Kind = iota
+	KindKey          // record key and value, if the record key is not empty
+	KindContent      // record key and value
+	KindRecordKey
+	KindJSON
+	KindAvro
+	KindProtobuf
+	KindCloudEvents
+)
+
+var words = [...]string{"header", "key", "content", "record-key", "json", "avro", "protobuf", "cloudevents"}
+
+// String returns the word that names the kind in a rule.
+func (k Kind) String() string { return words[k] }
+
+// hasName reports whether a colon and a name or a path follow the kind's word.
+func (k Kind) hasName() bool {
+	return k == KindHeader || k == KindJSON || k == KindAvro || k == KindProtobuf
+}
+
+// Identity says what makes a record unique. It never changes, and goroutines may share it.
+type Identity struct {
+	parts []part
+	text  string
+	json  []path // of the parts of this kind, in their order
+	avro  []path
+}
+
+type part struct {
+	kind   Kind
+	text   string
+	header string
+	path   path
+	index  int // in Identity.json or Identity.avro
+}
+
+// path leads from a value to one of its fields.
+type path []step
+
+type step struct {
+	name   string
+	number int // what the name is as an index or a field's number, −1 if it is none
+}
+
+// String returns the canonical text. Parse gives the same identity for it.
+func (id *Identity) String() string { return id.text }
+
+// Parts returns the canonical text of each part.
+func (id *Identity) Parts() []string {
+	texts := make([]string, len(id.parts))
+	for i := range id.parts {
+		texts[i] = id.parts[i].text
+	}
+	return texts
+}
+
+// Simple reports whether the identity is header:NAME, key or content alone. These have digests of
+// their own. by is then "header", "key" or "content".
+func (id *Identity) Simple() (by, header string, ok bool) {
+	if p := &id.parts[0]; len(id.parts) == 1 && p.kind <= KindContent {
+		return p.kind.String(), p.header, true
+	}
+	return "", "", false
+}
+
+// Has reports whether a part is of one of these kinds.
+func (id *Identity) Has(kinds ...Kind) bool {
+	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(kinds, p.kind) })
+}
+
+// OnlyKeyOrContent reports whether all parts are record-key, key or content. On a compacted topic,
+// such an identity takes an update for a repeat.
+func (id *Identity) OnlyKeyOrContent() bool {
+	return !id.Has(KindHeader, KindJSON, KindAvro, KindProtobuf, KindCloudEvents)
+}
+
+// HasContent reports whether the record key and the whole value are part of the id. Then records
+// with one id can't conflict.
+func (id *Identity) HasContent() bool { return id.Has(KindKey, KindContent) }
+
+// NeedsRegistry reports whether reading an id needs a Registry.
+func (id *Identity) NeedsRegistry() bool { return len(id.avro) > 0 }
+
+// ReadsHeader reports whether a part names this header.
+func (id *Identity) ReadsHeader(name string) bool {
+	for i := range id.parts {
+		if p := &id.parts[i]; p.kind == KindHeader && p.header == name {
+			return true
+		}
+	}
+	return false
+}
+
+// Doubt returns a warning if the identity is valid, but probably not what was meant.
+func (id *Identity) Doubt() string {
+	for _, p := range id.parts {
+		names := strings.FieldsFunc(p.header, func(c rune) bool { return c == '+' || c == ',' })
+		if len(names) > 1 {
+			return p.text + " names one header; for several, write header:" + strings.Join(names, "+header:")
+		}
+		if strings.ContainsAny(p.header, `*|\`) {
+			return p.text + " names a header with exactly these characters; it is not a pattern"
+		}
+	}
+	return ""
+}
+
+var parsed struct {
+	sync.RWMutex
+	all map[string]*Identity
+}
+
+// Of is like Parse, but remembers the result. It is for the texts of rules, which are few.
+func Of(text string) (*Identity, error) {
+	parsed.RLock()
+	id := parsed.all[text]
+	parsed.RUnlock()
+	if id != nil {
+		return id, nil
+	}
+	id, err := Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	parsed.Lock()
+	defer parsed.Unlock()
+	if parsed.all == nil || len(parsed.all) >= 4096 {
+		parsed.all = make(map[string]*Identity)
+	}
+	parsed.all[text] = id
+	return id, nil
+}

@@ -1,0 +1,129 @@
+package identity
+
+import (
+	"bytes"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// jsonField appends the value that the scanner has found for a path.
+//
+// Strings count by their characters. Numbers count by their text, so 1, 1.0 and "1" all differ. In
+// objects and arrays, spaces and the order of members don't count.
+func (r *Reader) jsonField(s *jsonScanner, index int) Why {
+	text := s.found[index]
+	switch {
+	case s.twice&(1<<index) != 0:
+		return Ambiguous // decoders disagree on which one counts
+	case text == nil:
+		return Missing
+	case len(text) > MaxField:
+		return TooLarge
+	case isEmptyJSON(text):
+		return Empty
+	}
+	r.jsonValue(text, 0)
+	return Found
+}
+
+func isEmptyJSON(text []byte) bool {
+	switch text[0] {
+	case '"':
+		return len(text) == 2
+	case '{', '[':
+		return skipSpace(text, 1) == len(text)-1
+	}
+	return text[0] == 'n'
+}
+
+// jsonValue appends the value at i, which is known to be valid. It returns the value's end.
+func (r *Reader) jsonValue(b []byte, i int) (end int) {
+	switch b[i] {
+	case '"':
+		end, _ = skipString(b, i)
+		r.out = append(r.out, tagText)
+		start := r.open()
+		r.out = appendUnquoted(r.out, b[i+1:end-1])
+		r.close(start)
+		return end
+	case '[':
+		r.out = append(r.out, tagArray)
+		for i = skipSpace(b, i+1); b[i] != ']'; {
+			i = skipSign(b, r.jsonValue(b, i))
+		}
+	case '{':
+		r.out = append(r.out, tagObject)
+		first := len(r.members.all)
+		for i = skipSpace(b, i+1); b[i] != '}'; {
+			m := member{start: len(r.out)}
+			i = skipSign(b, r.jsonValue(b, i))
+			m.value = len(r.out)
+			i = skipSign(b, r.jsonValue(b, i))
+			m.end = len(r.out)
+			r.members.all = append(r.members.all, m)
+		}
+		r.members.sort(r.out, first)
+	case 't':
+		r.out = append(r.out, tagTrue)
+		return i + len("true")
+	case 'f':
+		r.out = append(r.out, tagFalse)
+		return i + len("false")
+	case 'n':
+		r.out = append(r.out, tagNull)
+		return i + len("null")
+	default:
+		end = skipScalar(b, i)
+		r.out = append(append(append(r.out, tagNumber), b[i:end]...), tagEnd)
+		return end
+	}
+	r.out = append(r.out, tagEnd)
+	return i + 1
+}
+
+// skipSign skips a comma or a colon if there is one, and the spaces around it.
+func skipSign(b []byte, i int) int {
+	if i = skipSpace(b, i); b[i] == ',' || b[i] == ':' {
+		return skipSpace(b, i+1)
+	}
+	return i
+}
+
+// notUTF8 is a byte that UTF-8 never has. In an id it is followed by itself, or by half a surrogate
+// pair. Decoders turn all that is not Unicode into U+FFFD, which would make different ids equal.
+const notUTF8 = 0xff
+
+// appendUnquoted appends the characters of a valid string that has no quotes around it.
+func appendUnquoted(to, text []byte) []byte {
+	for {
+		at := bytes.IndexByte(text, '\\')
+		if at < 0 {
+			return appendText(to, text)
+		}
+		to, text = appendText(to, text[:at]), text[at:]
+		unit := codeUnit(text)
+		if unit < 0 {
+			to, text = append(to, escapes[text[1]]), text[2:]
+			continue
+		}
+		text = text[6:]
+		if !utf16.IsSurrogate(unit) {
+			to = utf8.AppendRune(to, unit)
+		} else if c := utf16.DecodeRune(unit, codeUnit(text)); c != utf8.RuneError {
+			to, text = utf8.AppendRune(to, c), text[6:]
+		} else {
+			to = append(to, notUTF8, byte(unit>>8), byte(unit))
+		}
+	}
+}
+
+// appendText appends characters that have no escapes.
+func appendText(to, text []byte) []byte {
+	for {
+		at := bytes.IndexByte(text, notUTF8)
+		if at < 0 {
+			return append(to, text...)
+		}
+		to, text = append(append(to, text[:at+1]...), notUTF8), text[at+1:]
+	}
+}

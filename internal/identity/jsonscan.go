@@ -1,0 +1,234 @@
+package identity
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+)
+
+// jsonScanner checks that a value is JSON, and finds several paths in the same pass. Every byte of
+// every record goes through it, and the strict libraries take several times as long.
+//
+// It follows RFC 8259, but takes any byte above 0x7f in a string: log lines are often not UTF-8.
+// Its methods take a position and return the next, which is negative after a fault.
+type jsonScanner struct {
+	b     []byte
+	paths []path
+	found [MaxParts][]byte // the text of each path's value
+	twice set              // paths on which a name comes twice
+	name  []byte
+}
+
+// Positions after a fault.
+const (
+	malformed = -1
+	tooDeep   = -2
+)
+
+var byteOrderMark = []byte("\xef\xbb\xbf")
+
+func (s *jsonScanner) scan(value []byte, paths []path) Why {
+	if hasPrefix(value) {
+		value = value[prefixLen:]
+	}
+	s.b, s.paths, s.twice = bytes.TrimPrefix(value, byteOrderMark), paths, 0
+	clear(s.found[:len(paths)])
+	switch end := s.value(skipSpace(s.b, 0), 0, allOf(paths)); {
+	case end == tooDeep:
+		return TooLarge
+	case end < 0 || skipSpace(s.b, end) < len(s.b):
+		return Unreadable
+	}
+	return Found
+}
+
+// value reads the value at i. on are the paths that lead to it or through it.
+func (s *jsonScanner) value(i, depth int, on set) (end int) {
+	b := s.b
+	if i >= len(b) {
+		return malformed
+	}
+	ends := endingAt(s.paths, on, depth)
+	switch c := b[i]; {
+	case c == '"':
+		end, _ = skipString(b, i)
+	case c != '{' && c != '[':
+		end = skipScalar(b, i)
+	case depth == MaxDepth:
+		return tooDeep
+	case c == '{':
+		end = s.object(i, depth, on&^ends)
+	default:
+		end = s.array(i, depth, on&^ends)
+	}
+	for ; ends != 0 && end >= 0; ends &= ends - 1 {
+		s.found[ends.first()] = b[i:end]
+	}
+	return end
+}
+
+func (s *jsonScanner) object(i, depth int, on set) int {
+	b := s.b
+	if i = skipSpace(b, i+1); i < len(b) && b[i] == '}' {
+		return i + 1
+	}
+	var seen set
+	for i < len(b) && b[i] == '"' {
+		end, escaped := skipString(b, i)
+		if end < 0 {
+			break
+		}
+		var next set
+		if on != 0 {
+			name := b[i+1 : end-1]
+			if escaped {
+				s.name = appendUnquoted(s.name[:0], name)
+				name = s.name
+			}
+			next = named(s.paths, on, depth, name)
+			s.twice |= seen & next
+			seen |= next
+		}
+		if i = skipSpace(b, end); i >= len(b) || b[i] != ':' {
+			break
+		}
+		if i = skipSpace(b, i+1); next == 0 && i < len(b) && b[i] == '"' { // the usual case
+			i, _ = skipString(b, i)
+		} else {
+			i = s.value(i, depth+1, next)
+		}
+		if i < 0 {
+			return i
+		}
+		if i = skipSpace(b, i); i < len(b) && b[i] == '}' {
+			return i + 1
+		}
+		if i >= len(b) || b[i] != ',' {
+			break
+		}
+		i = skipSpace(b, i+1)
+	}
+	return malformed
+}
+
+func (s *jsonScanner) array(i, depth int, on set) int {
+	b := s.b
+	if i = skipSpace(b, i+1); i < len(b) && b[i] == ']' {
+		return i + 1
+	}
+	for index := 0; ; index++ {
+		if i = s.value(i, depth+1, numbered(s.paths, on, depth, index)); i < 0 {
+			return i
+		}
+		if i = skipSpace(b, i); i < len(b) && b[i] == ']' {
+			return i + 1
+		}
+		if i >= len(b) || b[i] != ',' {
+			return malformed
+		}
+		i = skipSpace(b, i+1)
+	}
+}
+
+func skipSpace(b []byte, i int) int {
+	for uint(i) < uint(len(b)) && b[i] <= ' ' && (b[i] == ' ' || b[i] == '\n' || b[i] == '\t' || b[i] == '\r') {
+		i++
+	}
+	return i
+}
+
+// skipString skips the string whose quote is at i.
+func skipString(b []byte, i int) (end int, escaped bool) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for i++; ; {
+		// Eight bytes at a time, find the first that is a quote, a backslash or below a space.
+		for ; i+8 <= len(b); i += 8 {
+			w := binary.LittleEndian.Uint64(b[i : i+8 : i+8])
+			// Flipping bit 1 turns a quote into 0x20, and leaves control characters below that.
+			if hits := ((w ^ ones*2 - ones*0x21) | (w ^ ones*'\\' - ones)) &^ w & highs; hits != 0 {
+				i += bits.TrailingZeros64(hits) / 8
+				break
+			}
+		}
+		switch {
+		case i >= len(b):
+			return malformed, false
+		case b[i] == '"':
+			return i + 1, escaped
+		case b[i] < ' ':
+			return malformed, false
+		case b[i] != '\\':
+			i++
+		case i+1 < len(b) && escapes[b[i+1]] != 0:
+			i, escaped = i+2, true
+		case codeUnit(b[i:]) >= 0:
+			i, escaped = i+6, true
+		default:
+			return malformed, false
+		}
+	}
+}
+
+// escapes has what the character behind a backslash stands for.
+var escapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
+
+// codeUnit returns what an escape such as \u00e9 at the start of b stands for, −1 if there is none.
+func codeUnit(b []byte) (unit rune) {
+	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
+		return -1
+	}
+	for _, c := range b[2:6] {
+		switch lower := c | 0x20; {
+		case '0' <= c && c <= '9':
+			unit = unit<<4 | rune(c-'0')
+		case 'a' <= lower && lower <= 'f':
+			unit = unit<<4 | rune(lower-'a'+10)
+		default:
+			return -1
+		}
+	}
+	return unit
+}
+
+// skipScalar skips a number, true, false or null.
+func skipScalar(b []byte, i int) int {
+	switch rest := b[i:]; {
+	case b[i] <= '9':
+	case len(rest) >= 4 && (string(rest[:4]) == "true" || string(rest[:4]) == "null"):
+		return i + 4
+	case len(rest) >= 5 && string(rest[:5]) == "false":
+		return i + 5
+	}
+	if b[i] == '-' {
+		i++
+	}
+	if i < len(b) && b[i] == '0' {
+		i++
+	} else if i = skipDigits(b, i); i < 0 {
+		return i
+	}
+	if i < len(b) && b[i] == '.' {
+		if i = skipDigits(b, i+1); i < 0 {
+			return i
+		}
+	}
+	if i < len(b) && b[i]|0x20 == 'e' {
+		if i++; i < len(b) && (b[i] == '+' || b[i] == '-') {
+			i++
+		}
+		return skipDigits(b, i)
+	}
+	return i
+}
+
+// skipDigits skips at least one digit.
+func skipDigits(b []byte, start int) int {
+	i := start
+	for uint(i) < uint(len(b)) && b[i]-'0' <= 9 {
+		i++
+	}
+	if i == start {
+		return malformed
+	}
+	return i
+}

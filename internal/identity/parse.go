@@ -1,0 +1,177 @@
+package identity
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const choices = "use header:NAME, key or content, or record-key, json:PATH, avro:PATH, protobuf:NUMBERS or cloudevents; join several by +"
+
+// quotes are the quotation marks that shells, files and word processors leave in a rule.
+const quotes = "\"'`“”‘’"
+
+// Parse reads an identity: one part, or several joined by +. Its errors say what to write.
+//
+// A header's name is taken as it stands, and may contain a + unless a part follows that. In a
+// path, a backslash makes the next sign part of a name, and \x20 stands for the byte 0x20.
+func Parse(text string) (*Identity, error) {
+	id, err := parse(text)
+	if err == nil {
+		return id, nil
+	}
+	if meant, e := parse(tidy(text)); e == nil {
+		return nil, fmt.Errorf("%s %w: write %s", show(text), err, meant)
+	}
+	var f *fault
+	if errors.As(err, &f) && f.advice != "" {
+		return nil, fmt.Errorf("%s %w: %s", show(text), err, f.advice)
+	}
+	return nil, fmt.Errorf("%s %w", show(text), err)
+}
+
+// fault is what is wrong with a text. The advice is for when tidy can't repair it.
+type fault struct{ what, advice string }
+
+func (f *fault) Error() string { return f.what }
+
+// show quotes a text, and leaves its backslashes as they were typed.
+func show(text string) string { return strings.ReplaceAll(fmt.Sprintf("%q", text), `\\`, `\`) }
+
+func parse(text string) (*Identity, error) {
+	if strings.ContainsFunc(text, unicode.IsSpace) {
+		return nil, &fault{"has a space", `join parts by + without spaces; in a path, write a space as \x20`}
+	}
+	id := new(Identity)
+	for _, piece := range split(text) {
+		p, err := parsePart(piece)
+		switch {
+		case err != nil:
+			return nil, err
+		case slices.Contains(id.Parts(), p.text):
+			return nil, &fault{"has " + p.text + " twice", "name each part once"}
+		case len(id.parts) == MaxParts:
+			return nil, &fault{what: fmt.Sprintf("has more than %d parts", MaxParts)}
+		case p.kind == KindJSON:
+			p.index, id.json = len(id.json), append(id.json, p.path)
+		case p.kind == KindAvro:
+			p.index, id.avro = len(id.avro), append(id.avro, p.path)
+		}
+		id.parts = append(id.parts, p)
+	}
+	formats := 0
+	for _, k := range []Kind{KindJSON, KindAvro, KindProtobuf} {
+		if id.Has(k) {
+			formats++
+		}
+	}
+	if formats > 1 {
+		return nil, &fault{"reads the value in several formats", "use only one of json:, avro: and protobuf:"}
+	}
+	id.text = strings.Join(id.Parts(), "+")
+	return id, nil
+}
+
+// split cuts a text into its parts.
+func split(text string) (pieces []string) {
+	start := 0
+	for i := 0; i < len(text); i++ {
+		inHeader := strings.HasPrefix(text[start:], "header:")
+		switch {
+		case text[i] == '\\' && !inHeader:
+			i++
+		case text[i] == '+' && (!inHeader || beginsPart(text[i+1:])):
+			pieces, start = append(pieces, text[start:i]), i+1
+		}
+	}
+	return append(pieces, text[start:])
+}
+
+// beginsPart reports whether a text begins with a part. The word before a colon may be in any
+// case, so that a mistake there gets a message.
+func beginsPart(text string) bool {
+	text, _, _ = strings.Cut(text, "+")
+	word, _, colon := strings.Cut(text, ":")
+	if colon {
+		word = strings.ToLower(word)
+	}
+	k := slices.Index(words[:], word)
+	return k >= 0 && Kind(k).hasName() == colon
+}
+
+func parsePart(text string) (p part, err error) {
+	word, name, colon := strings.Cut(text, ":")
+	k := slices.Index(words[:], word)
+	switch {
+	case text != strings.Trim(text, quotes) && k < 0:
+		return p, &fault{"has quotes", "leave them out"}
+	case k < 0:
+		return p, &fault{"does not say what makes a record unique", choices}
+	}
+	p = part{kind: Kind(k), text: text}
+	switch {
+	case !p.kind.hasName() && colon:
+		return p, &fault{"has a name behind " + word, word + " takes none; a field of the value is json:PATH, and Kafka's key is record-key"}
+	case !p.kind.hasName():
+	case name == "":
+		example := map[Kind]string{KindHeader: "header:NAME, such as header:idempotency-key", KindJSON: "json:PATH, such as json:metadata.id",
+			KindAvro: "avro:PATH, such as avro:metadata.id", KindProtobuf: "protobuf:NUMBERS, such as protobuf:2.1"}
+		return p, &fault{"does not say what makes a record unique", "use " + example[p.kind]}
+	case p.kind == KindHeader:
+		p.header, err = name, checkHeader(name)
+	default:
+		p.path, err = parsePath(p.kind, name)
+		p.text = word + ":" + p.path.String()
+	}
+	return p, err
+}
+
+// checkHeader refuses only names that are surely a mistake. Kafka allows any name.
+func checkHeader(name string) error {
+	switch {
+	case name != strings.Trim(name, quotes):
+		return &fault{"has quotes", "leave them out"}
+	case name[0] == '^', strings.Contains(name, ".*"), strings.HasSuffix(name, ".+"), name[0] == '(' && strings.Contains(name, "|"):
+		return &fault{"looks like a regular expression", "write the header's exact name, such as header:idempotency-key"}
+	}
+	return nil
+}
+
+// otherWords are what people write for a kind.
+var otherWords = map[string]string{
+	"headers": "header", "recordkey": "record-key", "record_key": "record-key", "record.key": "record-key",
+	"jsonpath": "json", "value": "json", "field": "json", "proto": "protobuf", "pb": "protobuf", "cloudevent": "cloudevents", "cloud-events": "cloudevents",
+}
+
+// tidy returns what a faulty text probably means. The result is only shown, never used.
+func tidy(text string) string {
+	pieces := strings.FieldsFunc(strings.Trim(text, quotes), func(c rune) bool { return c == '+' || c == ',' })
+	word := ""
+	for i, piece := range pieces {
+		piece = strings.Trim(piece, quotes+" \t")
+		first, name, named := strings.Cut(strings.Replace(piece, "=", ":", 1), ":")
+		first = strings.ToLower(first)
+		if other, ok := otherWords[first]; ok && Kind(slices.Index(words[:], other)).hasName() == named {
+			first = other
+		}
+		switch {
+		case slices.Contains(words[:], first):
+			word = first
+		case strings.HasPrefix(piece, "$."):
+			word, name, named = "json", piece, true
+		case i > 0 && !named: // json:a+b
+			name, named = piece, true
+		default:
+			return text
+		}
+		if name = strings.Trim(name, quotes+" \t"); word != "header" {
+			name = tidyPath(name)
+		}
+		if pieces[i] = word; named {
+			pieces[i] += ":" + name
+		}
+	}
+	return strings.Join(pieces, "+")
+}

@@ -1,0 +1,116 @@
+package identity
+
+import (
+	"encoding/binary"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// protobufField appends the field that the numbers lead to.
+//
+// Without the schema, a field that comes several times may be a list, or a single field of which
+// the last value counts. All its values are taken, since two lists may end alike. For the same
+// reason a message counts by its bytes: it may be a string.
+func (r *Reader) protobufField(value []byte, p path) Why {
+	message, ok := protobufMessage(value)
+	if !ok {
+		return Unreadable
+	}
+	return r.protobufValues(message, p, len(r.out))
+}
+
+// protobufValues appends the values of a field. The result is that of the last one.
+func (r *Reader) protobufValues(message []byte, p path, start int) Why {
+	why := Missing
+	for len(message) > 0 {
+		f, rest, ok := nextField(message)
+		if !ok {
+			return Unreadable
+		}
+		switch message = rest; {
+		case int(f.number) != p[0].number:
+		case len(p) > 1 && f.nests():
+			switch inner := r.protobufValues(f.bytes, p[1:], start); inner {
+			case Unreadable, TooLarge:
+				return inner
+			case Found, Empty:
+				why = inner
+			}
+		case len(p) > 1: // a decoder skips a field of the wrong type
+		case len(r.out)-start+len(f.bytes) > MaxField:
+			return TooLarge
+		default:
+			why = r.protobufValue(&f)
+		}
+	}
+	return why
+}
+
+// protobufValue appends one value. A zero is a value: who sends it has set the field.
+func (r *Reader) protobufValue(f *protobufField) Why {
+	if f.nests() {
+		r.out = appendSized(r.out, byte(f.kind), f.bytes)
+		return present(f.bytes)
+	}
+	r.out = binary.AppendUvarint(append(r.out, byte(f.kind)), f.scalar)
+	return Found
+}
+
+// protobufMessage returns the message behind the registry's prefix, if the value has one. That
+// prefix ends with a list, which says which message of the schema this is.
+func protobufMessage(value []byte) (message []byte, ok bool) {
+	if !hasPrefix(value) {
+		return value, true
+	}
+	count, n := binary.Varint(value[prefixLen:])
+	if n <= 0 || count < 0 || count > MaxDepth {
+		return nil, false
+	}
+	for message = value[prefixLen+n:]; count > 0; count-- {
+		index, n := binary.Varint(message)
+		if n <= 0 || index < 0 {
+			return nil, false
+		}
+		message = message[n:]
+	}
+	return message, true
+}
+
+type protobufField struct {
+	number protowire.Number
+	kind   protowire.Type
+	scalar uint64
+	bytes  []byte
+}
+
+// nests reports whether the field may hold other fields.
+func (f *protobufField) nests() bool {
+	return f.kind == protowire.BytesType || f.kind == protowire.StartGroupType
+}
+
+func nextField(b []byte) (f protobufField, rest []byte, ok bool) {
+	var n int
+	if f.number, f.kind, n = protowire.ConsumeTag(b); n < 0 || f.number > protowire.MaxValidNumber {
+		return f, nil, false
+	}
+	switch b = b[n:]; f.kind {
+	case protowire.VarintType:
+		f.scalar, n = protowire.ConsumeVarint(b)
+	case protowire.Fixed64Type:
+		f.scalar, n = protowire.ConsumeFixed64(b)
+	case protowire.Fixed32Type:
+		var small uint32
+		small, n = protowire.ConsumeFixed32(b)
+		f.scalar = uint64(small)
+	case protowire.BytesType:
+		f.bytes, n = protowire.ConsumeBytes(b)
+	case protowire.StartGroupType:
+		f.bytes, n = protowire.ConsumeGroup(f.number, b)
+	default:
+		n = -1
+	}
+	if n < 0 {
+		return f, nil, false
+	}
+	return f, b[n:], true
+}

@@ -1,0 +1,197 @@
+package identity
+
+import (
+	"context"
+	"encoding/binary"
+)
+
+// Record is what an id is read from. Nil stands for null.
+type Record struct {
+	Key, Value []byte
+	Headers    []Header
+}
+
+// Header is a header of a record.
+type Header struct{ Name, Value []byte }
+
+// header returns the last header with this name.
+func (r *Record) header(name string) (value []byte, why Why) {
+	for i := len(r.Headers) - 1; i >= 0; i-- {
+		if h := &r.Headers[i]; string(h.Name) == name {
+			return h.Value, present(h.Value)
+		}
+	}
+	return nil, Missing
+}
+
+func present(b []byte) Why {
+	if len(b) == 0 {
+		return Empty
+	}
+	return Found
+}
+
+// Why says why a record has no id.
+type Why uint8
+
+// The reasons.
+const (
+	Found         Why = iota // it has one
+	Missing                  // there is no such header or field
+	Empty                    // it is null or empty
+	NoValue                  // the value is null or empty, so it has no fields
+	Unreadable               // the value is not in the format
+	Ambiguous                // a name on the path comes twice
+	TooLarge                 // beyond a limit of size or depth
+	UnknownSchema            // the registry has no Avro schema with the value's id
+)
+
+// String returns the end of a sentence that begins with a part.
+func (w Why) String() string {
+	return [...]string{"is there", "is missing", "is null or empty", "is missing, since the value is null or empty",
+		"can't be read, since the value is not in that format", "is there twice", "can't be read, since the value is too large or too deep",
+		"can't be read, since the registry has no such Avro schema"}[w]
+}
+
+// Lack says why a record has no id. It is zero if the record has one.
+type Lack struct {
+	Part string // the first one that can't be read
+	Why  Why
+}
+
+// String returns a phrase such as "json:id is missing". It has nothing from the record.
+func (l Lack) String() string { return l.Part + " " + l.Why.String() }
+
+// Each field begins with one of these, so that values of different types differ.
+const (
+	tagText    = 's'
+	tagNumber  = 'n' // as JSON has it
+	tagInteger = 'i'
+	tagFloat   = 'd'
+	tagDecimal = 'm'
+	tagUnit    = 'u'
+	tagBranch  = 'b'
+	tagTrue    = 't'
+	tagFalse   = 'f'
+	tagNull    = '0'
+	tagObject  = '{'
+	tagArray   = '['
+	tagEnd     = ']'
+)
+
+// Reader reads ids. It keeps its buffers from one record to the next, so it is for one goroutine.
+// Use one for each batch, or Reset it: it asks the registry for only a few unknown schemas.
+// The zero value is ready for identities that need no registry.
+type Reader struct {
+	Registry *Registry
+
+	out     []byte
+	json    jsonScanner
+	event   jsonScanner
+	avro    avroWalker
+	members members
+}
+
+// Read returns the record's id, or why it has none. The id is valid until the Reader's next use.
+// Ids of one identity are equal if their bytes are. An error is temporary: the registry gave no
+// answer, and it is not known whether the record has an id.
+func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []byte, lack Lack, err error) {
+	r.out = r.out[:0]
+	for i := range id.parts {
+		p, start := &id.parts[i], r.open()
+		why, err := r.part(ctx, id, p, rec)
+		if err != nil {
+			return nil, Lack{}, err
+		}
+		if why != Found {
+			return nil, Lack{p.text, why}, nil
+		}
+		r.close(start)
+	}
+	return r.out, Lack{}, nil
+}
+
+// Reset makes the Reader like a new one without a registry. It keeps buffers that are small.
+func (r *Reader) Reset() {
+	const small = 64 << 10
+	if cap(r.out) > small {
+		*r = Reader{}
+		return
+	}
+	*r = Reader{out: r.out, members: r.members}
+}
+
+// open leaves room for the length of what follows, and close writes it.
+func (r *Reader) open() (start int) {
+	r.out = append(r.out, 0, 0, 0, 0)
+	return len(r.out)
+}
+
+func (r *Reader) close(start int) {
+	binary.BigEndian.PutUint32(r.out[start-4:], uint32(len(r.out)-start))
+}
+
+// part appends one part of the id.
+func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (Why, error) {
+	switch p.kind {
+	case KindHeader:
+		value, why := rec.header(p.header)
+		r.out = append(r.out, value...)
+		return why, nil
+	case KindRecordKey:
+		r.out = append(r.out, rec.Key...)
+		return present(rec.Key), nil
+	case KindKey, KindContent:
+		if p.kind == KindKey && len(rec.Key) == 0 {
+			return Empty, nil
+		}
+		r.out = appendNullable(appendNullable(r.out, rec.Key), rec.Value)
+		return Found, nil
+	case KindCloudEvents:
+		return r.cloudEvent(rec), nil
+	}
+	if why := checkValue(rec.Value); why != Found {
+		return why, nil
+	}
+	switch p.kind {
+	case KindJSON:
+		if p.index == 0 { // one pass finds all paths
+			if why := r.json.scan(rec.Value, id.json); why != Found {
+				return why, nil
+			}
+		}
+		return r.jsonField(&r.json, p.index), nil
+	case KindAvro:
+		if p.index == 0 {
+			if why, err := r.scanAvro(ctx, rec.Value, id.avro); why != Found || err != nil {
+				return why, err
+			}
+		}
+		return r.avroField(p.index), nil
+	default:
+		return r.protobufField(rec.Value, p.path), nil
+	}
+}
+
+func checkValue(value []byte) Why {
+	switch {
+	case len(value) == 0:
+		return NoValue
+	case len(value) > MaxValue:
+		return TooLarge
+	}
+	return Found
+}
+
+func appendNullable(to, b []byte) []byte {
+	if b == nil {
+		return append(to, 0)
+	}
+	return append(binary.AppendUvarint(to, uint64(len(b))+1), b...)
+}
+
+// prefixLen is the length of what a Schema Registry's serializers put before a value: a zero, and
+// the schema's id. Neither JSON nor Protobuf can begin with a zero.
+const prefixLen = 5
+
+func hasPrefix(value []byte) bool { return len(value) >= prefixLen && value[0] == 0 }

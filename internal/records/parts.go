@@ -1,0 +1,121 @@
+package records
+
+import (
+	"context"
+	"sync"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// parsed returns the parts, nil unless By is ByParts and they are valid.
+func (id *Identity) parsed() *identity.Identity {
+	if id.By != ByParts {
+		return nil
+	}
+	parts, _ := identity.Of(id.Parts) // ReadKeys reports the error
+	return parts
+}
+
+// OnlyKeyOrContent reports whether nothing but record key and content makes a record unique. On a
+// compacted topic, such an identity takes an update for a repeat.
+func (id *Identity) OnlyKeyOrContent() bool {
+	if parts := id.parsed(); parts != nil {
+		return parts.OnlyKeyOrContent()
+	}
+	return id.By == ByKey || id.By == ByContent
+}
+
+// HasContent reports whether the record key and the whole value are part of the id. Then records
+// with one id can't conflict.
+func (id *Identity) HasContent() bool {
+	if parts := id.parsed(); parts != nil {
+		return parts.HasContent()
+	}
+	return id.By == ByKey || id.By == ByContent
+}
+
+// IsTombstone reports whether the value of record i is null.
+func (b *Batch) IsTombstone(i int) bool { return b.records[i].isTombstone() }
+
+// Record fills rec with record i, and reports whether that can be read. rec then refers to the batch.
+// Its list of headers is used again.
+func (b *Batch) Record(i int, rec *identity.Record) bool { return b.records[i].fill(rec) }
+
+// mostHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
+// the record, and 48 in the list.
+const mostHeaders = 1 << 12
+
+func (r *record) fill(rec *identity.Record) bool {
+	rest := fields(r.content)
+	rec.Key, _ = rest.next()
+	rec.Value, _ = rest.next()
+	rec.Headers = rec.Headers[:0]
+	ok := r.eachHeader(func(h header) {
+		if len(rec.Headers) <= mostHeaders {
+			rec.Headers = append(rec.Headers, identity.Header{Name: h.name, Value: h.value})
+		}
+	})
+	if !ok || len(rec.Headers) > mostHeaders {
+		*rec = identity.Record{Headers: rec.Headers[:0]}
+		return false
+	}
+	return true
+}
+
+// source reads the ids of one batch.
+type source struct {
+	id    *Identity
+	parts *identity.Identity // for ByParts
+	*scratch
+	lack identity.Lack // for the others, once it was needed
+}
+
+type scratch struct {
+	reader identity.Reader
+	record identity.Record
+}
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
+func newSource(id *Identity) (s source, err error) {
+	if s.id = id; id.By != ByParts {
+		return s, nil
+	}
+	if s.parts, err = identity.Of(id.Parts); err == nil {
+		s.scratch = scratches.Get().(*scratch)
+		s.reader.Registry = id.Registry
+	}
+	return s, err
+}
+
+// release gives the buffers back. They must not keep the batch alive.
+func (s *source) release() {
+	if s.scratch != nil {
+		s.reader.Reset()
+		headers := s.record.Headers[:0]
+		clear(headers[:cap(headers)])
+		s.record = identity.Record{Headers: headers}
+		scratches.Put(s.scratch)
+	}
+}
+
+// read returns the bytes that make a record unique, or why there are none.
+func (s *source) read(ctx context.Context, r *record) (what []byte, lack identity.Lack, err error) {
+	if s.parts != nil {
+		if !r.fill(&s.record) {
+			return nil, identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}, nil
+		}
+		return s.reader.Read(ctx, s.parts, &s.record)
+	}
+	what, ok := r.identity(s.id)
+	if ok {
+		return what, identity.Lack{}, nil
+	}
+	if s.lack.Part == "" {
+		s.lack.Part = [...]string{ByHeader: "header:" + s.id.Header, ByKey: "key", ByContent: "content"}[s.id.By]
+	}
+	if s.lack.Why = identity.Empty; s.id.By == ByHeader && what == nil {
+		s.lack.Why = identity.Missing
+	}
+	return nil, s.lack, nil
+}
