@@ -181,6 +181,7 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 			return gated{l, &gate}, err
 		}
 	})
+	r.addr = r.Addr().String() // only the bootstrap address leads through the relay
 	c := r.dial(t)
 	pid := c.producerID()
 	batch := func(first int32) *kmsg.ProduceRequest {

@@ -82,7 +82,7 @@ func (r *Receipts) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 // their clients never come back. It calls stored for each one that a broker acknowledges. If ctx
 // ends first, the rest is left to the next process.
 func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
-	s := sender{cluster: cluster, giveUp: r.cfg.GiveUp, turns: make(chan struct{}, mostSending)}
+	s := sender{cluster: cluster, giveUp: r.cfg.GiveUp, sending: make(chan struct{}, mostSending)}
 	var places sync.WaitGroup
 	for at, all := range left {
 		places.Go(func() {
@@ -120,7 +120,7 @@ var (
 type sender struct {
 	cluster *upstream.Cluster
 	giveUp  time.Duration
-	turns   chan struct{}
+	sending chan struct{}
 }
 
 // send sends a batch until a broker stores or refuses it. It gives up when the earlier process
@@ -140,8 +140,8 @@ func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
 }
 
 func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error) {
-	s.turns <- struct{}{}
-	defer func() { <-s.turns }()
+	s.sending <- struct{}{}
+	defer func() { <-s.sending }()
 	if ctx.Err() != nil { // asking for the leader would not end with ctx
 		return 0, ctx.Err()
 	}

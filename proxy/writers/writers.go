@@ -68,17 +68,17 @@ func (ws *Table) Departs() {
 }
 
 // Joins records which client a stranger's connection belongs to, and returns that client.
-func (ws *Table) Joins(place string) *Writer {
+func (ws *Table) Joins(client string) *Writer {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	w := ws.all[place]
+	w := ws.all[client]
 	switch {
 	case w == nil:
 		w = &Writer{writes: make(map[topics.Partition]writing)}
 		if ws.all == nil {
 			ws.all = make(map[string]*Writer)
 		}
-		ws.all[place] = w
+		ws.all[client] = w
 	case w.connections == 0:
 		ws.idle--
 	}
@@ -104,9 +104,9 @@ func (ws *Table) removeStranger() {
 	if ws.idle == 0 || ws.strangers > 0 && ws.idle <= mostIdle {
 		return
 	}
-	for place, w := range ws.all {
+	for client, w := range ws.all {
 		if w.connections == 0 {
-			delete(ws.all, place)
+			delete(ws.all, client)
 		}
 	}
 	ws.idle = 0

@@ -18,7 +18,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	s.asked.Forget()
 	r := &s.answered
 	if err := r.Peek(p.Version, answer[frame.LengthPrefix:]); err != nil {
-		return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.Version, err)}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.Version, err)}
 	}
 	if r.NodeEndpoints { // before Oncegate's own answers add theirs
 		var err error
@@ -26,7 +26,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 			return nil, err
 		}
 		if err := r.Peek(p.Version, answer[frame.LengthPrefix:]); err != nil {
-			return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker's Produce v%d answer can't be rewritten: %v", p.Version, err)}
+			return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be rewritten: %v", p.Version, err)}
 		}
 	}
 	if p.Resent && p.HasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
@@ -38,7 +38,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	byNumber := isAbout(p, r) && s.index.note(p.Batches)
 	if !byNumber {
 		if err := s.asked.ReadOnce(p.Frame); err != nil {
-			return nil, &step.ProtocolError{Reason: err.Error()}
+			return nil, &step.ProtocolError{Fault: err.Error()}
 		}
 	}
 	reworded := false
@@ -51,7 +51,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 			i = s.asked.IndexOf(told, j)
 		}
 		if i < 0 || i >= len(p.Batches) {
-			return nil, &step.ProtocolError{Reason: "the broker's answer names a partition that is not in the request"}
+			return nil, &step.ProtocolError{Fault: "the broker's answer names a partition that is not in the request"}
 		}
 		b := &p.Batches[i]
 		code, offset := told.ErrorCode, told.BaseOffset
@@ -76,7 +76,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	}
 	for i := range p.Batches {
 		if f := p.Batches[i].Fate; f == step.Tracked || f == step.Stamped || f == step.Keyed {
-			return nil, &step.ProtocolError{Reason: "the broker's answer lacks a partition that is in the request"}
+			return nil, &step.ProtocolError{Fault: "the broker's answer lacks a partition that is in the request"}
 		}
 	}
 	s.keying.Observe(p, r)
@@ -84,7 +84,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		return answer, nil
 	}
 	if err := s.asked.ReadOnce(p.Frame); err != nil {
-		return nil, &step.ProtocolError{Reason: err.Error()}
+		return nil, &step.ProtocolError{Fault: err.Error()}
 	}
 	merged := s.asked.AppendMerged(make([]byte, frame.LengthPrefix, len(answer)+64*len(p.Batches)), r, answer[frame.LengthPrefix:], func(i int) (wire.PartitionAnswer, bool) {
 		return p.Batches[i].Answer, p.Batches[i].Own

@@ -68,7 +68,7 @@ func (a *answers) readFrom(f *frame.Reader) error {
 		case p.reply == replyPass && size > frame.ReadChunk:
 			err = a.streamAnswer(f, size)
 		case size > heldAnswer:
-			err = &step.ProtocolError{Reason: fmt.Sprintf("the broker announces an answer of %d bytes to %s, but Oncegate has to hold it in memory and accepts at most %d", size, kmsg.NameForKey(p.key), heldAnswer)}
+			err = &step.ProtocolError{Fault: fmt.Sprintf("the broker announces an answer of %d bytes to %s, but Oncegate has to hold it in memory and accepts at most %d", size, kmsg.NameForKey(p.key), heldAnswer)}
 		default:
 			err = a.bufferedAnswer(f, p, size)
 		}
@@ -107,14 +107,14 @@ func (a *answers) awaiting(correlationID int32) (*pending, error) {
 		if a.s.up.unheard {
 			return nil, nil
 		}
-		return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
 	}
 	p := a.s.pending.at(0)
 	if p.correlationID != correlationID && p.reply != replyToken {
 		if p.behindUnheard {
 			return nil, nil
 		}
-		return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, p.correlationID)}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, p.correlationID)}
 	}
 	return p, nil
 }

@@ -19,7 +19,7 @@ import (
 func (a *answers) resume(up net.Conn, cause error) bool {
 	var bad *step.ProtocolError
 	if errors.As(cause, &bad) {
-		a.s.client.Log().Error("closed a connection: "+bad.Reason, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
+		a.s.client.Log().Error("closed a connection: "+bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
 		return false
 	}
 	if !a.s.up.lockBroken(up) {

@@ -22,7 +22,7 @@ func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err erro
 		body, err = s.cfg.Listeners.Rewrite(key, version, body, s.redirected)
 	}
 	if err != nil {
-		return nil, &step.ProtocolError{Reason: fmt.Sprintf("the broker's %s v%d answer can't be rewritten: %v", kmsg.NameForKey(key), version, err)}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's %s v%d answer can't be rewritten: %v", kmsg.NameForKey(key), version, err)}
 	}
 	return withLength(body, answer), nil
 }

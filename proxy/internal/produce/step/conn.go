@@ -45,9 +45,9 @@ type Conn interface {
 
 // ProtocolError is an answer from the broker that can't be right. The connection ends, since
 // sending the requests again would not help.
-type ProtocolError struct{ Reason string }
+type ProtocolError struct{ Fault string }
 
-func (e *ProtocolError) Error() string { return e.Reason }
+func (e *ProtocolError) Error() string { return e.Fault }
 
 // ErrCopyRefused ends a connection without an answer, so that the client sends again. That is needed
 // if the broker refuses a batch of which an earlier copy may be stored, if it may have refused an
