@@ -13,8 +13,8 @@ func BenchmarkKeys(b *testing.B) {
 	for _, known := range []int{1e6, 1e7} {
 		b.Run(fmt.Sprint(known), func(b *testing.B) {
 			for range b.N {
-				before := heap()
-				table := NewTable(NewWindow(known, 0))
+				before := heapBytes()
+				table := NewTableIn(NewMemory(known, 0))
 				batch := make([]Record, size)
 				slot := Slot{ProducerID: 1}
 				fill := func(from int) {
@@ -39,14 +39,14 @@ func BenchmarkKeys(b *testing.B) {
 				}
 				b.ReportMetric(float64(known)/b.Elapsed().Seconds(), "known/s")
 				b.ReportMetric(claimed, "new/s")
-				b.ReportMetric(float64(heap()-before)/float64(known), "B/key")
+				b.ReportMetric(float64(heapBytes()-before)/float64(known), "B/key")
 				runtime.KeepAlive(table)
 			}
 		})
 	}
 }
 
-func heap() uint64 {
+func heapBytes() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

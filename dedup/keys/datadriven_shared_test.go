@@ -91,7 +91,7 @@ func (d *sharedDialogue) submit(n int) string {
 		mine.ProducerID = d.slots
 		var held []Held
 		for _, r := range records {
-			held = append(held, d.store.claim(r.Key, mine))
+			held = append(held, d.store.claim(r, mine))
 		}
 		b.table, _ = Shared(records, held, mine)
 	}

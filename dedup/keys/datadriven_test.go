@@ -11,12 +11,16 @@ import (
 
 // The dialogues in testdata are the rules. "send" is a batch of some client. Its records are
 // words, and each word is its record's key. A word that begins with a dash is a record without
-// a key. The expected text is the table's decision.
+// a key. In a:1, the key is a, and the exact content is 1; in a/1 the content is not exact. The expected text is the table's decision.
 func TestRules(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		if strings.Contains(path, "shared") {
 			d := &sharedDialogue{store: make(sharedStore), writers: make(sharedSlots)}
 			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
+			return
+		}
+		if strings.Contains(path, "memory") {
+			datadriven.RunTest(t, path, (&memoryDialogue{m: NewMemory(6, 0)}).run)
 			return
 		}
 		if strings.Contains(path, "loans") {
@@ -46,6 +50,14 @@ type said struct {
 
 // parse returns the record that a word stands for.
 func parse(word string) Record {
+	if at := strings.IndexAny(word, ":/"); at > 0 {
+		r := parse(word[:at])
+		// All contents have the same Sum, unless they differ in length.
+		if r.Sum, r.Fine = Exact(parse(word[at+1:]).Mark<<16 | uint64(len(word)-at)); word[at] == '/' {
+			r.Fine = Fine{}
+		}
+		return r
+	}
 	sum := uint64(0)
 	for _, c := range []byte(word) {
 		sum = sum*257 + uint64(c)
@@ -103,12 +115,18 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Taken(s.verdict.Claim)
 		return "ok\n"
 	case "found": // the log holds these records in the slot that the batch was written to
-		var marks []uint64
+		var logged []Record
 		for _, w := range words[1:] {
-			marks = append(marks, parse(w).Mark)
+			logged = append(logged, parse(w))
 		}
-		d.table.Found(s.verdict.Claim, marks, offset)
+		d.table.Holds(s.verdict.Claim, logged, offset)
 		return d.submit(s)
+	case "repeats": // what is left out of the batch
+		text := ""
+		for r := range s.verdict.Repeats() {
+			text += fmt.Sprintf("%s is at %d/%d, conflicts: %t\n", s.words[r.Index], r.Original.Partition, r.Original.Offset, r.Conflicts)
+		}
+		return text
 	}
 	td.Fatalf(t, "unknown command %s", td.Cmd)
 	return ""
@@ -121,6 +139,9 @@ func (d *dialogue) submit(s *said) string {
 	n := 1
 	for d.said[n-1] != s {
 		n++
+	}
+	if r := v.Refusal; r != nil {
+		return fmt.Sprintf("#%d is refused for its records %v; %d of their slots are open, %d keys are pending\n", n, r.Records, len(r.Pending), d.table.Pending())
 	}
 	if v.Claim == nil {
 		return fmt.Sprintf("#%d is stored already, at %d\n", n, v.Offset(s.partition, -1))

@@ -15,6 +15,9 @@
 //
 // So nobody waits for anybody, and no decision depends on time.
 //
+// A rule may ask to refuse a record whose key is known with other content (conflicts.go). Stored keys
+// are kept in a Memory, in which each rule has a window of its own.
+//
 // The package is a pure state machine: no sockets, no goroutines, no locks and no clock.
 // testdata/*.txt shows each rule as a dialogue.
 package keys

@@ -74,9 +74,12 @@ func (t *Table) loanOf(own Slot) *loan {
 // batches of the producer must be stored. link names the client's connection, and now is the time
 // on the caller's clock.
 func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdict, Lack) {
+	if refusal := t.Refuses(batch); refusal != nil {
+		return Verdict{Refusal: refusal}, LacksNothing
+	}
 	fresh := t.countFresh(batch)
 	if fresh == 0 {
-		return t.Submit(batch, own), LacksNothing
+		return t.submit(batch, own), LacksNothing
 	}
 	l := t.loanOf(own)
 	if l == nil {
@@ -102,7 +105,7 @@ func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdic
 	if slot.First = l.next; l.doubt > 0 && l.basis == told {
 		slot.From = l.from
 	}
-	v := t.Submit(batch, slot)
+	v := t.submit(batch, slot)
 	v.Claim.loan, l.busy = l, len(v.Claim.records) > 0
 	if l.doubt > 0 && !inStep && l.busy { // a batch of the other process may have as many records, but other ones
 		v.Claim.taken, v.Sure, v.Last = true, false, false
@@ -121,7 +124,7 @@ func (t *Table) countFresh(batch []Record) (n int) {
 		if t.pending[r.Key] != nil {
 			return 0
 		}
-		if _, stored := t.stored.Find(r.Key); !stored {
+		if _, stored := t.find(r.Key); !stored {
 			seen[r.Key] = struct{}{}
 		}
 	}
@@ -151,8 +154,8 @@ type Logged struct {
 func (t *Table) Told(own Slot, state ProducerState) {
 	for _, b := range state.Batches {
 		for rank, r := range b.Records {
-			if _, stored := t.stored.Find(r.Key); !stored && r.Key != (Key{}) && t.pending[r.Key] == nil {
-				t.stored.Add(r.Key, Place{own.Partition, behind(b.Offset, rank), r.Sum})
+			if _, stored := t.find(r.Key); !stored && r.Key != (Key{}) && t.pending[r.Key] == nil {
+				t.add(own.Topic, r.Key, r.At(own.Partition, behind(b.Offset, rank)))
 			}
 		}
 		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && ahead(b.Next, state.Next) { // it has landed meanwhile

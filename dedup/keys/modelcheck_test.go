@@ -21,12 +21,14 @@ type small struct {
 	left                      string // with a store: these are pending in a slot that holds only b
 	whole, ordered            bool   // as in world
 	apart                     bool   // each client sends to a partition of its own
+	exact                     bool   // as in world
 }
 
 func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
 	w.whole, w.ordered, w.failures, w.misread = s.whole, s.ordered, s.failures, s.misread
+	w.exact = s.exact
 	for i, c := range w.clients {
 		if s.apart {
 			c.partition = int32(i)

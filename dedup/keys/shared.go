@@ -6,7 +6,7 @@ import "slices"
 // pending in a slot.
 type Held struct {
 	Stored bool
-	Place  Place // if it is stored
+	Place  Place // if it is stored. If it is pending, only an exact content is known, or none
 	Slot   Slot  // if it is pending
 	At     int64 // when it was claimed, in milliseconds
 }
@@ -32,7 +32,7 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 			continue
 		}
 		if h.Stored {
-			if _, twice := t.stored.Find(r.Key); !twice {
+			if _, twice := t.find(r.Key); !twice {
 				t.stored.Add(r.Key, h.Place)
 			}
 			continue
@@ -53,7 +53,7 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 			}
 			others[h.Slot] = c
 		}
-		r.Sum = 0 // whoever claimed the key may have sent other content
+		r.Sum, r.Fine = h.Place.Sum, h.Place.Fine // whoever claimed the key may have sent other content
 		c.records = append(c.records, r)
 		t.pending[r.Key] = c
 	}
@@ -65,7 +65,7 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 // claim, the records of a batch might never come together in one slot.
 func (t *Table) Continues(batch []Record) bool {
 	for _, r := range batch {
-		if _, stored := t.stored.Find(r.Key); !stored && r.Key != (Key{}) {
+		if _, stored := t.find(r.Key); !stored && r.Key != (Key{}) {
 			return t.pending[r.Key] != nil
 		}
 	}
@@ -77,7 +77,7 @@ func (t *Table) Continues(batch []Record) bool {
 // pending in the claim's slot there.
 func (t *Table) Settled(c *Claim, f func(key Key, at Place, stored bool)) {
 	for _, r := range c.records {
-		at, stored := t.stored.Find(r.Key)
+		at, stored := t.find(r.Key)
 		f(r.Key, at, stored)
 	}
 }
@@ -87,5 +87,5 @@ func (t *Table) Place(key Key) (at Place, stored bool) {
 	if key == (Key{}) {
 		return Place{}, false
 	}
-	return t.stored.Find(key)
+	return t.find(key)
 }

@@ -19,11 +19,11 @@ type sharedStore map[Key]Held
 
 // claim makes a key pending in a slot, unless the store holds something for it. It returns what
 // the store holds now.
-func (s sharedStore) claim(key Key, mine Slot) Held {
-	if _, held := s[key]; !held && key != (Key{}) {
-		s[key] = Held{Slot: mine}
+func (s sharedStore) claim(r Record, mine Slot) Held {
+	if _, held := s[r.Key]; !held && r.Key != (Key{}) {
+		s[r.Key] = Held{Slot: mine, Place: Place{Sum: r.Sum, Fine: r.Fine}}
 	}
-	return s[key]
+	return s[r.Key]
 }
 
 // settle changes a key that is still pending in the slot that the news is about.
@@ -134,7 +134,11 @@ func (w *world) claims(i int, c *client, add adder) {
 		if first := strings.IndexFunc(c.batch, func(r rune) bool { return markOf(r) == markOf(rune(next)) }); first < len(c.held) && w.bug != eachRecord {
 			c.held = append(c.held, c.held[first])
 		} else {
-			c.held = append(c.held, w.store.claim(c.records[len(c.held)].Key, c.mine))
+			r := c.records[len(c.held)]
+			if w.bug == blindClaim {
+				r.Sum, r.Fine = 0, Fine{}
+			}
+			c.held = append(c.held, w.store.claim(r, c.mine))
 		}
 	}
 	add(true, say("client %d claims %c", i, next), func() {

@@ -12,6 +12,7 @@ type Record struct {
 	// Mark is how the record is recognised in the log (see Table.Found).
 	Mark uint64
 	Sum  uint16 // a digest of the content, 0 if it does not matter
+	Fine Fine   // if it is set, the record is refused if its key is known with other content
 }
 
 // Slot is the place of a batch in the sequence of one of Oncegate's producer ids. Kafka lets
@@ -52,18 +53,46 @@ type Place struct {
 	Partition int32
 	Offset    int64  // −1 if it is not known
 	Sum       uint16 // as in Record
+	Fine      Fine
 }
 
 // Table knows the keys that are pending or stored.
 type Table struct {
 	pending map[Key]*Claim
-	stored  *Window
+	stored  *Window // nil if there is a memory
+	memory  *Memory
 	loans   map[lender]*loan // see Borrow
 }
 
 // NewTable returns a table with no pending keys.
 func NewTable(stored *Window) *Table {
 	return &Table{pending: make(map[Key]*Claim), stored: stored}
+}
+
+// NewTableIn is NewTable for keys that are stored in a Memory.
+func NewTableIn(m *Memory) *Table { return &Table{pending: make(map[Key]*Claim), memory: m} }
+
+func (t *Table) find(key Key) (at Place, ok bool) {
+	if t.memory != nil {
+		return t.memory.Find(key)
+	}
+	return t.stored.Find(key)
+}
+
+// original returns the place of the stored record that r repeats, or conflicts with.
+func (t *Table) original(r *Record) (at Place, ok bool) {
+	if t.memory != nil {
+		return t.memory.original(r)
+	}
+	return t.stored.Find(r.Key)
+}
+
+func (t *Table) add(topic [16]byte, key Key, at Place) {
+	if t.memory != nil {
+		t.memory.Add(topic, key, at)
+	} else {
+		t.stored.Add(key, at)
+	}
 }
 
 // Restore adds a claim of an earlier process. Nobody knows what became of its records.
@@ -87,9 +116,12 @@ func (t *Table) Claims() (all []*Claim) {
 
 // Sweep forgets the pending keys that nobody has sent since a time. Nothing of them may be under
 // way any more. If they are stored all the same, that was before.
-func (t *Table) Sweep(before int64) {
+func (t *Table) Sweep(before int64) { t.SweepClaims(func(c *Claim) bool { return c.Used < before }) }
+
+// SweepClaims is Sweep for the claims that are old.
+func (t *Table) SweepClaims(isOld func(*Claim) bool) {
 	for key, c := range t.pending {
-		if c.Used < before {
+		if isOld(c) {
 			if !c.over {
 				c.end(unknownSize)
 			}
@@ -104,7 +136,7 @@ func (t *Table) Pending() int { return len(t.pending) }
 // Knows reports whether some of these records are stored already.
 func (t *Table) Knows(batch []Record) bool {
 	for _, r := range batch {
-		if _, ok := t.stored.Find(r.Key); ok && r.Key != (Key{}) {
+		if _, ok := t.find(r.Key); ok && r.Key != (Key{}) {
 			return true
 		}
 	}
@@ -113,6 +145,8 @@ func (t *Table) Knows(batch []Record) bool {
 
 // Verdict says what to do with a batch.
 type Verdict struct {
+	// Refusal is set if the batch must be refused. Nothing else is then. It is nil unless records are exact.
+	Refusal *Refusal
 	// Claim says into which slot some of the records must be written. It is nil if all records
 	// are stored already.
 	Claim *Claim
@@ -136,35 +170,45 @@ type Verdict struct {
 type place struct {
 	Place
 	rank int32 // index in Verdict.Write; −1 if the record was stored before
+
+	repeat, conflicts bool // see Repeat
 }
 
 // Submit decides on a batch. If nothing is known of some keys, it claims them for the slot
 // fresh. That may only happen if all other records are stored, so a claim never waits for
 // another one. Nothing else may have been written into fresh, and nothing else ever may be.
 func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
-	for _, r := range batch {
-		if c := t.pending[r.Key]; c != nil {
+	if refusal := t.Refuses(batch); refusal != nil {
+		return Verdict{Refusal: refusal}
+	}
+	return t.submit(batch, fresh)
+}
+
+func (t *Table) submit(batch []Record, fresh Slot) Verdict {
+	for i := range batch {
+		if c := t.pending[batch[i].Key]; c != nil {
 			return t.fill(c, batch)
 		}
 	}
 	v := Verdict{places: make([]place, len(batch)), Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	var sums map[Key]uint16 // made only if a key comes twice
-	for i, r := range batch {
+	for i := range batch {
+		r := &batch[i]
 		if r.Key != (Key{}) {
-			if at, ok := t.stored.Find(r.Key); ok {
-				v.known(i, at, r.Sum)
+			if at, ok := t.original(r); ok {
+				v.known(i, r, at)
 				continue
 			}
 			if t.pending[r.Key] != nil { // the key comes twice in this batch
 				if sums == nil {
 					sums = firstSums(batch)
 				}
-				v.known(i, Place{Offset: -1, Sum: sums[r.Key]}, r.Sum) // so the batch has no offset
+				v.known(i, r, Place{Partition: fresh.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
 				continue
 			}
 			t.pending[r.Key] = mine
-			mine.records = append(mine.records, r)
+			mine.records = append(mine.records, *r)
 		}
 		v.places[i].rank = int32(len(v.Write))
 		v.Write = append(v.Write, i)
@@ -185,9 +229,9 @@ func firstSums(batch []Record) map[Key]uint16 {
 }
 
 // known records that record i is stored already.
-func (v *Verdict) known(i int, at Place, sum uint16) {
-	v.places[i] = place{at, before}
-	if at.Sum != 0 && sum != 0 && at.Sum != sum {
+func (v *Verdict) known(i int, r *Record, at Place) {
+	conflicts := r.Differs(at)
+	if v.places[i] = (place{at, before, true, conflicts}); conflicts {
 		v.Changed++
 	}
 }
@@ -202,11 +246,12 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	written := make(map[Key]int32, len(c.records))
 	marks := make(map[uint64]bool) // of the written records
 	gap := false                   // a record of another slot comes next
-	for i, r := range batch {
+	for i := range batch {
+		r := &batch[i]
 		// A pending key may be stored, too: a restart with a longer window brings back old keys.
 		if r.Key != (Key{}) && t.pending[r.Key] != c {
-			if at, ok := t.stored.Find(r.Key); ok {
-				v.known(i, at, r.Sum)
+			if at, ok := t.original(r); ok {
+				v.known(i, r, at)
 				continue
 			}
 		}
@@ -222,13 +267,17 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		}
 		marks[r.Mark] = true
 		rank, twice := written[r.Key]
-		if !twice {
+		if twice {
+			v.known(i, r, batch[v.Write[rank]].At(c.Slot.Partition, -1))
+		} else {
 			rank = int32(len(v.Write))
 			written[r.Key] = rank
 			v.Write = append(v.Write, i)
 		}
 		v.places[i].rank = rank
 	}
+	// If the rule has changed, batches with the same keys may have had other content.
+	c.taken = c.taken || len(v.Write) == len(c.records) && v.writesExact(batch) != hasExact(c.records)
 	// Every batch that was ever sent to the slot holds some of the claim's records. If one with
 	// all of them has the same size as the batch in the slot, both hold the same records.
 	v.Sure = len(v.Write) == len(c.records) && !c.taken
@@ -272,7 +321,7 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 	}
 	for rank, i := range v.Write {
 		if r := &batch[i]; r.Key != (Key{}) {
-			t.store(r.Key, Place{v.Claim.Slot.Partition, behind(offset, rank), r.Sum})
+			t.store(v.Claim, r.Key, r.At(v.Claim.Slot.Partition, behind(offset, rank)))
 		}
 	}
 }
@@ -284,15 +333,27 @@ func behind(offset int64, rank int) int64 {
 	return offset + int64(rank)
 }
 
-func (t *Table) store(key Key, at Place) {
+func (t *Table) store(c *Claim, key Key, at Place) {
 	delete(t.pending, key)
-	t.stored.Add(key, at)
+	t.add(c.Slot.Topic, key, at)
 }
 
 // Found records what the log holds in a claim's slot: the marks of the records there, and the
 // offset of the first one. The keys of all other records are free again. They are not stored,
 // and can't be any more, since the slot is full.
-func (t *Table) Found(c *Claim, marks []uint64, offset int64) {
+func (t *Table) Found(c *Claim, marks []uint64, offset int64) { t.found(c, marks, nil, offset) }
+
+// Holds is Found for a caller that has the records of the slot. Exact records get their content from
+// there: it may not be the one for which the key was claimed.
+func (t *Table) Holds(c *Claim, logged []Record, offset int64) {
+	marks := make([]uint64, len(logged))
+	for i := range logged {
+		marks[i] = logged[i].Mark
+	}
+	t.found(c, marks, logged, offset)
+}
+
+func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 	if c.over {
 		return
 	}
@@ -304,7 +365,11 @@ func (t *Table) Found(c *Claim, marks []uint64, offset int64) {
 	for _, r := range c.records {
 		if ranks := where[r.Mark]; len(ranks) > 0 {
 			where[r.Mark] = ranks[1:]
-			t.store(r.Key, Place{c.Slot.Partition, behind(offset, ranks[0]), r.Sum})
+			content := &r
+			if logged != nil && (r.IsExact() || logged[ranks[0]].IsExact()) {
+				content = &logged[ranks[0]]
+			}
+			t.store(c, r.Key, content.At(c.Slot.Partition, behind(offset, ranks[0])))
 		} else {
 			delete(t.pending, r.Key)
 		}

@@ -3,12 +3,13 @@ package keys
 import "slices"
 
 // Window remembers where the newest keys are stored, and forgets them in the order in which
-// they came.
+// they came. Memory does that for several rules.
 type Window struct {
 	entries []entry // a ring; entry n is at n % len(entries)
 	// heads has the number of the newest entry for each hash. From there, entry.older leads to
 	// the others. Links to forgotten entries stay. They are recognised by their numbers.
 	heads      []uint32
+	fines      []Fine // beside entries; nil until a key has one
 	begin, end uint64 // the numbers of the oldest entry, and of the next one
 
 	marks   []mark // when entries were added, oldest first
@@ -27,7 +28,23 @@ type entry struct {
 	older     uint32 // the low bits of the number of the next older entry with the same hash
 }
 
-func (e *entry) place() Place { return Place{e.partition, e.offset >> 16, uint16(e.offset)} }
+func newEntry(key Key, at Place, older uint32) entry {
+	return entry{key: key, offset: at.Offset<<16 | int64(at.Sum), partition: at.Partition, older: older}
+}
+
+func (e *entry) place() Place {
+	return Place{Partition: e.partition, Offset: e.offset >> 16, Sum: uint16(e.offset)}
+}
+
+// place returns the place in the entry with a number.
+func (w *Window) place(number uint64) Place {
+	i := number % uint64(len(w.entries))
+	at := w.entries[i].place()
+	if w.fines != nil {
+		at.Fine = w.fines[i]
+	}
+	return at
+}
 
 // mark says that all entries before end had been added at a time.
 type mark struct {
@@ -62,7 +79,7 @@ func (w *Window) Oldest() uint64 { return w.begin }
 func (w *Window) Each(from uint64, f func(Key, Place)) {
 	for n := max(from, w.begin); n < w.end; n++ {
 		e := &w.entries[n%uint64(len(w.entries))]
-		f(e.key, e.place())
+		f(e.key, w.place(n))
 	}
 }
 
@@ -90,7 +107,7 @@ func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 	all = earlier
 	for n := w.begin; n < w.end; n++ {
 		e := &w.entries[n%uint64(len(w.entries))]
-		all = append(all, Stored{e.key, e.place(), w.added(n)})
+		all = append(all, Stored{e.key, w.place(n), w.added(n)})
 	}
 	Sort(all)
 	w.begin, w.marks, w.whole = w.end, nil, since // all are added again, in their order
@@ -126,6 +143,9 @@ func (w *Window) Find(key Key) (at Place, ok bool) {
 	last := uint32(0)
 	for e, ago := w.at(*w.head(key)); e != nil && ago > last; e, ago = w.at(e.older) {
 		if e.key == key {
+			if w.fines != nil {
+				return w.place(w.end - uint64(ago)), true
+			}
 			return e.place(), true
 		}
 		last = ago
@@ -140,8 +160,14 @@ func (w *Window) Add(key Key, at Place) {
 		w.dropped++
 		w.whole = w.added(w.begin - 1)
 	}
-	head := w.head(key)
-	w.entries[w.end%uint64(len(w.entries))] = entry{key: key, offset: at.Offset<<16 | int64(at.Sum), partition: at.Partition, older: *head}
+	head, i := w.head(key), w.end%uint64(len(w.entries))
+	w.entries[i] = newEntry(key, at, *head)
+	if w.fines == nil && at.Fine != (Fine{}) {
+		w.fines = make([]Fine, len(w.entries))
+	}
+	if w.fines != nil {
+		w.fines[i] = at.Fine
+	}
 	*head = uint32(w.end)
 	w.end++
 }

@@ -25,6 +25,8 @@ type world struct {
 	whole     bool   // clients send their batches whole
 	ordered   bool   // the same, and the log must keep their order
 	misplaced string // see join
+	exact     bool   // records that conflict are refused
+	wronged   string // a record that was refused, though it is in the log
 
 	// If each client has an Oncegate of its own, these are the store that they share, and what
 	// is on its way there. store is nil if all use the same table.
@@ -194,11 +196,7 @@ func (w *world) begins(i int, c *client, add adder) {
 		add(n == 0, say("client %d sends %s", i, some), func() {
 			c.batch, c.records = some, nil
 			for _, r := range some {
-				record := Record{Mark: markOf(r)}
-				if r >= 'a' {
-					record.Key = Key{uint64(r), 1}
-				}
-				c.records = append(c.records, record)
+				c.records = append(c.records, w.record(r))
 			}
 			w.submit(c)
 		})
@@ -209,7 +207,7 @@ func (w *world) begins(i int, c *client, add adder) {
 const twin = 'e'
 
 func markOf(r rune) uint64 {
-	if r == twin {
+	if r == twin || r == rival {
 		return 'a'
 	}
 	return uint64(r)
@@ -239,6 +237,10 @@ func (w *world) decide(c *client) {
 		c.table.Found(c.verdict.Claim, nil, -1)
 		c.verdict = c.table.Submit(c.records, fresh)
 	}
+	if c.verdict.Refusal != nil {
+		w.reject(c)
+		return
+	}
 	if c.verdict.Claim == nil {
 		w.succeed(c)
 		return
@@ -257,7 +259,7 @@ func (w *world) decide(c *client) {
 		c.table.Acknowledged(&c.verdict, c.records, -1)
 	}
 	if c.joins = w.store != nil && !(c.unused && a.slot == c.mine); c.joins {
-		if w.refusals > 0 || w.slots != nil { // otherwise no slot is ever closed
+		if w.closes() || w.slots != nil { // otherwise no slot is ever closed
 			return
 		}
 		c.joins = false
@@ -390,17 +392,13 @@ func (w *world) answer(c *client, at int) {
 			w.abandon(c)
 			return
 		}
-		var marks []uint64
-		for _, r := range readable[n].words {
-			marks = append(marks, markOf(r))
-		}
 		if a.slot == c.mine && !c.own && w.store != nil && w.lane.id == 0 { // the lane was parked, and goes on behind the batch
 			w.lane = lane{id: a.slot.ProducerID, next: readable[n].last() + 1, partition: c.partition}
 			if w.bug == behindOwn {
 				w.lane.next = a.last() + 1
 			}
 		}
-		c.table.Found(v.Claim, marks, int64(n))
+		c.table.Holds(v.Claim, w.records(readable[n].words), int64(n))
 		w.learn(c)
 		w.goOn(c)
 		return
@@ -422,6 +420,9 @@ func (w *world) fault() string {
 	if w.misplaced != "" {
 		return w.misplaced + " goes to the partition of a batch that is refused"
 	}
+	if w.wronged != "" {
+		return w.wronged + " is refused, though it is a true repeat"
+	}
 	copies := make(map[rune]int)
 	for _, e := range w.log[:w.committed] {
 		for _, r := range e.words {
@@ -430,6 +431,9 @@ func (w *world) fault() string {
 			}
 			copies[r]++
 		}
+	}
+	if copies['a'] > 0 && copies[rival] > 0 {
+		return "a key is stored with two contents"
 	}
 	for r, n := range copies {
 		if n > 1 && r >= 'a' {

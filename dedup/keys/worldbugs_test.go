@@ -23,4 +23,7 @@ const (
 	intoClosed        // a batch is written into a slot that is closed
 	neverClosed       // a record for another partition goes into a slot that has no writers
 	behindOwn         // a lane goes on behind what its owner has written, and not behind what the slot holds
+	shortSum          // contents are compared only by their Sum
+	blindClaim        // the shared store does not know the content of a pending key
+	freedOpen         // the keys of a refused batch are set free, though somebody writes into their slot
 )

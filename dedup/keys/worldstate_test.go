@@ -19,6 +19,7 @@ func (w *world) clone() *world {
 	table := func(t *Table) *Table {
 		stored := *t.stored
 		stored.entries, stored.heads = slices.Clone(stored.entries), slices.Clone(stored.heads)
+		stored.fines = slices.Clone(stored.fines)
 		same := NewTable(&stored)
 		for key, c := range t.pending {
 			same.pending[key] = claim(c)
@@ -51,9 +52,12 @@ func (w *world) key() string {
 		d.attempt(e)
 	}
 	for _, c := range w.clients {
-		d.words(c.want, c.batch) // what the client was told follows from what it wants
-		d.flags(c.claims, c.joins, c.unused && w.refusals > 0)
-		if c.unused && w.refusals > 0 {
+		d.words(c.want, c.batch) // what the client was told follows from what it wants, unless some was refused
+		if w.exact {
+			d.flags(strings.Contains(c.told, "a"), strings.ContainsRune(c.told, rival))
+		}
+		d.flags(c.claims, c.joins, c.unused && w.closes())
+		if c.unused && w.closes() {
 			d.slot(c.mine)
 		}
 		if c.claims {
@@ -73,7 +77,8 @@ func (w *world) key() string {
 	for r := 'a'; r <= twin; r++ {
 		key := Key{uint64(r), 1}
 		d.held(w.store[key])
-		_, stored := w.table.stored.Find(key)
+		at, stored := w.table.stored.Find(key)
+		d.content(at.Fine)
 		p := w.table.pending[key]
 		if d.flags(stored, p != nil); p != nil {
 			d.slot(p.Slot)
@@ -83,13 +88,14 @@ func (w *world) key() string {
 			}
 			for _, r := range p.records {
 				d.numbers(int(r.Mark))
+				d.content(r.Fine)
 			}
 		}
 	}
 	d.slot(Slot{ProducerID: w.lane.id, First: w.lane.next})
 	d.flags(w.lane.busy)
 	d.numbers(int(w.lane.partition))
-	d.words(w.misplaced)
+	d.words(w.misplaced, w.wronged)
 	fixed := d.take()
 	var underWay []string // in any order
 	for _, a := range w.sent {
@@ -101,7 +107,7 @@ func (w *world) key() string {
 	}
 	for _, n := range w.news {
 		if !w.store[n.key].Stored || w.bug == overwrite {
-			d.held(Held{Stored: n.stored, Slot: n.slot})
+			d.held(Held{Stored: n.stored, Slot: n.slot, Place: n.at})
 			d.numbers(int(n.key[0]))
 			underWay = append(underWay, d.take())
 		}
@@ -153,7 +159,7 @@ func (d *description) slot(s Slot) {
 	}
 	d.numbers(slices.Index(d.ids, s.ProducerID), int(s.First), int(s.Partition))
 	if w := d.world; w.store != nil { // only a slot that has fewer writers than refusals to come can be closed
-		d.numbers(min(int(w.slots.of(s)), w.refusals+1))
+		d.numbers(min(int(w.slots.of(s)), w.refusals+w.rejections()+1))
 	}
 }
 
@@ -166,7 +172,7 @@ func (d *description) attempt(a attempt) {
 func (d *description) table(t *Table, batch []Record) {
 	for _, r := range batch {
 		var h Held
-		_, h.Stored = t.stored.Find(r.Key)
+		h.Place, h.Stored = t.stored.Find(r.Key)
 		if c := t.pending[r.Key]; c != nil {
 			h.Slot = c.Slot
 		}
@@ -177,4 +183,11 @@ func (d *description) table(t *Table, batch []Record) {
 func (d *description) held(h Held) {
 	d.slot(h.Slot)
 	d.flags(h.Stored)
+	d.content(h.Place.Fine)
+}
+
+func (d *description) content(f Fine) {
+	if d.world.exact {
+		d.numbers(int(f[len(f)-1]))
+	}
 }

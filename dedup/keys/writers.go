@@ -34,3 +34,12 @@ func (w Writers) Leave() Writers {
 	}
 	return w - 1
 }
+
+// Close is called by a batch that needs keys of the slot to be free, and can't write there. The result is
+// Closed if the slot has no writers.
+func (w Writers) Close() Writers {
+	if w == 0 {
+		return Closed
+	}
+	return w
+}

@@ -1,0 +1,120 @@
+package keys
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+)
+
+// A record conflicts if its key is known with other content. Usually it is left out like any
+// repeat. But a record that has a Fine must never get a success for other content. Its whole batch is
+// refused, before anything is claimed or written for it.
+//
+// That also holds if the key is only pending. Otherwise the record could fill the slot first. The
+// broker would then acknowledge the other batch, too, since it does not compare contents.
+
+// Fine makes a Sum exact: together they are 64 bits of a digest of the content. The zero Fine
+// means that there is only the Sum, or nothing.
+type Fine [6]byte
+
+// Exact returns the Sum and the Fine for a digest of a record's content. Neither is zero.
+func Exact(digest uint64) (sum uint16, fine Fine) {
+	var b [8]byte
+	binary.BigEndian.PutUint64(b[:], max(digest, 1<<16))
+	return max(1, uint16(digest)), Fine(b[:6])
+}
+
+// IsExact reports whether the record must be refused if it conflicts.
+func (r *Record) IsExact() bool { return r.Fine != Fine{} }
+
+// At returns the place of the record at an offset of a partition.
+func (r *Record) At(partition int32, offset int64) Place {
+	return Place{Partition: partition, Offset: offset, Sum: r.Sum, Fine: r.Fine}
+}
+
+// Differs reports whether the record surely has other content than the one at a place.
+func (r *Record) Differs(from Place) bool {
+	return r.Sum != 0 && from.Sum != 0 && (r.Sum != from.Sum || r.IsExact() && from.Fine != Fine{} && r.Fine != from.Fine)
+}
+
+// Refusal says why a batch must be refused.
+type Refusal struct {
+	// Records lists those that conflict, by their index in the batch.
+	Records []int
+	// Pending are the claims with which some of them conflict. Their records may never be stored. If the
+	// caller can find out what such a slot holds, it should say so, and submit the batch again.
+	Pending []*Claim
+}
+
+// Refuses returns why a batch must be refused, nil if it need not be. It changes nothing.
+func (t *Table) Refuses(batch []Record) *Refusal {
+	if !hasExact(batch) {
+		return nil
+	}
+	var refusal Refusal
+	first, listed := make(map[Key]*Record, len(batch)), make(map[*Claim]bool)
+	for i := range batch {
+		r := &batch[i]
+		if !r.IsExact() {
+			continue
+		}
+		c := t.pending[r.Key]
+		if _, read := listed[c]; c != nil && !read {
+			listed[c] = false
+			for n := range c.records {
+				if one := &c.records[n]; one.Sum != 0 {
+					first[one.Key] = one
+				}
+			}
+		}
+		original, stored := t.original(r)
+		if !stored || c != nil || original.Sum == 0 {
+			if first[r.Key] == nil {
+				first[r.Key] = r
+			}
+			original = first[r.Key].At(0, -1)
+		}
+		if !r.Differs(original) {
+			continue
+		}
+		if refusal.Records = append(refusal.Records, i); c != nil && !listed[c] {
+			listed[c], refusal.Pending = true, append(refusal.Pending, c)
+		}
+	}
+	if refusal.Records == nil {
+		return nil
+	}
+	return &Refusal{refusal.Records, refusal.Pending}
+}
+
+func hasExact(all []Record) bool {
+	for i := range all {
+		if all[i].IsExact() {
+			return true
+		}
+	}
+	return false
+}
+
+// writesExact reports whether one of the records that a verdict writes is exact.
+func (v *Verdict) writesExact(batch []Record) bool {
+	return slices.ContainsFunc(v.Write, func(i int) bool { return batch[i].IsExact() })
+}
+
+// Repeat is a record that is left out.
+type Repeat struct {
+	Index     int   // in its batch
+	Original  Place // its offset is −1 if the original is in the same batch, or if nobody knows
+	Conflicts bool  // the original has other content
+}
+
+// Repeats returns the records that the verdict leaves out.
+func (v *Verdict) Repeats() iter.Seq[Repeat] {
+	return func(yield func(Repeat) bool) {
+		for i, at := range v.places {
+			if at.repeat && !yield(Repeat{i, at.Place, at.conflicts}) {
+				return
+			}
+		}
+	}
+}

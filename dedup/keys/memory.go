@@ -1,0 +1,177 @@
+package keys
+
+// Memory remembers where keys are stored, for all rules together. Each rule has a Share of it, with
+// a window of its own. One share may take all the room. When there is none left, the largest share
+// forgets its oldest key. So a busy rule never pushes out the keys of a quiet one.
+//
+// Keys belong to their topics, and a topic belongs to the share of its rule. So the rules can change
+// without the loss of a key. All times are milliseconds on the caller's clock.
+type Memory struct {
+	entries []entry  // numbered from 1; entry.older is the number of the next one with the same hash
+	next    []uint32 // for each entry: the next one of its Run, or the next free one
+	heads   []uint32 // for each hash: its newest entry
+	fines   []Fine   // for each entry; nil until a key has one
+	used    uint32   // entries beyond this one were never used
+	free    uint32
+	len     int
+
+	topics  map[[16]byte]*Topic
+	last    *Topic // the one that was used last; it may be nil
+	shares  []*Share
+	rules   int                    // the first so many shares are those of rules
+	ruleOf  func(topic string) int // see SetRules
+	runs    int                    // in all shares
+	started uint64                 // runs so far
+
+	now     int64
+	tag     int
+	added   uint64
+	dropped uint64
+	whole   int64
+}
+
+// NewMemory returns a memory with room for so many keys. Each takes KeyBytes, and the size of a Fine
+// more once one of them is exact.
+func NewMemory(room int, now int64) *Memory {
+	// No entry has the number 0. One is spare: a key is added before the oldest one is forgotten.
+	return &Memory{
+		entries: make([]entry, room+2), next: make([]uint32, room+2), heads: make([]uint32, max(1, room)),
+		topics: make(map[[16]byte]*Topic), now: now, whole: now,
+	}
+}
+
+// Len returns the number of keys.
+func (m *Memory) Len() int { return m.len }
+
+// Room returns how many keys there is room for.
+func (m *Memory) Room() int { return len(m.entries) - 2 }
+
+// Added returns how many keys were ever added.
+func (m *Memory) Added() uint64 { return m.added }
+
+// Dropped returns how many keys were forgotten for want of room.
+func (m *Memory) Dropped() uint64 { return m.dropped }
+
+// Whole returns since when no share has lost a key early.
+func (m *Memory) Whole() int64 { return m.whole }
+
+// WholeSince sets what Whole returns.
+func (m *Memory) WholeSince(at int64) { m.whole = at }
+
+// SetTime sets when the next keys count as stored. It may go back, for keys that were stored earlier.
+func (m *Memory) SetTime(at int64) { m.now = at }
+
+// SetTag sets the Run.Tag of the next keys.
+func (m *Memory) SetTag(tag int) { m.tag = tag }
+
+func (m *Memory) head(key Key) *uint32 {
+	return &m.heads[uint64(uint32(key[0]))*uint64(len(m.heads))>>32]
+}
+
+func (m *Memory) place(n uint32) Place {
+	at := m.entries[n].place()
+	if m.fines != nil {
+		at.Fine = m.fines[n]
+	}
+	return at
+}
+
+// Find returns where a key is stored.
+func (m *Memory) Find(key Key) (at Place, ok bool) {
+	for n := *m.head(key); n != 0; n = m.entries[n].older {
+		if m.entries[n].key == key {
+			return m.place(n), true
+		}
+	}
+	return Place{}, false
+}
+
+// original is Find for a record. A log may hold its key several times, from before there was a rule.
+// Then a copy with the same content counts.
+func (m *Memory) original(r *Record) (at Place, ok bool) {
+	for n := *m.head(r.Key); n != 0; n = m.entries[n].older {
+		if m.entries[n].key == r.Key {
+			if at, ok = m.place(n), true; !r.Differs(at) {
+				break
+			}
+		}
+	}
+	return at, ok
+}
+
+// Add adds a key of the topic with this id.
+func (m *Memory) Add(topic [16]byte, key Key, at Place) {
+	n := m.free
+	if n != 0 {
+		m.free = m.next[n]
+	} else {
+		m.used++
+		n = m.used
+	}
+	head := m.head(key)
+	m.entries[n], *head = newEntry(key, at, *head), n
+	if m.fines == nil && at.Fine != (Fine{}) {
+		m.fines = make([]Fine, len(m.entries))
+	}
+	if m.fines != nil {
+		m.fines[n] = at.Fine
+	}
+	t := m.topic(topic)
+	r := m.openRun(t)
+	if r.len == 0 {
+		r.first = n
+	} else {
+		m.next[r.last] = n
+	}
+	r.last, r.at = n, max(r.at, m.now)
+	r.len++
+	t.len++
+	t.share.len++
+	m.added++
+	if m.len++; m.len > m.Room() {
+		m.drop()
+	}
+}
+
+// drop forgets the oldest key of the largest share.
+func (m *Memory) drop() {
+	s := m.shares[0]
+	for _, other := range m.shares[1:] {
+		if other.len > s.len {
+			s = other
+		}
+	}
+	s.dropped++
+	m.dropped++
+	m.whole = max(m.whole, s.runs[0].at)
+	m.forgetOldest(s)
+}
+
+// forgetOldest forgets the oldest key of a share.
+func (m *Memory) forgetOldest(s *Share) {
+	r := s.runs[0]
+	n := r.first
+	link := m.head(m.entries[n].key)
+	for *link != n {
+		link = &m.entries[*link].older
+	}
+	*link = m.entries[n].older
+	r.first, m.next[n], m.free = m.next[n], m.free, n
+	s.forgot = max(s.forgot, r.at)
+	r.topic.len--
+	s.len--
+	m.len--
+	if r.len--; r.len == 0 {
+		m.endOldestRun(s)
+	}
+}
+
+// Sweep forgets the keys whose window is over. It must be called regularly.
+func (m *Memory) Sweep(now int64) {
+	m.now = now
+	for _, s := range m.shares {
+		for s.len > 0 && s.runs[0].at < now-s.Window {
+			m.forgetOldest(s)
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package keys
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"unsafe"
+
+	"github.com/cockroachdb/datadriven"
+	"pgregory.net/rapid"
+)
+
+// setRules gives m rules such as a=10, for the topics that begin with a, with a window of ten seconds.
+func setRules(m *Memory, now int64, rules ...string) {
+	var all []Terms
+	for _, rule := range rules {
+		var seconds int64
+		fmt.Sscan(rule[2:], &seconds)
+		all = append(all, Terms{ID: uint64(rule[0]), Window: 1000 * seconds})
+	}
+	m.SetRules(all, func(topic string) int {
+		return slices.IndexFunc(rules, func(rule string) bool { return rule[0] == topic[0] || rule[0] == '*' })
+	}, now)
+}
+
+// memoryDialogue plays the caller of a Memory with room for six keys. Times are in seconds.
+type memoryDialogue struct {
+	m     *Memory
+	now   int64
+	words []string // each is a key
+}
+
+func (d *memoryDialogue) run(t *testing.T, td *datadriven.TestData) string {
+	var words []string
+	for _, a := range td.CmdArgs {
+		words = append(words, a.String())
+	}
+	switch td.Cmd {
+	case "rules":
+		setRules(d.m, d.now, words...)
+	case "add", "restore": // keys of a topic; restore does not know its name
+		id, name := [16]byte{words[0][0]}, words[0]
+		if td.Cmd == "restore" {
+			name = ""
+		}
+		d.m.Meet(id, name, 100_000)
+		for _, word := range words[1:] {
+			d.words = append(d.words, word)
+			d.m.Add(id, parse(word).Key, Place{})
+		}
+	case "at":
+		fmt.Sscan(words[0], &d.now)
+		d.now *= 1000
+	default:
+		td.Fatalf(t, "unknown command %s", td.Cmd)
+	}
+	d.m.Sweep(d.now)
+	known := slices.DeleteFunc(slices.Clone(d.words), func(word string) bool { _, ok := d.m.Find(parse(word).Key); return !ok })
+	text := strings.TrimSpace("known: "+strings.Join(known, " ")) + "\n"
+	for _, s := range d.m.Shares() {
+		text += fmt.Sprintf("%c: %d keys, %d dropped, whole since %d\n", rune(s.ID), s.Len(), s.Dropped(), s.Whole()/1000)
+	}
+	return text
+}
+
+// A memory knows the same keys as a plain list, whatever is added and swept, and however the rules change.
+func TestMemory(t *testing.T) {
+	t.Parallel()
+	type stored struct {
+		key   Key
+		at    Place
+		now   int64
+		topic byte
+	}
+	rapid.Check(t, func(rt *rapid.T) {
+		room := rapid.IntRange(1, 9).Draw(rt, "room")
+		m, now, added := NewMemory(room, 0), int64(0), uint64(0)
+		var list []stored
+		var rules []string
+		ruleOf := func(s stored) int {
+			return slices.IndexFunc(rules, func(rule string) bool { return rule[0] == s.topic || rule[0] == '*' })
+		}
+		for step := range rapid.IntRange(1, 80).Draw(rt, "steps") {
+			switch what := rapid.IntRange(0, 9).Draw(rt, "what"); {
+			case step == 0 || what == 0:
+				rules = rapid.SampledFrom([][]string{{"*=3"}, {"a=9", "*=2"}, {"b=1", "a=5", "*=9"}, {"a=2", "b=7", "*=4"}}).Draw(rt, "rules")
+				setRules(m, now, rules...)
+			case what < 3:
+				m.Sweep(now)
+				m.SweepTopics(nil)
+				list = slices.DeleteFunc(list, func(s stored) bool { return s.now < now-m.Shares()[ruleOf(s)].Window })
+			default:
+				now += 1000
+				added++
+				s := stored{Key{uint64(rapid.Uint32().Draw(rt, "hash")), added}, Place{Offset: int64(step), Fine: Fine{byte(step / 20)}}, now, rapid.ByteRange('a', 'c').Draw(rt, "topic")}
+				m.SetTime(now)
+				m.Meet([16]byte{s.topic}, string(s.topic), 0)
+				m.Add([16]byte{s.topic}, s.key, s.at)
+				if list = append(list, s); len(list) > room {
+					sizes := make([]int, len(rules))
+					for _, s := range list {
+						sizes[ruleOf(s)]++
+					}
+					i := slices.IndexFunc(list, func(s stored) bool { return ruleOf(s) == slices.Index(sizes, slices.Max(sizes)) })
+					if whole := m.Shares()[ruleOf(list[i])].Whole(); whole < list[i].now {
+						rt.Fatalf("whole since %d, but a key of %d was dropped", whole, list[i].now)
+					}
+					list = slices.Delete(list, i, i+1)
+				}
+			}
+			for _, s := range list {
+				if at, ok := m.Find(s.key); !ok || at != s.at {
+					rt.Fatalf("%v is at %v, %v", s, at, ok)
+				}
+			}
+			if m.Len() != len(list) {
+				rt.Fatalf("%d keys, want %d", m.Len(), len(list))
+			}
+		}
+	})
+}
+
+func TestMemoryIsSmall(t *testing.T) {
+	t.Parallel()
+	m := NewMemory(1000, 0)
+	if size := len(m.entries)*int(unsafe.Sizeof(entry{})) + 4*len(m.next) + 4*len(m.heads); size > KeyBytes*1002 {
+		t.Errorf("1000 keys take %d bytes", size)
+	}
+	// Many slow topics would have a run for each key.
+	m = NewMemory(4*mostRuns, 0)
+	setRules(m, 0, "*=86400")
+	for n := range uint64(m.Room()) {
+		id := [16]byte{byte(n % 100)}
+		m.SetTime(int64(n / 100 * 1000))
+		m.Meet(id, "slow", 0)
+		m.Add(id, Key{n * 0x9e3779b97f4a7c15, 1}, Place{})
+	}
+	if n := len(m.Runs()); n > mostRuns*11/10 {
+		t.Errorf("%d runs", n)
+	}
+}
+
+// A log has a key twice, from before there was a rule. A repeat of either content is a true one.
+func TestKeyWithTwoContents(t *testing.T) {
+	t.Parallel()
+	m := NewMemory(4, 0)
+	for offset, word := range []string{"a:1", "a:2"} {
+		r := parse(word)
+		m.Add([16]byte{}, r.Key, r.At(0, int64(offset)))
+	}
+	for offset, word := range []string{"a:1", "a:2", "a:3"} {
+		v := NewTableIn(m).Submit([]Record{parse(word)}, Slot{})
+		if refused := v.Refusal != nil; refused != (word == "a:3") || !refused && v.Offset(0, -1) != int64(offset) {
+			t.Errorf("%s: %+v", word, v)
+		}
+	}
+}
+
+// BenchmarkFullMemory stores keys when each of them pushes out an old one.
+func BenchmarkFullMemory(b *testing.B) {
+	const room = 64 << 20 / KeyBytes
+	for name, table := range map[string]*Table{"window": NewTable(NewWindow(room, 0)), "memory": NewTableIn(NewMemory(room, 0))} {
+		batch, n := make([]Record, 100), uint64(0)
+		store := func() {
+			for i := range batch {
+				n++
+				mixed := (n*0x9e3779b97f4a7c15 ^ n*0x9e3779b97f4a7c15>>29) * 0xbf58476d1ce4e5b9
+				batch[i] = Record{Key: Key{mixed ^ mixed>>32, n}, Mark: n}
+			}
+			v := table.Submit(batch, Slot{})
+			table.Acknowledged(&v, batch, 0)
+		}
+		b.Run(name, func(b *testing.B) {
+			for n < room {
+				store()
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				store()
+			}
+		})
+	}
+}

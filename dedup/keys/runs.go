@@ -1,0 +1,100 @@
+package keys
+
+import (
+	"cmp"
+	"container/heap"
+	"slices"
+)
+
+// Run is the keys of one topic that a Memory got at about the same time. A time for each key would
+// take too much room.
+type Run struct {
+	topic       *Topic
+	number      uint64 // runs that began in the same millisecond keep their order
+	began, at   int64  // when its first and its last key were stored
+	first, last uint32
+	len         int32
+	tag         int32
+}
+
+// Topic returns the topic of the run's keys.
+func (r *Run) Topic() *Topic { return r.topic }
+
+// At returns when the last of its keys was stored.
+func (r *Run) At() int64 { return r.at }
+
+// Len returns the number of its keys.
+func (r *Run) Len() int { return int(r.len) }
+
+// Tag belongs to the caller (see Memory.SetTag).
+func (r *Run) Tag() int { return int(r.tag) }
+
+const (
+	// runTime is how long a run takes new keys. So a key may be known for that much longer than its window.
+	runTime = 1000
+	// Beyond mostRuns, a run takes keys for a part of its window. That limits the memory for many slow topics.
+	mostRuns      = 100_000
+	runsPerWindow = 1000
+)
+
+// openRun returns the run for a topic's next key.
+func (m *Memory) openRun(t *Topic) *Run {
+	span := int64(runTime)
+	if m.runs > mostRuns {
+		span = max(span, t.share.Window/runsPerWindow)
+	}
+	if r := t.open; r != nil && r.Tag() == m.tag && m.now >= r.began && m.now-r.began < span {
+		return r
+	}
+	m.runs++
+	m.started++
+	t.open = &Run{topic: t, number: m.started, began: m.now, at: m.now, tag: int32(m.tag)}
+	heap.Push(&t.share.runs, t.open)
+	return t.open
+}
+
+// endOldestRun removes the oldest run of a share. It must be empty.
+func (m *Memory) endOldestRun(s *Share) {
+	m.runs--
+	if r := heap.Pop(&s.runs).(*Run); r.topic.open == r {
+		r.topic.open = nil
+	}
+}
+
+// Runs returns all runs, in any order. They are valid until the memory is changed.
+func (m *Memory) Runs() []*Run {
+	all := make([]*Run, 0, m.runs)
+	for _, s := range m.shares {
+		all = append(all, s.runs...)
+	}
+	return all
+}
+
+// SortRuns puts the oldest run first.
+func SortRuns(all []*Run) { slices.SortFunc(all, compareRuns) }
+
+func compareRuns(a, b *Run) int {
+	return cmp.Or(cmp.Compare(a.began, b.began), cmp.Compare(a.number, b.number))
+}
+
+// Each calls f for each key of a run, oldest first.
+func (m *Memory) Each(r *Run, f func(Key, Place)) {
+	for n, left := r.first, r.len; left > 0; n, left = m.next[n], left-1 {
+		f(m.entries[n].key, m.place(n))
+	}
+}
+
+// runHeap has the oldest run at its top. It implements heap.Interface.
+type runHeap []*Run
+
+func (h runHeap) Len() int           { return len(h) }
+func (h runHeap) Less(i, j int) bool { return compareRuns(h[i], h[j]) < 0 }
+func (h runHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *runHeap) Push(r any)        { *h = append(*h, r.(*Run)) }
+
+func (h *runHeap) Pop() any {
+	last := len(*h) - 1
+	r := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
+	return r
+}

@@ -1,0 +1,140 @@
+package keys
+
+import (
+	"container/heap"
+	"maps"
+	"math"
+	"slices"
+)
+
+// Terms say what a Memory needs to know of a rule.
+type Terms struct {
+	ID     uint64 // it stays the same if the rule is moved, or gets other options
+	Window int64
+}
+
+// Share is the part of a Memory that holds the keys of one rule. Topics without a rule have one
+// for each window.
+type Share struct {
+	Terms
+	runs    runHeap
+	len     int
+	dropped uint64
+	since   int64 // keys that were stored earlier may never have been added
+	forgot  int64 // when the newest key was stored that it has forgotten
+}
+
+// Len returns the number of keys.
+func (s *Share) Len() int { return s.len }
+
+// Dropped returns how many keys were forgotten for want of room.
+func (s *Share) Dropped() uint64 { return s.dropped }
+
+// Whole returns since when all stored keys of the rule are known. That may be before its window.
+func (s *Share) Whole() int64 { return max(s.since, s.forgot) }
+
+// AddedSince records that all keys were added which were stored since a time. Earlier ones may be missing.
+func (s *Share) AddedSince(at int64) { s.since = at }
+
+// Topic is a topic whose keys are in a Memory.
+type Topic struct {
+	ID   [16]byte
+	Name string // empty until somebody has said it
+
+	share *Share
+	open  *Run
+	len   int
+}
+
+// Shares returns the share of each rule.
+func (m *Memory) Shares() []*Share { return m.shares[:m.rules:m.rules] }
+
+// SetRules replaces the rules. ruleOf returns the index of a topic's rule, −1 if it has none. Such a
+// topic keeps its keys and its window.
+func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64) {
+	before, runs := m.Shares(), m.Runs()
+	m.shares, m.rules, m.ruleOf = make([]*Share, len(all)), len(all), ruleOf
+	for i, terms := range all {
+		s := &Share{Terms: terms, since: now}
+		if n := slices.IndexFunc(before, func(old *Share) bool { return old.ID == terms.ID }); n >= 0 {
+			s.since, s.dropped = before[n].Whole(), before[n].dropped
+		}
+		m.shares[i] = s
+	}
+	for _, t := range m.topics {
+		old := t.share
+		t.share = m.shareOf(t.Name, old.Window)
+		t.share.len += t.len
+		if t.share.ID != old.ID {
+			t.share.since = max(t.share.since, old.Whole())
+		}
+	}
+	for _, r := range runs {
+		r.topic.share.runs = append(r.topic.share.runs, r)
+	}
+	for _, s := range m.shares {
+		heap.Init(&s.runs)
+	}
+}
+
+// shareOf returns the share for a topic. window counts if it has no rule.
+func (m *Memory) shareOf(name string, window int64) *Share {
+	if name != "" && m.ruleOf != nil {
+		if i := m.ruleOf(name); i >= 0 {
+			return m.shares[i]
+		}
+	}
+	for _, s := range m.shares[m.rules:] {
+		if s.Window == window {
+			return s
+		}
+	}
+	m.shares = append(m.shares, &Share{Terms: Terms{Window: window}, since: m.now})
+	return m.shares[len(m.shares)-1]
+}
+
+// Meet must be called before keys of a topic are added or looked for. name is empty if the caller does
+// not know it. window counts as long as no rule is known for the topic.
+func (m *Memory) Meet(id [16]byte, name string, window int64) {
+	t := m.topics[id]
+	if t == nil {
+		t = &Topic{ID: id, Name: name, share: m.shareOf(name, window)}
+		m.topics[id] = t
+	}
+	if m.last = t; t.Name != "" || name == "" {
+		return
+	}
+	from, to := t.share, m.shareOf(name, window)
+	if t.Name, t.share = name, to; from == to {
+		return
+	}
+	from.runs = slices.DeleteFunc(from.runs, func(r *Run) bool {
+		if r.topic == t {
+			heap.Push(&to.runs, r)
+		}
+		return r.topic == t
+	})
+	heap.Init(&from.runs)
+	from.len, to.len, to.forgot = from.len-t.len, to.len+t.len, max(to.forgot, from.forgot)
+	m.Sweep(m.now) // its window may be shorter
+}
+
+// topic returns the topic with an id. One that the memory has not met has no limit of time.
+func (m *Memory) topic(id [16]byte) *Topic {
+	if m.last == nil || m.last.ID != id {
+		m.Meet(id, "", math.MaxInt64/2)
+	}
+	return m.last
+}
+
+// Topic returns the topic with an id, nil if the memory does not know it.
+func (m *Memory) Topic(id [16]byte) *Topic { return m.topics[id] }
+
+// Window returns how long the topic's keys count.
+func (t *Topic) Window() int64 { return t.share.Window }
+
+// SweepTopics forgets the topics that have no keys, unless they are in use.
+func (m *Memory) SweepTopics(inUse map[[16]byte]bool) {
+	m.last = nil
+	maps.DeleteFunc(m.topics, func(id [16]byte, t *Topic) bool { return t.len == 0 && !inUse[id] })
+}
