@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -95,8 +94,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 
 // isRefusedForNow reports whether an answer means "not stored, try again" to a client.
 func isRefusedForNow(told wire.ProduceResponsePartition) bool {
-	code := told.ErrorCode
-	return code != wire.RequestTimedOut && code != wire.NotEnoughReplicasAfterAppend && kerr.IsRetriable(kerr.ErrorForCode(code))
+	return meaning.OfCode(told.ErrorCode).LooksRefusedForNow()
 }
 
 // settleBatch tells the step of batch i the broker's answer.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -275,7 +276,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		case v.Claim.Slot.Partition == part.Index:
 			b.AnswerLocally(*refusal)
 			return nil, nil
-		case isRefusedEverywhere(refusal.ErrorCode):
+		case meaning.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
 			refusal.LogStartOffset = step.UnknownOffset // it is that of another partition
 			b.AnswerLocally(*refusal)
 			return nil, nil

@@ -1,67 +1,55 @@
 package keying
 
 import (
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
-// isTaken reports whether a broker's error means that a slot may hold another batch.
-func isTaken(code int16) bool {
-	return outcome.AboutSequences(code) || code == wire.DuplicateSequenceNumber
-}
-
-// isRefusedEverywhere reports whether a broker's error is about the records or their topic. Then
-// no partition would take them, and no retry helps.
-func isRefusedEverywhere(code int16) bool {
-	return wire.NeverStored(code) && !kerr.IsRetriable(kerr.ErrorForCode(code))
+// meaningOf returns what a broker's answer means for a slot in which keys are pending. Others may
+// have written into it. A key counts for its window, even if Kafka has deleted its record.
+func meaningOf(code int16, offset int64, resent bool) meaning.Meaning {
+	return meaning.Of(meaning.Answer{Code: code, Offset: offset, Resent: resent, Slot: meaning.Mixed})
 }
 
 // Settle records the broker's answer for a batch whose records have keys. If nobody
 // knows whether the batch is stored, its keys stay pending, and the client's retry goes into the
 // same slot.
 func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) {
-	s.recordKeyed(p, i, told.ErrorCode, told.BaseOffset)
+	s.recordKeyed(p, i, meaningOf(told.ErrorCode, told.BaseOffset, p.Resent))
 	s.ids.Answered()
 }
 
 // recordKeyed is Settle for either of the session's goroutines.
-func (s *Step) recordKeyed(p *step.Request, i int, code int16, written int64) {
+func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 	k, b, st := s.cfg.Keys, &p.Batches[i], &p.Stamps[i]
 	kb := st.Keyed
-	if code == wire.None && kb.Verdict.Claim.Borrowed() {
+	if m.Outcome == meaning.Stored && kb.Verdict.Claim.Borrowed() {
 		s.showLoan(kb)
 	}
-	if wire.NeverStored(code) && !p.Resent {
+	if m.Outcome == meaning.Refused {
 		k.Refused(kb)
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	b.Fate = step.Settled
 	switch {
-	case code == wire.None:
+	case m.Outcome == meaning.Stored:
+		written := m.Offset
 		k.Acknowledged(kb, written)
 		k.Stored(kb)
 		s.countOtherValues(kb)
 		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
-		st.Turn.Free(true)
 		if offset := k.Offset(kb, b.Partition, written); offset != written || len(kb.Verdict.Write) < len(kb.Records) {
 			b.Reword(wire.None)
 			b.Answer.BaseOffset = offset
 		}
-	case isTaken(code): // the client's retry finds out what the slot holds
+	case m.Taken: // the client's retry finds out what the slot holds
 		k.Taken(kb)
 		b.Reword(wire.NotEnoughReplicas)
-		if code != wire.OutOfOrderSequenceNumber { // the error is about the producer
-			st.Turn.Spoil()
-		}
-		st.Turn.Park(kb.Mine.From)
-	default:
-		st.Turn.Spoil()
 	}
+	st.Turn.EndWithKeys(m.Producer, kb.Mine.From)
 }
 
 // Lost records that a batch with keys gets no answer. Its keys stay pending; the connection is locked.

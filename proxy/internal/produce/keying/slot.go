@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -84,26 +85,27 @@ func (s *Step) fillSlot(p *step.Request, kb *keyed.Batch, deadline time.Time) (r
 		return nil, s.leaveClosed(ctx, kb)
 	}
 	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
-	code, from := told.Code, told.Offset
+	m := meaningOf(told.Code, told.Offset, told.Resent)
+	from := m.Offset
 	switch {
 	case err != nil:
 		return nil, err
-	case code == wire.None && v.Sure:
+	case m.Outcome == meaning.Stored && v.Sure:
 		k.Acknowledged(kb, from)
 		return nil, nil
-	case code == wire.None:
-	case isTaken(code):
+	case m.Outcome == meaning.Stored:
+	case m.Taken:
 		k.Taken(kb)
 		from = slot.From
 	default:
-		if wire.NeverStored(code) && !told.Resent {
+		if m.Outcome == meaning.Refused {
 			k.Refused(kb)
 		}
 		a := wire.Refused(*told.Whole, v.Write)
 		return &a, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
-	if err == nil && !found && v.Claim.Borrowed() && isTaken(code) {
+	if err == nil && !found && v.Claim.Borrowed() && m.Taken {
 		// An earlier process may have filled the slot before its keys were claimed.
 		if found, err = s.readSlot(ctx, kb, step.UnknownOffset, false); err == nil && !found {
 			k.Found(kb, nil, step.UnknownOffset)

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -217,14 +217,15 @@ func (s *Step) tryUnheard(request []byte, of func(i int) *unheard) error {
 		return err
 	}
 	for i := range p.Batches {
-		switch b, u := &p.Batches[i], of(i); {
+		b, u := &p.Batches[i], of(i)
+		switch m := meaning.OfCode(b.Answer.ErrorCode); {
 		case b.Fate == step.Untracked:
 			u.next = stepPass
 		case b.Fate != step.Local:
 		case b.Answer.ErrorCode == wire.None:
 			u.next = stepNone
 			s.client.CountOwn(b, &s.view.Partitions[i])
-		case isRefusedAnyway(b.Answer.ErrorCode) && !kerr.IsRetriable(kerr.ErrorForCode(b.Answer.ErrorCode)):
+		case m.AboutBatch() && m.Final():
 			s.refuseUnheard(u, b.Answer.ErrorCode)
 		case b.Answer.ErrorCode != wire.RequestTimedOut:
 			u.next = stepGiveUp
@@ -288,9 +289,10 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 				continue
 			}
 			kb := p.Stamps[i].Keyed
-			s.recordKeyed(p, i, told.ErrorCode, told.BaseOffset)
+			m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
+			s.recordKeyed(p, i, m)
 			s.decideUnheard(of(i), told.ErrorCode)
-			if !isTaken(told.ErrorCode) {
+			if !m.Taken {
 				of(i).endIfKeyless(kb)
 			}
 		}
@@ -308,31 +310,21 @@ func (u *unheard) endIfKeyless(kb *keyed.Batch) {
 
 // decideUnheard decides what follows from the broker's answer to a batch.
 func (s *Step) decideUnheard(u *unheard, code int16) {
-	switch {
-	case code == wire.None:
+	switch m := meaningOf(code, step.UnknownOffset, false); { // u knows of earlier copies
+	case m.Outcome == meaning.Stored:
 		u.next = stepNone
-	case isTaken(code): // the next attempt reads what the slot holds
-	case code == wire.NotLeaderOrFollower: // the next attempt goes to the new leader, and the client has to find it, too
+	case m.Taken: // the next attempt reads what the slot holds
+	case m.Cause == meaning.NotLeader: // the next attempt goes to the new leader, and the client has to find it, too
 		s.conn.StopReading()
-	case code == wire.RequestTimedOut:
+	case m.Cause == meaning.SlowReplicas:
 		u.appended, u.lags = true, true
-	case code == wire.NotEnoughReplicasAfterAppend:
+	case m.Cause == meaning.LostReplicas:
 		u.next, u.appended, u.lags = stepGiveUp, true, true
-	case isRefusedAnyway(code):
+	case m.AboutBatch():
 		s.refuseUnheard(u, code)
-	case wire.NeverStored(code): // the error may be about the acks or the stamp, which the client has not asked for
+	case m.Outcome == meaning.Refused: // the error may be about the acks or the stamp, which the client has not asked for
 		u.next, u.lags = stepGiveUp, true
 	}
-}
-
-// isRefusedAnyway reports whether a broker would have given an error to the batch as it came, too.
-func isRefusedAnyway(code int16) bool {
-	switch kerr.ErrorForCode(code) {
-	case kerr.CorruptMessage, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidTopicException, kerr.TopicAuthorizationFailed,
-		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidTimestamp, kerr.InvalidRecord, kerr.UnsupportedCompressionType:
-		return true
-	}
-	return false
 }
 
 // refuseUnheard ends the connection of a client whose batch is refused, as a broker does. Then the

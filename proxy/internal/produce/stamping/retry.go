@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
@@ -141,7 +142,7 @@ func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, throt
 	switch {
 	case err != nil:
 		return false, 0, err
-	case s.refusesStamps(code, p.Stamps[i].Place.Topic):
+	case s.refusesStamps(meaning.OfCode(code).Cause, p.Stamps[i].Place.Topic):
 		p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
 	case code != wire.None:
 		p.Batches[i].AnswerLocally(refusedInSlot(told, v.Claims))

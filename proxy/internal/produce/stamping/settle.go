@@ -4,10 +4,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // Settle records the broker's answer for a stamped batch. The client knows nothing of
@@ -15,74 +15,62 @@ import (
 func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
 	b, st := &p.Batches[i], &p.Stamps[i]
 	receipts := s.cfg.Receipts
-	code, offset := told.ErrorCode, told.BaseOffset
-	if p.Resent && code == wire.None && offset >= 0 && !s.keepsOrder(p, i, offset) {
-		return step.ErrCopyRefused
-	}
-	if code == wire.DuplicateSequenceNumber {
-		code, offset = wire.None, step.UnknownOffset
-	}
-	// A copy that Kafka has deleted since can't pay for a success.
-	deleted := code == wire.None && st.Refilled() && offset >= 0 && offset < told.LogStartOffset
-	if code == wire.None && !deleted {
-		s.acknowledge(p, i, offset)
-		s.conn.Lock()
-		defer s.conn.Unlock()
-		b.Fate = step.Settled
-		st.Turn.Free(true)
-		receipts.Answered(&st.Batch, stamp.Stored, offset)
-		s.ids.Answered()
-		if told.ErrorCode != wire.None || st.IsPartial() {
-			b.Reword(wire.None)
-			if b.Answer.BaseOffset = offset; st.IsPartial() && offset >= 0 {
-				b.Answer.BaseOffset = receipts.Offset(st.Claims, offset)
-			}
-		}
+	m := receipts.Meaning(&st.Batch, told, p.Resent)
+	if m.Outcome != meaning.Stored {
+		s.settleFailed(p, i, told, m)
 		return nil
 	}
+	if p.Resent && m.Offset >= 0 && !s.keepsOrder(p, i, m.Offset) {
+		return step.ErrCopyRefused
+	}
+	s.acknowledge(p, i, m.Offset)
 	s.conn.Lock()
-	b.Fate = step.Settled
-	switch {
-	case deleted:
-		st.Turn.Spoil()
-		receipts.Deleted(st.Copy)
-	case outcome.AboutSequences(code) && (p.Resent || st.Refilled()):
-		st.Turn.Spoil()
-		receipts.Taken(&st.Batch, code)
-	case outcome.AboutSequences(code):
-		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", code), zap.Int64("producer_id", st.Slot.ProducerID))
-		st.Turn.Spoil()
-		receipts.Refused(&st.Batch)
-	case p.Resent || !wire.NeverStored(code):
-		st.Turn.Spoil()
-		receipts.Answered(&st.Batch, stamp.Unknown, step.UnknownOffset)
-	default:
-		if st.Copy != nil || code == wire.ClusterAuthorizationFailed { // a retry may have gone into the slot, or the id is of no use
-			st.Turn.Spoil()
+	defer s.conn.Unlock()
+	s.record(p, i, m)
+	if told.ErrorCode != wire.None || st.IsPartial() {
+		b.Reword(wire.None)
+		if b.Answer.BaseOffset = m.Offset; st.IsPartial() && m.Offset >= 0 {
+			b.Answer.BaseOffset = receipts.Offset(st.Claims, m.Offset)
 		}
-		st.Turn.Free(false)
-		receipts.Refused(&st.Batch)
-	}
-	s.ids.Answered()
-	missed := s.missOne(p, i)
-	s.conn.Unlock()
-	s.ReadMissed(missed)
-	if code == wire.UnknownTopicOrPartition || code == wire.UnknownTopicID {
-		s.client.TopicUnknown(told)
-	}
-	if outcome.AboutSequences(code) || deleted || s.refusesStamps(code, st.Place.Topic) {
-		b.Reword(wire.NotEnoughReplicas)
 	}
 	return nil
 }
 
+// settleFailed is Settle for a batch whose client gets no success.
+func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePartition, m meaning.Meaning) {
+	st := &p.Stamps[i]
+	if m.AboutSequences() && !m.Taken {
+		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", told.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
+	}
+	s.conn.Lock()
+	s.record(p, i, m)
+	missed := s.missOne(p, i)
+	s.conn.Unlock()
+	s.ReadMissed(missed)
+	if m.Cause == meaning.NoTopic {
+		s.client.TopicUnknown(told)
+	}
+	if m.AboutSequences() || m.Outcome == meaning.Deleted || s.refusesStamps(m.Cause, st.Place.Topic) {
+		p.Batches[i].Reword(wire.NotEnoughReplicas)
+	}
+}
+
+// record tells the lane and the receipts what the answer for batch i means; the connection is locked.
+func (s *Step) record(p *step.Request, i int, m meaning.Meaning) {
+	st := &p.Stamps[i]
+	p.Batches[i].Fate = step.Settled
+	st.Turn.End(m.Producer, st.Copy != nil)
+	s.cfg.Receipts.Settle(&st.Batch, m)
+	s.ids.Answered()
+}
+
 // refusesStamps reports whether a broker's error may mean that it takes no stamped batch, whatever
 // its producer id. Then the client's retry passes as it comes, and gets what the broker says to that.
-func (s *Step) refusesStamps(code int16, topic uint32) bool {
-	switch code {
-	case wire.ClusterAuthorizationFailed:
+func (s *Step) refusesStamps(cause meaning.Cause, topic uint32) bool {
+	switch cause {
+	case meaning.UserStamps:
 		s.ask.StopStamping("they refuse batches with a producer id from this user")
-	case wire.UnsupportedForMessageFormat:
+	case meaning.TopicStamps:
 		s.client.Topics.RefuseStamps(topic)
 		s.client.Notice(notices.Notice{
 			What:   "a topic takes no batches with a producer id; batches without one are forwarded without protection",

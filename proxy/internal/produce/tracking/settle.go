@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -16,23 +17,22 @@ import (
 func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
 	b := &p.Batches[i]
 	table, now := s.cfg.Windows, s.cfg.Clock.Seconds()
-	switch told.ErrorCode {
-	case wire.None:
-		table.Stored(&b.Tracked, told.BaseOffset, now)
-	case wire.DuplicateSequenceNumber:
-		// The broker has the batch, but no longer knows its offset. That is a success. kafkajs
-		// takes this code for a failure, so the client never sees it.
-		table.Stored(&b.Tracked, step.UnknownOffset, now)
-		b.Retry = true
-		b.Reword(wire.None)
-	case wire.UnknownTopicOrPartition, wire.UnknownTopicID:
+	// Any batch may be a retry. Whether other content was sent under its sequences is up to the client.
+	switch m := meaning.Of(meaning.Answer{Code: told.ErrorCode, Offset: told.BaseOffset, Resent: p.Resent, Slot: meaning.Refilled}); {
+	case m.Outcome == meaning.Stored:
+		table.Stored(&b.Tracked, m.Offset, now)
+		if told.ErrorCode != wire.None { // kafkajs takes DUPLICATE_SEQUENCE_NUMBER for a failure
+			b.Retry = true
+			b.Reword(wire.None)
+		}
+	case m.Cause == meaning.NoTopic:
 		if table.IsFirst(&b.Tracked) {
 			s.cfg.Cluster.Refresh() // keep the topic's handle: it holds back the batches behind this one
 		} else {
 			s.client.TopicUnknown(told)
 		}
 		table.Failed(&b.Tracked, told.ErrorCode, now)
-	case wire.OutOfOrderSequenceNumber:
+	case m.Cause == meaning.Sequence:
 		offset, ok, err := s.findForgotten(p, i)
 		if err != nil {
 			return err
