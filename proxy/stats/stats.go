@@ -33,6 +33,7 @@ type Counters struct {
 	OtherValues        atomic.Uint64 // stored records whose record key had another value before
 	Keyless            atomic.Uint64 // records without a key that is used, on topics whose records have keys
 	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down or their slot could not be read
+	KeysRejected       atomic.Uint64 // records that a rule has refused
 	Connections        atomic.Int64  // client connections open now
 	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit
 	Clients            Clients       // retries and errors by client id

@@ -108,3 +108,8 @@ func (s *Step) countOtherValues(kb *keyed.Batch) {
 		s.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
 	}
 }
+
+// countRejected counts the records for which a batch got INVALID_RECORD.
+func (s *Step) countRejected(part *wire.ProducePartition, rule *keyed.Rule, conflicts, missing int) {
+	s.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
+}
