@@ -124,7 +124,7 @@ func (r *Reader) avroScalar(t *avroType) (empty bool) {
 		for len(b) > 1 && (b[0] == 0 && b[1] < 0x80 || b[0] == 0xff && b[1] >= 0x80) { // bytes that only repeat the sign
 			b = b[1:]
 		}
-		r.out = binary.AppendVarint(appendSized(r.out, tagDecimal, b), int64(t.scale))
+		r.out = binary.AppendVarint(appendSized(r.out, tagDecimal, b), t.scale)
 		return len(b) == 0
 	default:
 		r.out = appendSized(r.out, tagText, b)

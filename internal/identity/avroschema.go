@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,7 +21,7 @@ type avroType struct {
 	symbols  []string
 	size     int // of a fixed
 	decimal  bool
-	scale    int
+	scale    int64
 	unit     byte // of a time that is finer than milliseconds
 }
 
@@ -72,8 +73,13 @@ type avroCompiler struct {
 }
 
 func (c *avroCompiler) add(text string) (*avroType, error) {
+	var tree any
+	if err := json.Unmarshal([]byte(text), &tree); err != nil {
+		return nil, err
+	}
+	lenient, _ := json.Marshal(forWriter(tree)) // it was JSON
 	// Registries hold schemas with names that the specification forbids, such as my-service.Order.
-	schema, err := c.cache.Parse(text, avro.WithLaxNames(func(string) error { return nil }))
+	schema, err := c.cache.Parse(string(lenient), avro.WithLaxNames(func(string) error { return nil }))
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +87,37 @@ func (c *avroCompiler) add(text string) (*avroType, error) {
 		c.named = make(map[string]*avroType)
 	}
 	return c.compile(schema.Root(), "")
+}
+
+// forWriter returns a schema with only what says how a value is written. The library refuses a
+// wrong default, alias or order, but registries don't. What an id needs of the rest is in the
+// property "hints", which the library leaves alone.
+func forWriter(tree any) any {
+	switch tree := tree.(type) {
+	case []any:
+		for i := range tree {
+			tree[i] = forWriter(tree[i])
+		}
+	case map[string]any:
+		fallback, hasDefault := tree["default"]
+		kept := map[string]any{"hints": map[string]any{
+			"optional": hasDefault && fallback == nil, "aliases": tree["aliases"], "logicalType": tree["logicalType"], "scale": tree["scale"],
+		}}
+		for _, name := range []string{"type", "name", "namespace", "fields", "symbols", "items", "values", "size"} {
+			if inner := tree[name]; inner != nil {
+				kept[name] = forWriter(inner)
+			}
+		}
+		return kept
+	}
+	return tree
+}
+
+// hint returns what forWriter has kept, or zero.
+func hint[T any](props map[string]any, name string) T {
+	hints, _ := props["hints"].(map[string]any)
+	value, _ := hints[name].(T)
+	return value
 }
 
 func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (t *avroType, err error) {
@@ -104,13 +141,13 @@ func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 		}
 		c.named[namespace+"."+t.name] = t
 	}
-	switch t.kind {
+	switch logical := hint[string](n.Props, "logicalType"); t.kind {
 	case avroLong:
-		if _, unit, _ := strings.Cut(strings.TrimPrefix(n.LogicalType, "local-"), "-"); unit == "micros" || unit == "nanos" {
+		if _, unit, _ := strings.Cut(strings.TrimPrefix(logical, "local-"), "-"); unit == "micros" || unit == "nanos" {
 			t.unit = unit[0]
 		}
 	case avroBytes, avroFixed:
-		t.decimal, t.scale = n.LogicalType == "decimal", n.Scale
+		t.decimal, t.scale = logical == "decimal", hint[int64](n.Props, "scale")
 	case avroArray:
 		t.item, err = c.compile(n.Items, namespace)
 	case avroMap:
@@ -163,8 +200,13 @@ func (c *avroCompiler) record(t *avroType, n *avro.SchemaNode, namespace string)
 		if err != nil {
 			return err
 		}
-		aliases := slices.DeleteFunc(slices.Clone(f.Aliases), func(alias string) bool { return taken[alias] })
-		t.fields = append(t.fields, avroField{f.Name, aliases, f.HasDefault && f.Default == nil, inner})
+		var aliases []string
+		for _, alias := range hint[[]any](f.Props, "aliases") {
+			if name, ok := alias.(string); ok && !taken[name] {
+				aliases = append(aliases, name)
+			}
+		}
+		t.fields = append(t.fields, avroField{f.Name, aliases, hint[bool](f.Props, "optional"), inner})
 	}
 	return nil
 }

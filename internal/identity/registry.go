@@ -34,6 +34,7 @@ const (
 	mostSchemaBytes = 4 << 20  // of one answer, and of a schema with its references
 	mostReferences  = 100      // of one schema, indirect ones included
 	mostCachedBytes = 16 << 20 // counted by the schemas' texts
+	mostOtherBytes  = 1 << 20  // for the answers without a schema
 	entryBytes      = 1024     // what an entry counts at least
 	mostRequests    = 8        // at a time
 
@@ -205,16 +206,16 @@ func (r *Registry) fetch(e *entry) {
 	defer r.mu.Unlock()
 	defer close(e.done)
 	e.schema, e.err, e.bytes = schema, err, entryBytes
-	s := &r.others
+	s, most := &r.others, mostOtherBytes
 	switch {
 	case err != nil:
 		e.until = time.Now().Add(rememberFailure)
 	case l.bytes == 0:
 		e.until = time.Now().Add(rememberUnknown)
 	case schema != nil:
-		s, e.bytes = &r.known, entryBytes+l.bytes
+		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+l.bytes
 	}
-	for s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes; s.bytes > mostCachedBytes; {
+	for s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes; s.bytes > most; {
 		old := s.entries[0]
 		s.entries[0], s.entries, s.bytes = nil, s.entries[1:], s.bytes-old.bytes
 		if r.entries[old.id] == old {

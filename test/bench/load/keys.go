@@ -35,7 +35,11 @@ func (t *template) renewKeys() {
 	}
 	last := usedKeys.Add(uint64(len(t.keys)))
 	for i, at := range t.keys {
-		binary.BigEndian.PutUint64(t.frame[at:], last-uint64(i))
+		if t.textKeys {
+			putText(t.frame[at:], last-uint64(i))
+		} else {
+			binary.BigEndian.PutUint64(t.frame[at:], last-uint64(i))
+		}
 	}
 	wire.SealBatch(t.frame[t.batches[0].at:][:t.size])
 }

@@ -59,6 +59,8 @@ func (l *Load) newProducer(addr string, n int) (*producer, error) {
 		}
 	}
 	switch {
+	case l.Orders:
+		p.template, err = newOrdersTemplate(l.Topic, n, l.Keys, pid)
 	case l.Keys > 0:
 		p.template, err = newKeyedTemplate(l.Topic, n, l.Keys, pid)
 	case l.Compressed:

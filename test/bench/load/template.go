@@ -27,11 +27,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // template is a Produce request that is sent many times. For each use, only the
 // correlation id, the base sequences and the CRCs change.
 type template struct {
-	frame   []byte
-	records int // in each batch
-	size    int // of each batch, in bytes
-	batches []batch
-	keys    []int // where the keys of the records are in the frame
+	frame    []byte
+	records  int // in each batch
+	size     int // of each batch, in bytes
+	batches  []batch
+	keys     []int // where the keys of the records are in the frame
+	textKeys bool  // they must be printable
 	// crcBits holds, for each bit of the base sequence, how it changes a batch's CRC. A
 	// CRC is linear: the changes of several bits add up (xor).
 	crcBits [32]uint32
