@@ -11,6 +11,7 @@
 //	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench producers    memory by producer-partitions
 //	go run ./test/bench keys         topics with and without idempotency keys
+//	go run ./test/bench ids          an id in a header, and in a JSON value of 1 KB
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into docs/results, and then:
 //	go run ./test/bench report       tables and plots of docs/performance.md and results/benchmarks.md
@@ -137,7 +138,8 @@ type bench struct {
 var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
-	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "compare": (*bench).runCompare,
+	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "ids": (*bench).runIDs,
+	"compare": (*bench).runCompare,
 }
 
 func runBench(what string, args []string) (err error) {
