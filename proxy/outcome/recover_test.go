@@ -10,7 +10,7 @@ import (
 func TestLateTurnAsksNoBroker(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s := sender{turns: make(chan struct{}, 1)} // it has no cluster to ask
+	s := sender{sending: make(chan struct{}, 1)} // it has no cluster to ask
 	if _, err := s.attempt(ctx, Unread{}); err != context.Canceled {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
