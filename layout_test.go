@@ -21,9 +21,9 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                    "audit certs check config credentials demo inject journal keyed keystore peer proxy records redirect telemetry upstream",
+	"cmd/oncegate":                    "audit certs check config credentials demo inject journal keyed keystore peer proxy records redirect scan telemetry upstream",
 	"cmd/oncegate/internal/check":     "ports upstream",
-	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records telemetry upstream",
+	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "config limit",
 	"cmd/oncegate/internal/limit":     "",
 	"cmd/oncegate/internal/redirect":  "",
@@ -34,7 +34,9 @@ var allowed = map[string]string{
 	"dedup/emulate":                   "",
 	"dedup/keys":                      "",
 	"dedup/stamp":                     "",
-	"internal/audit":                  "match",
+	"internal/audit":                  "",
+	"internal/audit/referee":          "audit",
+	"internal/audit/scan":             "audit match",
 	"internal/backoff":                "",
 	"internal/certs":                  "",
 	"internal/config":                 "match",
@@ -182,7 +184,7 @@ func TestPackagesAndTypesAreSmall(t *testing.T) {
 				}
 			}
 		}
-		if lines > mostLines && folder != "internal/audit" {
+		if lines > mostLines {
 			t.Errorf("%s has %d lines, more than %d", folder, lines, mostLines)
 		}
 		for name, n := range methods {

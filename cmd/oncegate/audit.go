@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/scan"
 )
 
 // The exit codes of oncegate audit.
@@ -56,7 +57,7 @@ func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	return auditClean
 }
 
-func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (*audit.Result, error) {
+func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (*scan.Result, error) {
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(f.brokers...),
 		kgo.ClientID("oncegate-audit"),
@@ -72,7 +73,7 @@ func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (*audit.Re
 	if err != nil {
 		return nil, withBrokers(err, f)
 	}
-	auditor, err := audit.NewAuditor(topic, f.options)
+	auditor, err := scan.NewAuditor(topic, f.options)
 	if err != nil {
 		return nil, err
 	}

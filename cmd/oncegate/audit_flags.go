@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/internal/config"
 )
 
@@ -31,20 +32,20 @@ type auditFlags struct {
 	brokers   config.Addresses
 	topic     string
 	selection audit.Selection
-	options   audit.Options
-	failOn    map[audit.FindingKind]bool
+	options   scan.Options
+	failOn    map[scan.FindingKind]bool
 	json      bool
 }
 
 // failOnWords are the values of --fail-on.
-var failOnWords = map[string][]audit.FindingKind{
-	"dup":   {audit.DuplicateBySequence, audit.DuplicateByKey, audit.DuplicateByContent},
-	"gap":   {audit.Gap},
-	"order": {audit.OrderBreak},
+var failOnWords = map[string][]scan.FindingKind{
+	"dup":   {scan.DuplicateBySequence, scan.DuplicateByKey, scan.DuplicateByContent},
+	"gap":   {scan.Gap},
+	"order": {scan.OrderBreak},
 }
 
 func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
-	f := &auditFlags{failOn: make(map[audit.FindingKind]bool)}
+	f := &auditFlags{failOn: make(map[scan.FindingKind]bool)}
 	memory := config.Bytes(64 << 20)
 	set := flag.NewFlagSet("oncegate audit", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are returned

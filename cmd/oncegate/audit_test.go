@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/scan"
 )
 
 // auditRun is the outcome of a run of the command.
@@ -109,11 +110,11 @@ func TestAuditCommand(t *testing.T) {
 	t.Run("json, brokers from the environment", func(t *testing.T) {
 		t.Setenv("UPSTREAM_BROKERS", brokers)
 		run := runAuditWith(t, "--topic", "orders", "--by", "sequence,content", "--json")
-		var r audit.Result
+		var r scan.Result
 		if err := json.Unmarshal([]byte(run.stdout), &r); err != nil {
 			t.Fatal(err)
 		}
-		if run.code != 1 || r.Records != 4 || r.Counts[audit.DuplicateByContent].Found != 1 || r.Findings[0].Offset != 1 || len(r.Ranges) != 2 {
+		if run.code != 1 || r.Records != 4 || r.Counts[scan.DuplicateByContent].Found != 1 || r.Findings[0].Offset != 1 || len(r.Ranges) != 2 {
 			t.Errorf("exit code %d, result\n%s", run.code, run.stdout)
 		}
 		if !strings.Contains(run.stdout, `"duplicate_by_content": {`) {

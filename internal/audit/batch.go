@@ -42,8 +42,8 @@ const (
 	OtherMarker               // a control batch of another kind
 )
 
-// sequenced reports whether the batch has sequence numbers.
-func (b *Batch) sequenced() bool {
+// Sequenced reports whether the batch has sequence numbers.
+func (b *Batch) Sequenced() bool {
 	return b.Marker == NoMarker && b.BaseSequence >= 0
 }
 

@@ -194,7 +194,7 @@ func TestTopicKnowsTransactions(t *testing.T) {
 	for b := range openTopic(t, client, "t", Selection{}).Batches(testContext(t)) {
 		if b.Marker != NoMarker {
 			markers = append(markers, b.Marker)
-			if len(b.Entries) > 0 || b.sequenced() {
+			if len(b.Entries) > 0 || b.Sequenced() {
 				t.Errorf("a marker looks like records: %+v", b)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -272,7 +272,7 @@ func reasons(of func(cell, string) string) (all []string) {
 }
 
 // onlyBroken reports whether broken acknowledgements are the only fault.
-func onlyBroken(r *audit.Report) bool {
+func onlyBroken(r *referee.Report) bool {
 	return r.TooMany()+r.Reordered+r.AnswersOutOfOrder+r.Corrupt+r.NeverSent == 0
 }
 

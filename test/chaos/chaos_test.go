@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -105,7 +105,7 @@ func mustHold(t *testing.T, o outcome, unpromised func(verdict) bool, mayLose bo
 }
 
 // onlyDuplicated reports whether nothing but duplicates can be wrong.
-func onlyDuplicated(r *audit.Report) bool {
+func onlyDuplicated(r *referee.Report) bool {
 	return r.Missing()+r.Reordered+r.WrongOffset+r.AnswersOutOfOrder+r.Corrupt+r.NeverSent == 0
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -77,12 +78,12 @@ func eachStored(t *testing.T, c *kafka.Cluster, topic string, do func(stored)) {
 }
 
 // judge compares a lane's history with the log, both from their files.
-func judge(dir, lane string) (*audit.Report, error) {
-	h, err := audit.LoadHistory(filepath.Join(dir, lane+".jsonl"))
+func judge(dir, lane string) (*referee.Report, error) {
+	h, err := referee.LoadHistory(filepath.Join(dir, lane+".jsonl"))
 	if err != nil {
 		return nil, err
 	}
-	checker, err := audit.NewChecker(h)
+	checker, err := referee.NewChecker(h)
 	if err != nil {
 		return nil, err
 	}
@@ -128,9 +129,9 @@ func brokenOutside(dir, lane string, losing span) (n int, err error) {
 		At                        time.Time
 		audit.Place
 	}
-	equal := make(map[audit.Record]content)
+	equal := make(map[referee.Record]content)
 	err = eachLine(filepath.Join(dir, lane+".jsonl"), func(a event) {
-		r := audit.Record{Client: a.Client, Seq: a.Seq}
+		r := referee.Record{Client: a.Client, Seq: a.Seq}
 		if a.Value != nil {
 			equal[r] = content{a.Key, *a.Value}
 		}

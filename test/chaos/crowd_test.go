@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 )
 
 // crowd is the mode in which several producers share a client id and write equal messages
@@ -25,7 +25,7 @@ const (
 // equalMessage returns a record that equals many others, and notes it in the history. Its
 // time is a whole second. All messages with its key have the same value, so that a later
 // one doesn't replace it.
-func (r *run) equalMessage(rec audit.Record, partition int32) *kgo.Record {
+func (r *run) equalMessage(rec referee.Record, partition int32) *kgo.Record {
 	key, value := fmt.Sprintf("%s/clicks %d", r.name, partition), "click"
 	if rec.Seq/equalEvery%2 == 0 {
 		key, value = fmt.Sprintf("%s/beats %d", r.name, partition), ""
@@ -59,7 +59,7 @@ func (r *run) stay(ctx context.Context, name, bootstrap, topic string, stop <-ch
 	}
 	defer client.Close()
 	for seq := int64(0); ; seq++ {
-		rec := audit.Record{Client: name, Seq: seq}
+		rec := referee.Record{Client: name, Seq: seq}
 		client.Produce(ctx, r.equalMessage(rec, int32(seq%partitions)), func(k *kgo.Record, err error) {
 			r.answer(rec, k.Partition, k.Offset, err)
 		})
@@ -80,7 +80,7 @@ func (r *run) pass(ctx context.Context, name, bootstrap, topic string, stop <-ch
 		if err != nil {
 			return err
 		}
-		rec := audit.Record{Client: name, Seq: seq}
+		rec := referee.Record{Client: name, Seq: seq}
 		k, err := client.ProduceSync(ctx, r.equalMessage(rec, int32(seq%partitions))).First()
 		r.answer(rec, k.Partition, k.Offset, err)
 		client.Close()

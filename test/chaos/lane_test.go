@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/java"
 	"github.com/oncegate/oncegate/test/kafka"
 )
@@ -56,7 +56,7 @@ var javas = []pair{
 // run is a running lane.
 type run struct {
 	lane
-	history *audit.History
+	history *referee.History
 	patient bool // its clients wait longer for an answer than Oncegate waits for the broker
 	acked   atomic.Int64
 	failed  atomic.Int64
@@ -102,7 +102,7 @@ func (r *run) produce(ctx context.Context, bootstrap, topic string, stop <-chan 
 	defer every.Stop()
 	for seq := int64(0); ; {
 		for p := range int32(partitions) {
-			rec := audit.Record{Client: r.name, Seq: seq}
+			rec := referee.Record{Client: r.name, Seq: seq}
 			seq++
 			var message *kgo.Record
 			if seq%equalEvery == 0 {
@@ -149,7 +149,7 @@ func (r *run) options(bootstrap, topic string) []kgo.Opt {
 
 func (r *run) produceJava(ctx context.Context, bootstrap, topic string) error {
 	for i := range int64(r.records) {
-		rec := audit.Record{Client: r.name, Seq: i}
+		rec := referee.Record{Client: r.name, Seq: i}
 		if i%equalEvery == equalEvery-1 {
 			r.history.SentEqual(rec, r.name, "click")
 		} else {
@@ -169,12 +169,12 @@ func (r *run) produceJava(ctx context.Context, bootstrap, topic string) error {
 		if e.Error != "" {
 			err = fmt.Errorf("%s", e.Error)
 		}
-		r.answer(audit.Record{Client: e.Client, Seq: e.Seq}, e.Partition, e.Offset, err)
+		r.answer(referee.Record{Client: e.Client, Seq: e.Seq}, e.Partition, e.Offset, err)
 	})
 }
 
-func (r *run) answer(rec audit.Record, partition int32, offset int64, err error) {
-	a := audit.Ack{Client: rec.Client, Seq: rec.Seq, Partition: partition, Offset: offset}
+func (r *run) answer(rec referee.Record, partition int32, offset int64, err error) {
+	a := referee.Ack{Client: rec.Client, Seq: rec.Seq, Partition: partition, Offset: offset}
 	if err != nil {
 		a.Error = err.Error()
 		r.failed.Add(1)

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -45,7 +45,7 @@ type names struct {
 // verdict holds the reports on a lane's records and on its control's.
 type verdict struct {
 	mode             string
-	control, through *audit.Report
+	control, through *referee.Report
 	unread           int64 // see outcome.Unread
 	brokenOtherwise  int   // broken acknowledgements that were given while Kafka was not losing records
 }
@@ -131,7 +131,7 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 	logged := len(w.gates[onceGate].Log(t))
 	for _, p := range pairs {
 		for _, l := range []lane{p.control, p.lane} {
-			h, err := audit.CreateHistory(filepath.Join(dir, l.name+".jsonl"))
+			h, err := referee.CreateHistory(filepath.Join(dir, l.name+".jsonl"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -278,7 +278,7 @@ func (s *session) unproven(c cell, pairs []pair) bool {
 	twice := make(map[string]bool) // controls
 	eachStored(s.t, s.cluster, s.topic, func(e stored) {
 		if copies[e.Value]++; copies[e.Value] > 1 {
-			if r, err := audit.ParseRecord([]byte(e.Value)); err == nil {
+			if r, err := referee.ParseRecord([]byte(e.Value)); err == nil {
 				twice[r.Client] = true
 			}
 		}

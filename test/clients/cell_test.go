@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -32,7 +33,7 @@ type cell struct {
 	disturbed bool
 	back      <-chan struct{} // closed when the broker that was killed is back
 
-	report   *audit.Report
+	report   *referee.Report
 	faults   int             // between client and Oncegate
 	arrived  kafka.Successes // at the side of a client without idempotence, if Oncegate is killed
 	consumed bool            // whether the library's consumer read exactly what the log holds
@@ -122,10 +123,10 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 
 // produce lets the library send all records, and calls disturb in the middle. Without
 // idempotence, two producers share the partition and the client id.
-func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.History {
+func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *referee.History {
 	ctx, cancel := context.WithTimeout(t.Context(), produceLimit)
 	defer cancel()
-	history := audit.NewHistory()
+	history := referee.NewHistory()
 	names := []string{topic}
 	if !c.idempotent && c.library.Name != Kcat.Name { // kcat reads its input in blocks, so two of them would start late
 		names = append(names, topic+"-2nd")
@@ -146,7 +147,7 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.Hi
 	}
 	for i := range records {
 		at := i % len(names)
-		r := audit.Record{Client: names[at], Seq: int64(i / len(names))}
+		r := referee.Record{Client: names[at], Seq: int64(i / len(names))}
 		send := producers[at].Send
 		if IsEqual(r.Seq) {
 			send = producers[at].SendEqual
@@ -181,8 +182,8 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *audit.Hi
 }
 
 // answer records a producer's answer.
-func (c *cell) answer(history *audit.History, client string, a Answer) {
-	ack := audit.Ack{Client: client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
+func (c *cell) answer(history *referee.History, client string, a Answer) {
+	ack := referee.Ack{Client: client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
 	if a.Offset < burstSize-1 {
 		// If Oncegate knows that a batch is stored, but not at which offset, it answers
 		// −1. Some libraries add the record's index in the batch to that. Their batches
@@ -258,9 +259,9 @@ func (w *world) compressed(t *testing.T, c *cell, topic string, records int) (n 
 }
 
 // check compares the log with the answers that the library got.
-func (c *cell) check(t *testing.T, history *audit.History, log []audit.Entry) {
+func (c *cell) check(t *testing.T, history *referee.History, log []audit.Entry) {
 	t.Helper()
-	checker, err := audit.NewChecker(history)
+	checker, err := referee.NewChecker(history)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
@@ -16,7 +17,7 @@ var shortFetches = kgo.FetchMaxWait(100 * time.Millisecond)
 
 // checkLog reads the whole topic directly from Kafka. It compares it with the records that
 // the clients sent, and with the answers that they got.
-func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *audit.History) *audit.Report {
+func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *referee.History) *referee.Report {
 	t.Helper()
 	c.AwaitStored(t, topic)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...))
@@ -30,7 +31,7 @@ func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *audit.History) *a
 	if err != nil {
 		t.Fatal(err)
 	}
-	checker, err := audit.NewChecker(h)
+	checker, err := referee.NewChecker(h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,7 @@ func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *audit.History) *a
 
 // mustBeClean fails unless the log holds each record once, in order, at the acknowledged
 // offset. Aborted records must be neither acknowledged nor visible.
-func mustBeClean(t *testing.T, r *audit.Report, records, aborted int) {
+func mustBeClean(t *testing.T, r *referee.Report, records, aborted int) {
 	t.Helper()
 	sent, stored := int64(records), int64(records-aborted)
 	if !r.OK() || r.Sent != sent || r.Acked != stored || r.Distinct != stored || r.Foreign != 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/java"
 	"github.com/oncegate/oncegate/test/kafka"
 )
@@ -39,7 +40,7 @@ func testConsumers(t *testing.T, c *kafka.Cluster) {
 	} {
 		for _, group := range []string{"", topic + "-" + name} {
 			t.Run(fmt.Sprintf("%s/group=%v", name, group != ""), func(t *testing.T) {
-				checker, err := audit.NewChecker(a.History)
+				checker, err := referee.NewChecker(a.History)
 				if err != nil {
 					t.Fatal(err)
 				}

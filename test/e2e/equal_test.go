@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -38,10 +38,10 @@ func TestEqualMessages(t *testing.T) {
 				name      string
 				bootstrap []string
 				topic     string
-				history   *audit.History
+				history   *referee.History
 			}{
-				{"directly to Kafka", cluster.Bootstrap(), newTopicOf(t, cluster, 1), audit.NewHistory()},
-				{"through Oncegate", []string{gate.Bootstrap()}, newTopicOf(t, cluster, 1), audit.NewHistory()},
+				{"directly to Kafka", cluster.Bootstrap(), newTopicOf(t, cluster, 1), referee.NewHistory()},
+				{"through Oncegate", []string{gate.Bootstrap()}, newTopicOf(t, cluster, 1), referee.NewHistory()},
 			}
 			killed := *clickTime >= 10*time.Second || l.Name == foreign.Librdkafka.Name
 			var work sync.WaitGroup
@@ -155,18 +155,18 @@ func TestEqualHeartbeats(t *testing.T) {
 
 // click lets workers send equal messages. With kill, they are killed once and
 // start again.
-func click(t *testing.T, l foreign.Library, bootstrap []string, topic string, h *audit.History, kill bool) {
+func click(t *testing.T, l foreign.Library, bootstrap []string, topic string, h *referee.History, kill bool) {
 	sent, answered := int64(0), int64(0)
 	run := func(d time.Duration, kill bool) {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
 		var begun atomic.Bool
 		clicks, err := l.Click(ctx, bootstrap, topic, clickers, func() {
-			h.SentEqual(audit.Record{Client: l.Name, Seq: sent}, "", "click")
+			h.SentEqual(referee.Record{Client: l.Name, Seq: sent}, "", "click")
 			sent++
 		}, func(a foreign.Answer) {
 			// All clicks are equal, so it doesn't matter which one an answer is for.
-			ack := audit.Ack{Client: l.Name, Seq: answered, Partition: a.Partition, Offset: a.Offset}
+			ack := referee.Ack{Client: l.Name, Seq: answered, Partition: a.Partition, Offset: a.Offset}
 			if a.Err != nil {
 				ack.Error = a.Err.Error()
 			}

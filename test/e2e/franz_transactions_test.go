@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -42,7 +42,7 @@ func produceFranzTransactions(ctx context.Context, w workload) error {
 		stored := make([]*kgo.Record, size)
 		errs := make([]error, size)
 		for i := range size {
-			r := audit.Record{Client: w.client, Seq: int64(from + i)}
+			r := referee.Record{Client: w.client, Seq: int64(from + i)}
 			w.answers.Sent(r)
 			client.Produce(ctx, &kgo.Record{Value: r.Value(0), Partition: int32((from + i) % partitions)}, func(rec *kgo.Record, err error) {
 				stored[i], errs[i] = rec, err
@@ -66,7 +66,7 @@ func produceFranzTransactions(ctx context.Context, w workload) error {
 			if commit == kgo.TryAbort {
 				err = errAborted
 			}
-			w.answers.answer(audit.Record{Client: w.client, Seq: int64(from + i)}, stored[i].Partition, stored[i].Offset, err)
+			w.answers.answer(referee.Record{Client: w.client, Seq: int64(from + i)}, stored[i].Partition, stored[i].Offset, err)
 		}
 	}
 	return nil

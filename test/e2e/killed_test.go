@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -52,11 +52,11 @@ func TestKilledClientsSendAgain(t *testing.T) {
 }
 
 // killAndRepeat sends each message twice. The first time, it locks answers until the client is dead.
-func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sync.Locker, bootstrap []string) *audit.Report {
+func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sync.Locker, bootstrap []string) *referee.Report {
 	t.Helper()
 	topic := newTopicOf(t, c, 1)
-	h := audit.NewHistory()
-	attempt := func(r audit.Record, equal, kill bool) {
+	h := referee.NewHistory()
+	attempt := func(r referee.Record, equal, kill bool) {
 		if kill {
 			answers.Lock()
 			defer answers.Unlock()
@@ -64,7 +64,7 @@ func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sy
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
 		p, err := l.Start(ctx, foreign.Job{Bootstrap: bootstrap, Topic: topic, Client: r.Client}, func(a foreign.Answer) {
-			ack := audit.Ack{Client: r.Client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
+			ack := referee.Ack{Client: r.Client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
 			if a.Err != nil {
 				ack.Error = a.Err.Error()
 			}
@@ -90,7 +90,7 @@ func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sy
 		}
 	}
 	for i := range int64(kills) {
-		r := audit.Record{Client: "killed", Seq: i}
+		r := referee.Record{Client: "killed", Seq: i}
 		equal := i%2 == 0
 		if equal {
 			h.SentEqual(r, "", foreign.EqualValue(r.Client))

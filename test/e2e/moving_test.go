@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -27,7 +28,7 @@ type lane struct {
 	library   foreign.Library
 	name      string
 	bootstrap []string
-	history   *audit.History
+	history   *referee.History
 	sent      int64
 	answered  atomic.Int64
 	err       error // of the program
@@ -91,7 +92,7 @@ func keepMoving(t *testing.T, m mover, ways map[string][]string, lasts time.Dura
 		kafka.RequireTools(t, p.library.Missing())
 		for _, way := range append([]string{direct}, p.ways...) {
 			for n := range p.producers {
-				lanes = append(lanes, &lane{library: p.library, name: fmt.Sprintf("%s/%s/%d", p.library.Name, way, n+1), bootstrap: ways[way], history: audit.NewHistory()})
+				lanes = append(lanes, &lane{library: p.library, name: fmt.Sprintf("%s/%s/%d", p.library.Name, way, n+1), bootstrap: ways[way], history: referee.NewHistory()})
 			}
 		}
 	}
@@ -164,7 +165,7 @@ const movingPartitions = 60
 // to the next, whose leader may have moved since the client's last metadata.
 func (l *lane) produce(ctx context.Context, topic string, stop <-chan struct{}) error {
 	p, err := l.library.Start(ctx, foreign.Job{Bootstrap: l.bootstrap, Topic: topic, Client: l.name, Idempotent: true}, func(a foreign.Answer) {
-		ack := audit.Ack{Client: l.name, Seq: a.Seq, Partition: a.Partition, Offset: -1}
+		ack := referee.Ack{Client: l.name, Seq: a.Seq, Partition: a.Partition, Offset: -1}
 		if a.Err != nil {
 			ack.Error = a.Err.Error()
 		}
@@ -178,7 +179,7 @@ func (l *lane) produce(ctx context.Context, topic string, stop <-chan struct{}) 
 	defer every.Stop()
 	for {
 		for n := 0; n < 15 && l.sent < l.answered.Load()+unanswered; n++ {
-			l.history.Sent(audit.Record{Client: l.name, Seq: l.sent})
+			l.history.Sent(referee.Record{Client: l.name, Seq: l.sent})
 			if p.Send(int32(l.sent/50%movingPartitions), l.name, l.sent) != nil {
 				return p.Close() // returns the reason why the program has ended
 			}
@@ -252,7 +253,7 @@ func sum(t *testing.T, log []audit.Entry, lanes []*lane, prefix string) (f figur
 		if !strings.HasPrefix(l.name, prefix) {
 			continue
 		}
-		checker, err := audit.NewChecker(l.history)
+		checker, err := referee.NewChecker(l.history)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/java"
 )
 
@@ -34,8 +34,8 @@ const (
 )
 
 // next notes that record i is sent, and returns the record and its value.
-func (w workload) next(i int) (audit.Record, []byte) {
-	r := audit.Record{Client: w.client, Seq: int64(i)}
+func (w workload) next(i int) (referee.Record, []byte) {
+	r := referee.Record{Client: w.client, Seq: int64(i)}
 	if i%equalEvery == equalEvery-1 {
 		w.answers.SentEqual(r, "", equalValue)
 		return r, []byte(equalValue)
@@ -47,7 +47,7 @@ func (w workload) next(i int) (audit.Record, []byte) {
 // allJava notes all records that Java's programs are going to send.
 func (w workload) allJava() {
 	for i := range w.count {
-		r := audit.Record{Client: w.client, Seq: int64(i)}
+		r := referee.Record{Client: w.client, Seq: int64(i)}
 		if i%equalEvery == equalEvery-1 {
 			w.answers.SentEqual(r, w.client, equalValue)
 		} else {
@@ -69,7 +69,7 @@ var clients = []string{"java", "sarama", "franz-go"}
 
 // answers holds the answers that the producers of a run got.
 type answers struct {
-	*audit.History
+	*referee.History
 	tb testing.TB
 
 	mu     sync.Mutex
@@ -78,15 +78,15 @@ type answers struct {
 }
 
 func newAnswers(tb testing.TB) *answers {
-	return &answers{History: audit.NewHistory(), tb: tb, acked: make(map[string]int)}
+	return &answers{History: referee.NewHistory(), tb: tb, acked: make(map[string]int)}
 }
 
 // shownFailures is how many errors of producers are printed.
 const shownFailures = 5
 
 // answer records an answer. Answers of one client come in order.
-func (a *answers) answer(r audit.Record, partition int32, offset int64, err error) {
-	ack := audit.Ack{Client: r.Client, Seq: r.Seq, Partition: partition, Offset: offset}
+func (a *answers) answer(r referee.Record, partition int32, offset int64, err error) {
+	ack := referee.Ack{Client: r.Client, Seq: r.Seq, Partition: partition, Offset: offset}
 	if err != nil {
 		ack.Error = err.Error()
 	}
@@ -166,7 +166,7 @@ func produceSarama(ctx context.Context, w workload) error {
 	var readers sync.WaitGroup
 	readers.Go(func() {
 		for m := range client.Successes() {
-			r := m.Metadata.(audit.Record)
+			r := m.Metadata.(referee.Record)
 			if m.Offset < int64(cfg.Producer.Flush.MaxMessages)-1 {
 				m.Offset = -1 // it may be −1, to which sarama has added the record's index in its batch
 			}
@@ -176,7 +176,7 @@ func produceSarama(ctx context.Context, w workload) error {
 	})
 	readers.Go(func() {
 		for e := range client.Errors() {
-			w.answers.answer(e.Msg.Metadata.(audit.Record), 0, -1, e.Err)
+			w.answers.answer(e.Msg.Metadata.(referee.Record), 0, -1, e.Err)
 			answered <- struct{}{}
 		}
 	})
@@ -229,5 +229,5 @@ func answerJava(a *answers, e java.Event) {
 	if e.Error != "" {
 		err = fmt.Errorf("%s", e.Error)
 	}
-	a.answer(audit.Record{Client: e.Client, Seq: e.Seq}, e.Partition, e.Offset, err)
+	a.answer(referee.Record{Client: e.Client, Seq: e.Seq}, e.Partition, e.Offset, err)
 }

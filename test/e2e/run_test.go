@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -140,7 +140,7 @@ func (s scenario) through(t *testing.T, name string, check func(*testing.T, *run
 // limit is how long the producers may take for a run.
 const limit = 3 * time.Minute
 
-func (r *run) run(t *testing.T, idempotent bool) *audit.Report {
+func (r *run) run(t *testing.T, idempotent bool) *referee.Report {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	var producing sync.WaitGroup

@@ -11,7 +11,7 @@ import (
 
 	kafkago "github.com/segmentio/kafka-go"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/java"
@@ -61,7 +61,7 @@ func produceKafkaGo(ctx context.Context, w workload) error {
 			defer writer.Close()
 			for from := int(p); from < w.count; from += 5 * partitions {
 				var batch []kafkago.Message
-				var records []audit.Record
+				var records []referee.Record
 				for i := from; i < min(from+5*partitions, w.count); i += partitions {
 					r, value := w.next(i)
 					records = append(records, r)
@@ -90,7 +90,7 @@ func produceKafkaGo(ctx context.Context, w workload) error {
 func produceForeign(l foreign.Library) func(context.Context, workload) error {
 	return func(ctx context.Context, w workload) error {
 		for i := range w.count {
-			if r := (audit.Record{Client: w.client, Seq: int64(i)}); foreign.IsEqual(r.Seq) {
+			if r := (referee.Record{Client: w.client, Seq: int64(i)}); foreign.IsEqual(r.Seq) {
 				w.answers.SentEqual(r, "", foreign.EqualValue(w.client))
 			} else {
 				w.answers.Sent(r)
@@ -103,7 +103,7 @@ func produceForeign(l foreign.Library) func(context.Context, workload) error {
 				// its batch.
 				a.Offset = -1
 			}
-			w.answers.answer(audit.Record{Client: w.client, Seq: a.Seq}, a.Partition, a.Offset, a.Err)
+			w.answers.answer(referee.Record{Client: w.client, Seq: a.Seq}, a.Partition, a.Offset, a.Err)
 		})
 	}
 }

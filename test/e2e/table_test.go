@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 )
 
@@ -21,14 +21,14 @@ var results struct {
 }
 
 // noteClicks adds a line to the table about equal messages.
-func noteClicks(library, way string, r *audit.Report) {
+func noteClicks(library, way string, r *referee.Report) {
 	results.mu.Lock()
 	defer results.mu.Unlock()
 	results.clicks = append(results.clicks, fmt.Sprintf("| %s | %s | %d | %d | %d | %d |", library, way, r.Acked, r.Stored, r.Unbacked, r.Surplus))
 }
 
 // note adds a line to the table, unless the faults have missed.
-func (r *run) note(struck string, report *audit.Report) {
+func (r *run) note(struck string, report *referee.Report) {
 	if len(r.misses) > 0 {
 		return
 	}

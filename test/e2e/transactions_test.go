@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/java"
 )
 
@@ -21,7 +21,7 @@ func produceTransactions(ctx context.Context, w workload) error {
 		return produceJava(ctx, w)
 	}
 	for i := range w.count {
-		w.answers.Sent(audit.Record{Client: w.client, Seq: int64(i)})
+		w.answers.Sent(referee.Record{Client: w.client, Seq: int64(i)})
 	}
 	program := java.Program{Name: "transactions", Args: map[string]string{
 		"bootstrap.servers": strings.Join(w.bootstrap, ","), "topic": w.topic, "client": w.client, "transactional.id": w.topic,
@@ -53,7 +53,7 @@ func TestZombieIsFenced(t *testing.T) {
 	a := newAnswers(t)
 	const size = 10
 	for i := range 2 * size {
-		a.Sent(audit.Record{Client: "f", Seq: int64(i)})
+		a.Sent(referee.Record{Client: "f", Seq: int64(i)})
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

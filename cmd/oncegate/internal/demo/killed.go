@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
@@ -36,16 +36,16 @@ type Killed struct {
 // a little before that point, and sends the rest to another partition. start returns the
 // address for each of the two.
 func (d *Demo) killed(ctx context.Context, name, topic string, start func() (string, error), progress Progress) (k Killed, err error) {
-	before, h, acked := d.plan.Count(faults.LoseAck), audit.NewHistory(), 0
+	before, h, acked := d.plan.Count(faults.LoseAck), referee.NewHistory(), 0
 	first := 0
 	for run, last := range []int{killedAfter, payments} {
 		target, err := start()
 		if err != nil {
 			return k, err
 		}
-		sent, err := d.sendUntil(ctx, target, topic, int32(run), first, last, func(r audit.Record, partition int32, offset int64) {
+		sent, err := d.sendUntil(ctx, target, topic, int32(run), first, last, func(r referee.Record, partition int32, offset int64) {
 			if int(r.Seq) == acked { // else the first run has told it already
-				h.Ack(audit.Ack{Client: r.Client, Seq: r.Seq, Partition: partition, Offset: offset})
+				h.Ack(referee.Ack{Client: r.Client, Seq: r.Seq, Partition: partition, Offset: offset})
 				acked++
 				progress(name, acked, payments, d.plan.Count(faults.LoseAck)-before)
 			}
@@ -66,7 +66,7 @@ func (d *Demo) killed(ctx context.Context, name, topic string, start func() (str
 // sendUntil sends payments from first on to a partition, until the last one is acknowledged.
 // Then it drops the connections, as if the process was killed: up to 50 more payments may be on
 // their way. It returns the number of the next payment.
-func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition int32, first, last int, acked func(audit.Record, int32, int64)) (next int, err error) {
+func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition int32, first, last int, acked func(referee.Record, int32, int64)) (next int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(target), kgo.ClientID("payments"), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MaxBufferedRecords(50), kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }))
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition in
 	defer kill()
 	var mu sync.Mutex
 	for next = first; next < payments && running.Err() == nil; next++ {
-		r := audit.Record{Client: "payment", Seq: int64(next)}
+		r := referee.Record{Client: "payment", Seq: int64(next)}
 		client.Produce(running, &kgo.Record{
 			Partition: partition, Value: r.Value(100), Headers: []kgo.RecordHeader{{Key: keyHeader, Value: strconv.AppendInt(nil, r.Seq, 10)}},
 		}, func(sent *kgo.Record, err error) {

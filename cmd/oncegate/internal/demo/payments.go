@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/referee"
 )
 
 // producing is one run of a payment producer. It uses sarama as an application would.
@@ -19,18 +20,18 @@ type producing struct {
 }
 
 // run sends all payments and records the answers.
-func (p *producing) run(ctx context.Context) (*audit.History, error) {
+func (p *producing) run(ctx context.Context) (*referee.History, error) {
 	client, err := sarama.NewAsyncProducer([]string{p.target}, p.config())
 	if err != nil {
 		return nil, err
 	}
 	// All answers are there by then. A producer that is being closed sends nothing again.
 	defer client.Close()
-	h := audit.NewHistory()
+	h := referee.NewHistory()
 	acked, failed := 0, 0
 	for sent := 0; acked+failed < payments; {
 		var input chan<- *sarama.ProducerMessage
-		r := audit.Record{Client: "payment", Seq: int64(sent)}
+		r := referee.Record{Client: "payment", Seq: int64(sent)}
 		if sent < payments {
 			input = client.Input()
 		}
@@ -38,13 +39,13 @@ func (p *producing) run(ctx context.Context) (*audit.History, error) {
 		case input <- &sarama.ProducerMessage{Topic: p.topic, Value: sarama.ByteEncoder(r.Value(100)), Metadata: r}:
 			sent++
 		case m := <-client.Successes():
-			r := m.Metadata.(audit.Record)
-			h.Ack(audit.Ack{Client: r.Client, Seq: r.Seq, Partition: m.Partition, Offset: m.Offset})
+			r := m.Metadata.(referee.Record)
+			h.Ack(referee.Ack{Client: r.Client, Seq: r.Seq, Partition: m.Partition, Offset: m.Offset})
 			acked++
 			p.progress(acked)
 		case e := <-client.Errors():
-			r := e.Msg.Metadata.(audit.Record)
-			h.Ack(audit.Ack{Client: r.Client, Seq: r.Seq, Offset: -1, Error: e.Err.Error()})
+			r := e.Msg.Metadata.(referee.Record)
+			h.Ack(referee.Ack{Client: r.Client, Seq: r.Seq, Offset: -1, Error: e.Err.Error()})
 			failed++
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -71,7 +72,7 @@ func (p *producing) config() *sarama.Config {
 }
 
 // count reads the topic and compares it with the answers that the producer got.
-func count(ctx context.Context, broker, topic string, h *audit.History) (Count, error) {
+func count(ctx context.Context, broker, topic string, h *referee.History) (Count, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker))
 	if err != nil {
 		return Count{}, err
@@ -81,7 +82,7 @@ func count(ctx context.Context, broker, topic string, h *audit.History) (Count, 
 	if err != nil {
 		return Count{}, err
 	}
-	checker, err := audit.NewChecker(h)
+	checker, err := referee.NewChecker(h)
 	if err != nil {
 		return Count{}, err
 	}

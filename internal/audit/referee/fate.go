@@ -1,19 +1,23 @@
-package audit
+package referee
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/oncegate/oncegate/internal/audit"
+)
 
 // fate is what the history and the log say about one record.
 type fate struct {
 	sent, acked, failed bool
 	copies              int32
-	first               Place    // the first copy, if there is one
-	answer              answer   // the first answer, if acked
-	content             *content // nil if the value is the record's name, and so unique
+	first               audit.Place // the first copy, if there is one
+	answer              answer      // the first answer, if acked
+	content             *content    // nil if the value is the record's name, and so unique
 }
 
 // answer is a place that an acknowledgement named.
 type answer struct {
-	place Place
+	place audit.Place
 	true  bool // the log holds a copy there
 }
 

@@ -1,9 +1,11 @@
-package audit
+package scan
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // The audit finds the records that a rule would leave out, and no others.
@@ -20,7 +22,7 @@ func TestNewDeliveriesAndTombstonesAreNoDuplicates(t *testing.T) {
 		record(v, "traceparent", "a"), record(nil, "traceparent", "a"), record([]byte{}, "traceparent", "b"), // the third is a duplicate
 		record(v, "retry_topic-attempts", "2"), record(v, "retry_topic-attempts", "3"), record(v, "retry_topic-attempts", "3"), // here, too
 		record(v, "try", "2"))
-	topic, err := OpenTopic(testContext(t), client, "t", Selection{})
+	topic, err := audit.OpenTopic(testContext(t), client, "t", audit.Selection{})
 	if err != nil {
 		t.Fatal(err)
 	}

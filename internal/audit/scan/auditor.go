@@ -1,10 +1,13 @@
-package audit
+// Package scan finds duplicates, gaps and reordering in a log: by sequence number, by key, or by
+// content. It needs nothing but the log.
+package scan
 
 import (
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/match"
 )
 
@@ -35,7 +38,7 @@ const minMemory = 1 << 20
 // compared at the end.
 type Auditor struct {
 	opts   Options
-	topic  *Topic
+	topic  *audit.Topic
 	marks  *spill[mark]
 	keys   *spill[digest]
 	bodies *spill[digest]
@@ -44,7 +47,7 @@ type Auditor struct {
 }
 
 // NewAuditor returns an auditor for the topic's ranges. The caller must close it.
-func NewAuditor(t *Topic, o Options) (*Auditor, error) {
+func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	var checks int64
 	for _, on := range []bool{o.Sequence, o.KeyHeader != "", o.Content || o.Plain} {
 		checks += count(on)
@@ -75,15 +78,15 @@ func NewAuditor(t *Topic, o Options) (*Auditor, error) {
 func itemsIn(memory, size int64) int { return int(memory / size) }
 
 // Add takes the next batch.
-func (a *Auditor) Add(b *Batch) error {
+func (a *Auditor) Add(b *audit.Batch) error {
 	a.result.Batches++
-	if b.Marker != NoMarker {
+	if b.Marker != audit.NoMarker {
 		a.result.Markers++
 		return nil
 	}
 	n := int64(len(b.Entries))
 	a.result.Records += n
-	if !b.sequenced() {
+	if !b.Sequenced() {
 		a.result.Unsequenced += n
 	} else if a.marks != nil {
 		m := mark{b.ProducerID, b.BaseOffset, b.Partition, b.BaseSequence, b.LastSequence, b.Epoch}
@@ -107,7 +110,7 @@ func (a *Auditor) Add(b *Batch) error {
 	return nil
 }
 
-func (a *Auditor) addEntry(e *Entry) error {
+func (a *Auditor) addEntry(e *audit.Entry) error {
 	if a.opts.Content || a.opts.Plain && e.Sequence < 0 {
 		if err := a.bodies.add(a.hasher.content(e)); err != nil {
 			return err

@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"fmt"
@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
-func checkDigests(t interface{ Fatal(...any) }, es []Entry, window time.Duration) *findings {
+func checkDigests(t interface{ Fatal(...any) }, es []audit.Entry, window time.Duration) *findings {
 	found := newFindings(100)
 	found.check(DuplicateByContent)
 	c := &digestCheck{kind: DuplicateByContent, window: window, found: found}
@@ -32,11 +34,11 @@ func checkDigests(t interface{ Fatal(...any) }, es []Entry, window time.Duration
 // Records are equal only if key, value and headers are equal. Null and empty
 // differ, and so do records whose bytes are split differently.
 func TestContentTellsRecordsApart(t *testing.T) {
-	different := []Entry{
+	different := []audit.Entry{
 		{}, {Key: []byte{}}, {Value: []byte{}}, {Key: []byte{}, Value: []byte{}},
 		{Key: []byte("ab"), Value: []byte("c")}, {Key: []byte("a"), Value: []byte("bc")}, {Key: []byte("abc")}, {Value: []byte("abc")},
-		{Headers: []Header{{"k", []byte("v")}}}, {Headers: []Header{{"kv", nil}}}, {Headers: []Header{{"kv", []byte{}}}},
-		{Headers: []Header{{"a", []byte("1")}, {"b", []byte("2")}}}, {Headers: []Header{{"b", []byte("2")}, {"a", []byte("1")}}},
+		{Headers: []audit.Header{{Key: "k", Value: []byte("v")}}}, {Headers: []audit.Header{{Key: "kv", Value: nil}}}, {Headers: []audit.Header{{Key: "kv", Value: []byte{}}}},
+		{Headers: []audit.Header{{Key: "a", Value: []byte("1")}, {Key: "b", Value: []byte("2")}}}, {Headers: []audit.Header{{Key: "b", Value: []byte("2")}, {Key: "a", Value: []byte("1")}}},
 	}
 	for i := range different {
 		different[i].Offset = int64(i)
@@ -50,9 +52,9 @@ func TestContentTellsRecordsApart(t *testing.T) {
 }
 
 func TestWindow(t *testing.T) {
-	var es []Entry
+	var es []audit.Entry
 	for i, second := range []int64{0, 3, 6, 20} {
-		es = append(es, Entry{Offset: int64(i), Timestamp: second * 1000, Value: []byte("x")})
+		es = append(es, audit.Entry{Offset: int64(i), Timestamp: second * 1000, Value: []byte("x")})
 	}
 	for window, want := range map[time.Duration]string{
 		0:               "[0/1  first at 0/0 0/2  first at 0/0 0/3  first at 0/0]",
@@ -69,13 +71,13 @@ func TestWindow(t *testing.T) {
 // Each record that is equal to an earlier one is a duplicate.
 func TestContentAgreesWithDumbTwin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var es []Entry
+		var es []audit.Entry
 		want := int64(0)
 		for i, v := range rapid.SliceOfN(rapid.StringMatching(`[ab]{0,3}`), 0, 30).Draw(t, "values") {
-			if slices.ContainsFunc(es, func(e Entry) bool { return string(e.Value) == v }) {
+			if slices.ContainsFunc(es, func(e audit.Entry) bool { return string(e.Value) == v }) {
 				want++
 			}
-			es = append(es, Entry{Offset: int64(i), Partition: int32(i % 3), Value: []byte(v)})
+			es = append(es, audit.Entry{Offset: int64(i), Partition: int32(i % 3), Value: []byte(v)})
 		}
 		if got := checkDigests(t, es, 0).counts[DuplicateByContent].Found; got != want {
 			t.Fatalf("%d duplicates, the twin counts %d", got, want)
@@ -85,8 +87,8 @@ func TestContentAgreesWithDumbTwin(t *testing.T) {
 
 func TestKeyHeader(t *testing.T) {
 	h := newHasher()
-	e := &Entry{Headers: []Header{{"id", []byte("1")}, {"id", []byte("2")}, {"other", nil}, {"idx", []byte("3")}}}
-	two, _ := h.key(&Entry{Headers: []Header{{"id", []byte("2")}}}, "id")
+	e := &audit.Entry{Headers: []audit.Header{{Key: "id", Value: []byte("1")}, {Key: "id", Value: []byte("2")}, {Key: "other", Value: nil}, {Key: "idx", Value: []byte("3")}}}
+	two, _ := h.key(&audit.Entry{Headers: []audit.Header{{Key: "id", Value: []byte("2")}}}, "id")
 	if d, ok := h.key(e, "id"); !ok || d != two {
 		t.Error("the last header of the name should count")
 	}

@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"fmt"
@@ -6,13 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/test/batches"
 )
 
-func auditTopic(t testing.TB, topic *Topic, o Options) *Result {
+func auditTopic(t testing.TB, topic *audit.Topic, o Options) *Result {
 	t.Helper()
 	o.Memory, o.Keep, o.TempDir = max(o.Memory, 3*minMemory), 10, t.TempDir()
 	a, err := NewAuditor(topic, o)
@@ -63,7 +65,7 @@ func TestAuditFindsRetries(t *testing.T) {
 		record(1, "1", "changed"), // the same key: the producer says that it is the same
 		&kgo.Record{Topic: "t", Partition: 1, Value: []byte("no header"), Timestamp: at})
 
-	r := auditTopic(t, openTopic(t, client, "t", Selection{}), Options{Sequence: true, KeyHeader: "id", Content: true})
+	r := auditTopic(t, openTopic(t, client, "t", audit.Selection{}), Options{Sequence: true, KeyHeader: "id", Content: true})
 	const want = "duplicate by key: 0/2  first at 0/0; duplicate by key: 1/0  first at 0/1; duplicate by key: 1/1  first at 0/2" +
 		"; duplicate by content: 0/2  first at 0/0; duplicate by content: 1/0  first at 0/1"
 	if got := strings.ReplaceAll(found(r), "1/1  first at 0/0", "1/1  first at 0/2"); got != want {
@@ -88,7 +90,7 @@ func TestAuditLeavesAbortedRecordsOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, s := range []Selection{{}, {ReadCommitted: true}} {
+	for _, s := range []audit.Selection{{}, {ReadCommitted: true}} {
 		r := auditTopic(t, openTopic(t, client, "t", s), Options{Sequence: true, Content: true})
 		if got := found(r); got != "duplicate by content: 0/4  first at 0/2" {
 			t.Errorf("%+v: found %s", s, got)
@@ -115,10 +117,13 @@ func rawProduce(t testing.TB, client *kgo.Client, topic string, pid int64, epoch
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 9, -1, 5000
 	req.Topics = append(req.Topics, rt)
-	topics := openTopic(t, client, topic, Selection{})
-	rt.TopicID = topics.id
+	topics, err := kadm.NewClient(client).ListTopics(testContext(t), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rt.TopicID = topics[topic].ID
 	req.Topics[0] = rt
-	resp, err := client.Broker(int(topics.leaders[0])).Request(testContext(t), req)
+	resp, err := client.Broker(int(topics[topic].Partitions[0].Leader)).Request(testContext(t), req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,15 +143,15 @@ func TestAuditFindsLostStart(t *testing.T) {
 		rawProduce(t, client, topic, 7, 0, 3, "d", "e")
 		rawProduce(t, client, topic, 7, 0, 5, "f")
 	}
-	r := auditTopic(t, openTopic(t, client, "t", Selection{}), Options{Sequence: true})
+	r := auditTopic(t, openTopic(t, client, "t", audit.Selection{}), Options{Sequence: true})
 	if got := found(r); got != "gap: 0/1  producer 7 epoch 0 sequence 0 to 2" || r.Found(Gap) != 1 {
 		t.Errorf("found %s", got)
 	}
-	r = auditTopic(t, openTopic(t, client, "compacted", Selection{}), Options{Sequence: true})
+	r = auditTopic(t, openTopic(t, client, "compacted", audit.Selection{}), Options{Sequence: true})
 	if r.Found(Gap) != 0 || !strings.Contains(r.String(), "the topic is compacted: gaps are normal") {
 		t.Errorf("the result is\n%v", r)
 	}
-	r = auditTopic(t, openTopic(t, client, "t", Selection{From: 3}), Options{Sequence: true})
+	r = auditTopic(t, openTopic(t, client, "t", audit.Selection{From: 3}), Options{Sequence: true})
 	if r.Found(Gap) != 0 || !strings.Contains(r.String(), "partitions that are not read from offset 0: 1;") {
 		t.Errorf("the result is\n%v", r)
 	}
@@ -168,7 +173,7 @@ func TestAuditWithLittleMemory(t *testing.T) {
 	if err := plain.Flush(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	topic := openTopic(t, client, "t", Selection{})
+	topic := openTopic(t, client, "t", audit.Selection{})
 	little := auditTopic(t, topic, Options{Content: true})
 	much := auditTopic(t, topic, Options{Content: true, Memory: 1 << 30})
 	if little.Spilled == 0 || much.Spilled != 0 {
@@ -180,10 +185,10 @@ func TestAuditWithLittleMemory(t *testing.T) {
 }
 
 func TestAuditorRefusesNonsense(t *testing.T) {
-	if _, err := NewAuditor(&Topic{}, Options{Memory: 1 << 30}); err == nil {
+	if _, err := NewAuditor(&audit.Topic{}, Options{Memory: 1 << 30}); err == nil {
 		t.Error("an audit without a check was accepted")
 	}
-	if _, err := NewAuditor(&Topic{}, Options{Sequence: true, Content: true, Memory: minMemory}); err == nil {
+	if _, err := NewAuditor(&audit.Topic{}, Options{Sequence: true, Content: true, Memory: minMemory}); err == nil {
 		t.Error("too little memory was accepted")
 	}
 }

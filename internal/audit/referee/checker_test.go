@@ -1,4 +1,4 @@
-package audit
+package referee
 
 import (
 	"fmt"
@@ -7,18 +7,20 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // log builds entries of one partition from "client:seq" words.
-func entries(partition int32, words string) []Entry {
-	var es []Entry
+func entries(partition int32, words string) []audit.Entry {
+	var es []audit.Entry
 	for i, w := range strings.Fields(words) {
-		es = append(es, Entry{Partition: partition, Offset: int64(i), Value: []byte(w)})
+		es = append(es, audit.Entry{Partition: partition, Offset: int64(i), Value: []byte(w)})
 	}
 	return es
 }
 
-func check(t interface{ Fatal(...any) }, h *History, log []Entry) *Report {
+func check(t interface{ Fatal(...any) }, h *History, log []audit.Entry) *Report {
 	c, err := NewChecker(h)
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +118,7 @@ func TestCheckerAgreesWithDumbTwin(t *testing.T) {
 		for _, a := range acks {
 			h.Ack(a)
 		}
-		var log []Entry
+		var log []audit.Entry
 		for p := range int32(2) {
 			log = append(log, entries(p, strings.Join(rapid.SliceOfN(rapid.SampledFrom(
 				[]string{"a:0", "a:1", "a:2", "a:511", "a:512", "b:0", "b:1", "c:0", "junk", "a:1:a:2"}), 0, 8).Draw(t, "log"), " "))...)
@@ -130,16 +132,16 @@ func TestCheckerAgreesWithDumbTwin(t *testing.T) {
 }
 
 // dumbTwin is a slow and simple checker that loops over everything.
-func dumbTwin(acks []Ack, log []Entry) *Report {
+func dumbTwin(acks []Ack, log []audit.Entry) *Report {
 	r := &Report{}
 	known := func(client string) bool {
 		return slices.ContainsFunc(acks, func(a Ack) bool { return a.Client == client })
 	}
-	name := func(e Entry) Record {
+	name := func(e audit.Entry) Record {
 		got, _ := ParseRecord(e.Value)
 		return got
 	}
-	copies := func(x Record) (es []Entry) {
+	copies := func(x Record) (es []audit.Entry) {
 		for _, e := range log {
 			if name(e) == x {
 				es = append(es, e)
@@ -174,10 +176,10 @@ func dumbTwin(acks []Ack, log []Entry) *Report {
 		if _, err := ParseRecord(e.Value); err != nil {
 			r.Corrupt++
 		}
-		earlier := func(f func(Entry) bool) bool { return slices.ContainsFunc(log[:i], f) }
-		if earlier(func(o Entry) bool { return name(o) == x }) {
+		earlier := func(f func(audit.Entry) bool) bool { return slices.ContainsFunc(log[:i], f) }
+		if earlier(func(o audit.Entry) bool { return name(o) == x }) {
 			r.Duplicated++
-		} else if earlier(func(o Entry) bool {
+		} else if earlier(func(o audit.Entry) bool {
 			return o.Partition == e.Partition && name(o).Client == x.Client && name(o).Seq > x.Seq &&
 				copies(name(o))[0].Partition == e.Partition
 		}) {
@@ -213,7 +215,7 @@ func dumbTwin(acks []Ack, log []Entry) *Report {
 		for _, a := range good {
 			if a.Offset < 0 {
 				r.UnknownOffset++
-			} else if !slices.ContainsFunc(stored, func(e Entry) bool { return e.Place() == Place{a.Partition, a.Offset} }) {
+			} else if !slices.ContainsFunc(stored, func(e audit.Entry) bool { return e.Place() == audit.Place{Partition: a.Partition, Offset: a.Offset} }) {
 				r.WrongOffset++
 			}
 		}

@@ -1,4 +1,4 @@
-package audit
+package referee
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // Equal records are counted: messages, acknowledgements, and copies in the log.
@@ -61,7 +63,7 @@ func TestEmptyValuesAreCounted(t *testing.T) {
 		h.SentEqual(Record{"a", int64(seq)}, key, "")
 		h.Ack(Ack{Client: "a", Seq: int64(seq), Offset: -1})
 	}
-	r := check(t, h, []Entry{{Offset: 0, Key: []byte("k")}, {Offset: 1, Key: []byte("l"), Value: []byte{}}, {Offset: 2, Key: []byte("l")}, {Offset: 3}})
+	r := check(t, h, []audit.Entry{{Offset: 0, Key: []byte("k")}, {Offset: 1, Key: []byte("l"), Value: []byte{}}, {Offset: 2, Key: []byte("l")}, {Offset: 3}})
 	if r.Sent != 3 || r.Acked != 3 || r.Stored != 3 || r.Distinct != 2 || r.Unbacked != 1 || r.Surplus != 1 || r.Foreign != 1 {
 		t.Error(r)
 	}
@@ -71,7 +73,7 @@ func TestEmptyValuesAreCounted(t *testing.T) {
 type message struct {
 	content int
 	ack     *Ack // nil: unanswered
-	copies  []Place
+	copies  []audit.Place
 }
 
 // equalMessages is a run without faults: each acknowledgement has its own copy.
@@ -79,12 +81,12 @@ func equalMessages(t *rapid.T) (all []*message) {
 	next := make(map[int32]int64)
 	for seq := range rapid.Int64Range(1, 40).Draw(t, "messages") {
 		m := &message{content: rapid.IntRange(0, 2).Draw(t, "content")}
-		p := Place{Partition: rapid.Int32Range(0, 1).Draw(t, "partition")}
+		p := audit.Place{Partition: rapid.Int32Range(0, 1).Draw(t, "partition")}
 		outcome := rapid.SampledFrom([]string{"acked", "acked", "offset not told", "failed, stored", "failed, absent", "unanswered"}).Draw(t, "outcome")
 		if outcome != "failed, absent" {
 			p.Offset = next[p.Partition]
 			next[p.Partition]++
-			m.copies = []Place{p}
+			m.copies = []audit.Place{p}
 		}
 		if outcome != "unanswered" {
 			m.ack = &Ack{Client: "a", Seq: seq, Partition: p.Partition, Offset: p.Offset}
@@ -102,7 +104,7 @@ func equalMessages(t *rapid.T) (all []*message) {
 
 func checkEqual(t *rapid.T, all []*message) *Report {
 	h := NewHistory()
-	var log []Entry
+	var log []audit.Entry
 	for seq, m := range all {
 		value := []string{"", "click", "beat"}[m.content]
 		h.SentEqual(Record{"a", int64(seq)}, "", value)
@@ -110,10 +112,10 @@ func checkEqual(t *rapid.T, all []*message) *Report {
 			h.Ack(*m.ack)
 		}
 		for _, p := range m.copies {
-			log = append(log, Entry{Partition: p.Partition, Offset: p.Offset, Value: []byte(value)})
+			log = append(log, audit.Entry{Partition: p.Partition, Offset: p.Offset, Value: []byte(value)})
 		}
 	}
-	slices.SortFunc(log, func(a, b Entry) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(log, func(a, b audit.Entry) int { return cmp.Compare(a.Offset, b.Offset) })
 	return check(t, h, log)
 }
 
@@ -147,7 +149,7 @@ func TestPlantedFaultsOfEqualMessagesAreFound(t *testing.T) {
 					return
 				}
 			}
-			m.copies = append(m.copies, Place{Partition: 1, Offset: 1000})
+			m.copies = append(m.copies, audit.Place{Partition: 1, Offset: 1000})
 		}
 		planted[kind]++
 		r := checkEqual(t, all)

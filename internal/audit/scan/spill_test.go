@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"cmp"

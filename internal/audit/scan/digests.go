@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/match"
 )
 
@@ -20,7 +21,7 @@ type digest struct {
 	partition int32
 }
 
-func (d *digest) place() Place { return Place{d.partition, d.offset} }
+func (d *digest) place() audit.Place { return audit.Place{Partition: d.partition, Offset: d.offset} }
 
 // newDigestSpill returns a spill that puts equal records next to each other, the
 // oldest first.
@@ -82,12 +83,12 @@ type hasher struct {
 	buf  []byte
 
 	deliveries match.Deliveries // see Options
-	marks      []Header         // such headers of the last record
+	marks      []audit.Header   // such headers of the last record
 }
 
 func newHasher() *hasher { return &hasher{hash: sha256.New()} }
 
-func (h *hasher) sum(e *Entry) digest {
+func (h *hasher) sum(e *audit.Entry) digest {
 	h.hash.Reset()
 	h.hash.Write(h.buf)
 	var sum [sha256.Size]byte
@@ -99,7 +100,7 @@ func (h *hasher) sum(e *Entry) digest {
 }
 
 // content returns the digest of key, value and headers.
-func (h *hasher) content(e *Entry) digest {
+func (h *hasher) content(e *audit.Entry) digest {
 	h.buf = h.buf[:0]
 	h.part(e.Key)
 	h.part(e.Value)
@@ -124,7 +125,7 @@ func (h *hasher) part(b []byte) {
 // key returns the digest of a header's value. If there are several such headers,
 // the last one counts, as in Kafka's Headers.lastHeader. As in Oncegate's rules, a
 // tombstone and a new delivery are records of their own.
-func (h *hasher) key(e *Entry, name string) (digest, bool) {
+func (h *hasher) key(e *audit.Entry, name string) (digest, bool) {
 	var id []byte
 	h.marks = h.marks[:0]
 	for _, one := range e.Headers {
@@ -144,7 +145,7 @@ func (h *hasher) key(e *Entry, name string) (digest, bool) {
 		h.part(e.Key)
 	}
 	h.part(id)
-	slices.SortStableFunc(h.marks, func(a, b Header) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortStableFunc(h.marks, func(a, b audit.Header) int { return cmp.Compare(a.Key, b.Key) })
 	for _, one := range h.marks {
 		h.part([]byte(one.Key))
 		h.part(one.Value)

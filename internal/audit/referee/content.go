@@ -1,9 +1,11 @@
-package audit
+package referee
 
 import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // contentKey identifies equal records. A null key or value counts as an empty one.
@@ -18,10 +20,10 @@ func (k contentKey) String() string {
 
 // content counts the records with one content. They can't be told apart.
 type content struct {
-	meant  int64           // messages that clients sent, without retries
-	acked  map[int32]int64 // acknowledgements, by partition
-	told   map[Place]*told // the offsets in acknowledgements
-	copies map[int32]int64 // in the log, by partition
+	meant  int64                 // messages that clients sent, without retries
+	acked  map[int32]int64       // acknowledgements, by partition
+	told   map[audit.Place]*told // the offsets in acknowledgements
+	copies map[int32]int64       // in the log, by partition
 }
 
 // told is an offset that acknowledgements named.
@@ -34,14 +36,14 @@ type told struct {
 func (c *Checker) contentOf(k contentKey) *content {
 	x := c.contents[k]
 	if x == nil {
-		x = &content{acked: make(map[int32]int64), told: make(map[Place]*told), copies: make(map[int32]int64)}
+		x = &content{acked: make(map[int32]int64), told: make(map[audit.Place]*told), copies: make(map[int32]int64)}
 		c.contents[k] = x
 	}
 	return x
 }
 
 // answered counts an acknowledgement.
-func (x *content) answered(p Place) {
+func (x *content) answered(p audit.Place) {
 	x.acked[p.Partition]++
 	if p.Offset < 0 {
 		return
@@ -53,7 +55,7 @@ func (x *content) answered(p Place) {
 }
 
 // stored counts a copy.
-func (x *content) stored(p Place) {
+func (x *content) stored(p audit.Place) {
 	x.copies[p.Partition]++
 	if t := x.told[p]; t != nil {
 		t.true = true

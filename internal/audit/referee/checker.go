@@ -1,10 +1,15 @@
-package audit
+// Package referee is for tests, which know what was sent and acknowledged. Its [Checker] compares
+// such a [History] with the log. It finds records that were lost, stored twice, reordered, or
+// acknowledged with the wrong offset.
+package referee
 
 import (
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // Checker compares a log with a history. It needs about 60 bytes of memory for
@@ -53,7 +58,7 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 	f := c.fate(r)
 	if e.Event == eventAck && e.Error == "" && f.content != nil {
 		f.acked = true
-		f.content.answered(Place{e.Partition, e.Offset})
+		f.content.answered(audit.Place{Partition: e.Partition, Offset: e.Offset})
 		return nil
 	}
 	switch {
@@ -68,9 +73,9 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 		f.failed = true
 	case f.acked:
 		// A second answer, for example to a retry. Its offset must be right, too.
-		c.client(r).more[r.Seq] = append(c.client(r).more[r.Seq], answer{place: Place{e.Partition, e.Offset}})
+		c.client(r).more[r.Seq] = append(c.client(r).more[r.Seq], answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}})
 	default:
-		f.acked, f.answer = true, answer{place: Place{e.Partition, e.Offset}}
+		f.acked, f.answer = true, answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}}
 		s := stream{e.Client, e.Partition}
 		if high, ok := answered[s]; ok && e.Seq < high {
 			c.report.add(Fault{Kind: AnswerOutOfOrder, Record: r, Acked: copyOf(f.answer.place),
@@ -84,7 +89,7 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 
 // Add takes the next entry of the log. The entries of a partition must come in the
 // order of their offsets. Add does not keep the entry's bytes.
-func (c *Checker) Add(e Entry) {
+func (c *Checker) Add(e audit.Entry) {
 	if next, ok := c.at[e.Partition]; ok && e.Offset < next {
 		panic(fmt.Sprintf("audit: entry %v after offset %d", e.Place(), next-1))
 	}
@@ -109,7 +114,7 @@ func (c *Checker) Add(e Entry) {
 		return
 	case err != nil:
 		place := e.Place()
-		c.report.add(Fault{Kind: Corrupt, Record: r, Stored: []Place{place}, Detail: err.Error()})
+		c.report.add(Fault{Kind: Corrupt, Record: r, Stored: []audit.Place{place}, Detail: err.Error()})
 	}
 	c.report.Stored++
 	f := c.fate(r)
@@ -118,13 +123,13 @@ func (c *Checker) Add(e Entry) {
 		a.true = a.true || a.place == e.Place()
 	}
 	if f.copies > 1 {
-		c.report.add(Fault{Kind: Duplicated, Record: r, Stored: []Place{f.first, e.Place()}})
+		c.report.add(Fault{Kind: Duplicated, Record: r, Stored: []audit.Place{f.first, e.Place()}})
 		return
 	}
 	f.first = e.Place()
 	s := stream{r.Client, e.Partition}
 	if high, ok := c.highest[s]; ok && r.Seq < high {
-		c.report.add(Fault{Kind: Reordered, Record: r, Stored: []Place{f.first},
+		c.report.add(Fault{Kind: Reordered, Record: r, Stored: []audit.Place{f.first},
 			Detail: fmt.Sprintf("stored after #%d", high)})
 	} else {
 		c.highest[s] = r.Seq
@@ -132,7 +137,7 @@ func (c *Checker) Add(e Entry) {
 }
 
 // AddAll adds the entries of a log.
-func (c *Checker) AddAll(log iter.Seq2[Entry, error]) error {
+func (c *Checker) AddAll(log iter.Seq2[audit.Entry, error]) error {
 	for e, err := range log {
 		if err != nil {
 			return err
@@ -174,9 +179,9 @@ func (c *Checker) judge(cl *client, r Record, f *fate) {
 	rep.Distinct += count(f.copies > 0)
 	rep.UnackedStored += count(f.copies > 0 && !f.acked)
 
-	var stored []Place
+	var stored []audit.Place
 	if f.copies > 0 {
-		stored = []Place{f.first}
+		stored = []audit.Place{f.first}
 	}
 	if c.sends && !f.sent {
 		rep.add(Fault{Kind: NeverSent, Record: r, Stored: stored})
@@ -195,7 +200,7 @@ func (c *Checker) judge(cl *client, r Record, f *fate) {
 	}
 }
 
-func copyOf(p Place) *Place { return &p }
+func copyOf(p audit.Place) *audit.Place { return &p }
 
 func count(b bool) int64 {
 	if b {

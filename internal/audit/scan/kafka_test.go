@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -54,11 +55,11 @@ func realTransactions(t *testing.T, client func(...kgo.Opt) *kgo.Client) {
 			t.Fatal(err)
 		}
 	}
-	r := auditTopic(t, openTopic(t, reader, "transactions", Selection{}), Options{Sequence: true, Content: true})
+	r := auditTopic(t, openTopic(t, reader, "transactions", audit.Selection{}), Options{Sequence: true, Content: true})
 	if got := found(r); got != "duplicate by content: 0/4  first at 0/0" || r.Aborted != 1 || r.Open != 1 || r.Markers != 3 {
 		t.Errorf("found %s, result\n%v", got, r)
 	}
-	committed := openTopic(t, reader, "transactions", Selection{ReadCommitted: true})
+	committed := openTopic(t, reader, "transactions", audit.Selection{ReadCommitted: true})
 	if es := readAll(t, committed); len(es) != 2 || committed.Ranges[0].End != 6 {
 		t.Errorf("%d committed records up to offset %d", len(es), committed.Ranges[0].End)
 	}
@@ -69,7 +70,7 @@ func realForgottenProducer(t *testing.T, client *kgo.Client) {
 	var topic string
 	retry := func() *Result {
 		rawProduce(t, client, topic, 4711, 0, 0, "a", "b")
-		return auditTopic(t, openTopic(t, client, topic, Selection{}), Options{Sequence: true, Content: true})
+		return auditTopic(t, openTopic(t, client, topic, audit.Selection{}), Options{Sequence: true, Content: true})
 	}
 	// On a busy machine, the broker may forget the producer before its first retry.
 	var r *Result
@@ -118,7 +119,7 @@ func realCompaction(t *testing.T, client func(...kgo.Opt) *kgo.Client) {
 	wait.Until(t, "the broker compacts", func() bool {
 		write(sent, sent+20)
 		sent += 20
-		r = auditTopic(t, openTopic(t, reader, "compacted", Selection{}), Options{Sequence: true, Content: true})
+		r = auditTopic(t, openTopic(t, reader, "compacted", audit.Selection{}), Options{Sequence: true, Content: true})
 		return r.Counts[Gap].Found > 0
 	})
 	if r.Found(Gap) != 0 || r.Found(OrderBreak) != 0 || r.Found(DuplicateBySequence) != 0 || r.Records >= int64(sent) {
@@ -127,7 +128,7 @@ func realCompaction(t *testing.T, client func(...kgo.Opt) *kgo.Client) {
 	if !strings.Contains(r.String(), "gaps are normal") {
 		t.Errorf("it isn't said that gaps are normal:\n%v", r)
 	}
-	for e, err := range openTopic(t, reader, "compacted", Selection{}).Entries(testContext(t)) {
+	for e, err := range openTopic(t, reader, "compacted", audit.Selection{}).Entries(testContext(t)) {
 		if err != nil {
 			t.Fatal(err)
 		}

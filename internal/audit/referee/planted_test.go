@@ -1,4 +1,4 @@
-package audit
+package referee
 
 import (
 	"fmt"
@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // workload is a run without faults: what clients sent, the log, and the answers.
 type workload struct {
-	log  []Entry
+	log  []audit.Entry
 	acks []Ack
 }
 
@@ -29,7 +31,7 @@ func cleanWorkload(t *rapid.T) *workload {
 		if outcome != "failed, absent" {
 			offset = offsets[p] + int64(rapid.IntRange(0, 1).Draw(t, "gap")) // a marker or a compacted record lies between
 			offsets[p] = offset + 1
-			w.log = append(w.log, Entry{Partition: p, Offset: offset, Value: r.Value(rapid.IntRange(0, 40).Draw(t, "size"))})
+			w.log = append(w.log, audit.Entry{Partition: p, Offset: offset, Value: r.Value(rapid.IntRange(0, 40).Draw(t, "size"))})
 		}
 		ack := Ack{Client: client, Seq: r.Seq, Partition: p, Offset: offset}
 		switch outcome {
@@ -55,7 +57,7 @@ func (w *workload) check(t *rapid.T) *Report {
 		r, _ := ParseRecord(e.Value)
 		h.Ack(Ack{Client: r.Client, Seq: 1 << 50, Error: "the client exists"})
 	}
-	slices.SortStableFunc(w.log, func(a, b Entry) int { return int(a.Offset - b.Offset) })
+	slices.SortStableFunc(w.log, func(a, b audit.Entry) int { return int(a.Offset - b.Offset) })
 	r := check(t, h, w.log)
 	return r
 }

@@ -1,10 +1,12 @@
-package audit
+package scan
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // FindingKind says what an auditor found.
@@ -25,12 +27,12 @@ var FindingKinds = []FindingKind{DuplicateBySequence, DuplicateByKey, DuplicateB
 
 // Finding is one thing that an auditor found.
 type Finding struct {
-	Kind    FindingKind `json:"kind"`
-	Place               // of the record; for a gap, of the batch after it
-	Records int64       `json:"records"`         // how many records it concerns
-	First   *Place      `json:"first,omitempty"` // the earlier copy, if it is known
-	Range   *Sequences  `json:"sequences,omitempty"`
-	Detail  string      `json:"detail,omitempty"`
+	Kind        FindingKind  `json:"kind"`
+	audit.Place              // of the record; for a gap, of the batch after it
+	Records     int64        `json:"records"`         // how many records it concerns
+	First       *audit.Place `json:"first,omitempty"` // the earlier copy, if it is known
+	Range       *Sequences   `json:"sequences,omitempty"`
+	Detail      string       `json:"detail,omitempty"`
 }
 
 // Sequences is a range of a producer's sequence numbers.

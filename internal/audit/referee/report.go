@@ -1,4 +1,4 @@
-package audit
+package referee
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // FaultKind says what is wrong with a record.
@@ -31,12 +33,12 @@ var FaultKinds = []FaultKind{Lost, Unbacked, Duplicated, Surplus, Reordered, Wro
 
 // Fault is one error that the checker found.
 type Fault struct {
-	Kind   FaultKind `json:"kind"`
-	Record           // unless it is about equal records
-	Times  int64     `json:"times"`            // how often it was found
-	Acked  *Place    `json:"acked,omitempty"`  // what the client was told; offset −1 if it was told none
-	Stored []Place   `json:"stored,omitempty"` // in the log: the first copy, and the copy at fault
-	Detail string    `json:"detail,omitempty"`
+	Kind   FaultKind     `json:"kind"`
+	Record               // unless it is about equal records
+	Times  int64         `json:"times"`            // how often it was found
+	Acked  *audit.Place  `json:"acked,omitempty"`  // what the client was told; offset −1 if it was told none
+	Stored []audit.Place `json:"stored,omitempty"` // in the log: the first copy, and the copy at fault
+	Detail string        `json:"detail,omitempty"`
 }
 
 func (f Fault) String() string {

@@ -1,17 +1,20 @@
-package audit
+package scan
 
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // Result holds the findings of an audit.
 type Result struct {
-	Topic   string  `json:"topic"`
-	Cleanup string  `json:"cleanup_policy"` // empty: the broker does not say
-	Ranges  []Range `json:"partitions"`
+	Topic   string        `json:"topic"`
+	Cleanup string        `json:"cleanup_policy"` // empty: the broker does not say
+	Ranges  []audit.Range `json:"partitions"`
 
 	Batches     int64 `json:"batches"`
 	Records     int64 `json:"records"`     // without markers
@@ -113,4 +116,16 @@ func (r *Result) String() string {
 		fmt.Fprintf(&b, "note: %s\n", n)
 	}
 	return trimLines(b.String())
+}
+
+// trimLines removes the spaces that tabwriter leaves at the ends of lines.
+func trimLines(s string) string {
+	return regexp.MustCompile(`(?m) +$`).ReplaceAllString(s, "")
+}
+
+func count(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }

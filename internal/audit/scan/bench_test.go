@@ -1,4 +1,4 @@
-package audit
+package scan
 
 import (
 	"bytes"
@@ -8,19 +8,21 @@ import (
 	"runtime/debug"
 	"strconv"
 	"testing"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // manyBatches generates a topic that is too large to store: records in batches of
 // 500 over 6 partitions, with every millionth one written twice.
-func manyBatches(records int) iter.Seq[*Batch] {
-	return func(yield func(*Batch) bool) {
+func manyBatches(records int) iter.Seq[*audit.Batch] {
+	return func(yield func(*audit.Batch) bool) {
 		const size = 500
 		var offsets [6]int64
 		for n := 0; n < records; n += size {
 			p := int32(n / size % len(offsets))
 			first := offsets[p]
 			offsets[p] += size
-			b := &Batch{
+			b := &audit.Batch{
 				Partition: p, BaseOffset: first, LastOffset: first + size - 1, ProducerID: int64(p),
 				BaseSequence: int32(first), LastSequence: int32(first + size - 1),
 			}
@@ -29,7 +31,7 @@ func manyBatches(records int) iter.Seq[*Batch] {
 				if id%1_000_000 == 999_999 {
 					id -= 500_000
 				}
-				b.Entries = append(b.Entries, Entry{
+				b.Entries = append(b.Entries, audit.Entry{
 					Partition: p, Offset: first + int64(i), Timestamp: int64(n), ProducerID: int64(p), Sequence: int32(first + int64(i)),
 					Value: fmt.Appendf(nil, `{"order":%d,"amount":%d,"currency":"EUR"}`, id, id%9973),
 				})
@@ -47,7 +49,7 @@ func BenchmarkAudit(b *testing.B) {
 	const records, memory = 10_000_000, 64 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory + memory/4 + 64<<20))
 	for b.Loop() {
-		a, err := NewAuditor(&Topic{Name: "many"}, Options{Sequence: true, Content: true, Memory: memory, TempDir: b.TempDir(), Keep: 10})
+		a, err := NewAuditor(&audit.Topic{Name: "many"}, Options{Sequence: true, Content: true, Memory: memory, TempDir: b.TempDir(), Keep: 10})
 		if err != nil {
 			b.Fatal(err)
 		}

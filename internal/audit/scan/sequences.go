@@ -1,10 +1,12 @@
-package audit
+package scan
 
 import (
 	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit"
 )
 
 // sequenceMask has the 31 bits of a sequence number. 0 follows 2147483647.
@@ -107,7 +109,7 @@ func (s *sequenceCheck) add(m *mark) {
 	s.batches++
 	s.current = *m
 	if m.offset > s.newer {
-		s.found.add(Finding{Kind: OrderBreak, Place: Place{m.partition, m.offset}, Records: m.records(), Range: m.sequences(),
+		s.found.add(Finding{Kind: OrderBreak, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: m.records(), Range: m.sequences(),
 			Detail: "after a newer epoch"})
 	}
 }
@@ -166,16 +168,16 @@ func (s *sequenceCheck) miss(u unseen) {
 func (s *sequenceCheck) again(m *mark, from, to int64) {
 	late := s.seen(from, to)
 	if late > 0 {
-		s.found.add(Finding{Kind: OrderBreak, Place: Place{m.partition, m.offset}, Records: late, Range: m.sequences(),
+		s.found.add(Finding{Kind: OrderBreak, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: late, Range: m.sequences(),
 			Detail: "after later sequences"})
 	}
 	if late == to-from {
 		return
 	}
-	f := Finding{Kind: DuplicateBySequence, Place: Place{m.partition, m.offset}, Records: to - from - late, Range: m.sequences()}
+	f := Finding{Kind: DuplicateBySequence, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: to - from - late, Range: m.sequences()}
 	for i := range min(s.batches, len(s.recent)) {
 		if r := s.recent[i]; r.from < to && from < r.to && (f.First == nil || r.offset < f.First.Offset) {
-			f.First = &Place{m.partition, r.offset}
+			f.First = &audit.Place{Partition: m.partition, Offset: r.offset}
 			f.Detail = ""
 			if r.from != from || r.to != to {
 				f.Detail = "the batches overlap only in part"
@@ -226,7 +228,7 @@ func (s *sequenceCheck) report(u unseen) {
 		return
 	}
 	m := s.current
-	f := Finding{Kind: Gap, Place: Place{m.partition, u.offset}, Records: u.to - u.from,
+	f := Finding{Kind: Gap, Place: audit.Place{Partition: m.partition, Offset: u.offset}, Records: u.to - u.from,
 		Range: &Sequences{m.producer, m.epoch, int32(u.from & sequenceMask), int32((u.to - 1) & sequenceMask)}}
 	s.found.add(f)
 }
