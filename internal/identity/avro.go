@@ -36,7 +36,7 @@ func (r *Reader) avroWhole(v avroValue) Why {
 	w := &r.avro
 	w.start(v.b)
 	r.members.all = r.members.all[:0]
-	if empty := r.avroValue(v.of, 0, len(r.out)+min(len(v.b)*mostGrowth+spareBytes, 8*MaxField)); empty && w.why == Found {
+	if empty := r.avroValue(v.of, MaxDepth-MaxFieldDepth, len(r.out)+min(len(v.b)*mostGrowth+spareBytes, 8*MaxField)); empty && w.why == Found {
 		return Empty
 	}
 	return w.why

@@ -112,6 +112,8 @@ func TestAvroWithoutID(t *testing.T) {
 		{record("R", field("id", `{"type":"enum","name":"E","symbols":["A"]}`)), "\x02", Unreadable},
 		{record("R", field("id", `{"type":"array","items":"int"}`)), "\x01\x04\x02\x00", Unreadable}, // a block's size is wrong
 		{list, strings.Repeat("\x02\x02", MaxDepth-1) + "\x02\x00", Found},
+		{record("Top", field("id", list)), strings.Repeat("\x02\x02", MaxFieldDepth-1) + "\x02\x00", Found},
+		{record("Top", field("id", list)), strings.Repeat("\x02\x02", MaxFieldDepth) + "\x02\x00", TooLarge},
 		{list, strings.Repeat("\x02\x02", MaxDepth) + "\x02\x00", TooLarge},
 		{record("R", id, field("n", nulls)), "\x02\xfe\xff\xff\xff\xff\xff\xff\xff\x7f\x00", TooLarge},
 		{record("R", id, field("n", nulls)), "\x02\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00\x00", TooLarge},

@@ -142,7 +142,7 @@ func (l *lister) jsonLeaf(b []byte) Why {
 	if isEmptyJSON(b) {
 		return Empty
 	}
-	l.jsonValue(b, 0)
+	l.jsonValue(b, 0, 0)
 	return Found
 }
 

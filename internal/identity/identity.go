@@ -19,6 +19,8 @@ const (
 	MaxField = 1 << 20
 	// MaxDepth is how deep JSON and Avro may be nested, anywhere in the value.
 	MaxDepth = 100
+	// MaxFieldDepth is the same for a field that is part of an id. Each level of it is sorted.
+	MaxFieldDepth = 16
 )
 
 // Limits of an identity's text.

@@ -22,7 +22,10 @@ func (r *Reader) jsonField(s *jsonScanner, index int) Why {
 	case isEmptyJSON(text):
 		return Empty
 	}
-	r.jsonValue(text, 0)
+	r.members.all = r.members.all[:0]
+	if r.jsonValue(text, 0, 0) == tooDeep {
+		return TooLarge
+	}
 	return Found
 }
 
@@ -36,8 +39,12 @@ func isEmptyJSON(text []byte) bool {
 	return text[0] == 'n'
 }
 
-// jsonValue appends the value at i, which is known to be valid. It returns the value's end.
-func (r *Reader) jsonValue(b []byte, i int) (end int) {
+// jsonValue appends the value at i, which is known to be valid. It returns the value's end, or
+// tooDeep.
+func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
+	if depth == MaxFieldDepth && (b[i] == '[' || b[i] == '{') {
+		return tooDeep
+	}
 	switch b[i] {
 	case '"':
 		end, _ = skipString(b, i)
@@ -48,17 +55,21 @@ func (r *Reader) jsonValue(b []byte, i int) (end int) {
 		return end
 	case '[':
 		r.out = append(r.out, tagArray)
-		for i = skipSpace(b, i+1); b[i] != ']'; {
-			i = skipSign(b, r.jsonValue(b, i))
+		for i = skipSpace(b, i+1); b[i] != ']'; i = skipSign(b, i) {
+			if i = r.jsonValue(b, i, depth+1); i == tooDeep {
+				return i
+			}
 		}
 	case '{':
 		r.out = append(r.out, tagObject)
 		first := len(r.members.all)
-		for i = skipSpace(b, i+1); b[i] != '}'; {
+		for i = skipSpace(b, i+1); b[i] != '}'; i = skipSign(b, i) {
 			m := member{start: len(r.out)}
-			i = skipSign(b, r.jsonValue(b, i))
+			i = skipSign(b, r.jsonValue(b, i, depth+1))
 			m.value = len(r.out)
-			i = skipSign(b, r.jsonValue(b, i))
+			if i = r.jsonValue(b, i, depth+1); i == tooDeep {
+				return i
+			}
 			m.end = len(r.out)
 			r.members.all = append(r.members.all, m)
 		}

@@ -49,15 +49,18 @@ func TestJSONWithoutID(t *testing.T) {
 		return `{"a":{"id":1},"x":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
 	}
 	long := func(size int) string { return `{"a":{"id":"` + strings.Repeat("x", size-2) + `"}}` }
+	inside := func(depth int) string {
+		return `{"a":{"id":` + strings.Repeat(`{"z":`, depth) + "1" + strings.Repeat(`,"a":1}`, depth) + "}}"
+	}
 	for want, texts := range map[Why][]string{
-		Found:     {nested(MaxDepth), long(MaxField)},
+		Found:     {nested(MaxDepth), inside(MaxFieldDepth), long(MaxField)},
 		Missing:   {`{}`, `{"a":1}`, `{"a":{"Id":1}}`, `{"a.id":1}`, `{"id":1}`, `{"a":[{"id":1}]}`, `{"b":{"a":{"id":1}}}`, `{"a":"{\"id\":1}"}`, `7`},
 		Empty:     {`{"a":{"id":null}}`, `{"a":{"id":""}}`, `{"a":{"id":{ }}}`, `{"a":{"id":[]}}`},
 		NoValue:   {""},
 		Ambiguous: {`{"a":{"id":1,"id":2}}`, `{"a":{"id":1},"\u0061":{}}`},
 		Unreadable: {`{"a":{"id":12`, `{"a":{"id":1},"b":`, `{"a":{"id":1}}x`, `{"a":{"id":1}}` + "\n" + `{"a":{"id":2}}`, `{"a":{"id":1},}`, `{"a":{"id":01}}`,
 			`{"a":{"id":NaN}}`, `{"a":{"id":"\x"}}`, "{\"a\":{\"id\":\"\n\"}}", `{'a':{'id':1}}`, "\x00\x00\x00\x00\x01", " "},
-		TooLarge: {nested(MaxDepth + 1), strings.Repeat("[", 1<<20), long(MaxField + 1), `{"a":{"id":1}}` + strings.Repeat(" ", MaxValue)},
+		TooLarge: {nested(MaxDepth + 1), inside(MaxFieldDepth + 1), strings.Repeat("[", 1<<20), long(MaxField + 1), `{"a":{"id":1}}` + strings.Repeat(" ", MaxValue)},
 	} {
 		for _, text := range texts {
 			if _, why := read(t, nil, "json:a.id", value(text)); why != want {

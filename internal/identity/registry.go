@@ -41,6 +41,8 @@ const (
 	// How long an answer holds that may change. An id may be registered later, or reach this server late.
 	rememberUnknown = 5 * time.Second
 	rememberFailure = time.Second
+	// A registry that is set up anew gives the old ids to other schemas.
+	rememberSchema = time.Minute
 )
 
 // Registry gets Avro schemas from a Schema Registry, and keeps them. Goroutines may share it.
@@ -59,14 +61,14 @@ type Registry struct {
 	first   int // the server that answered last
 }
 
-// entry is the answer for one id. The other fields are set before done is closed.
+// entry is the answer for one id. Registry.mu guards it. done is closed with the first answer.
 type entry struct {
 	id     uint32
 	done   chan struct{}
 	schema *avroType // nil if there is none
 	err    error
-	until  time.Time // zero if it holds for ever
-	bytes  int
+	until  time.Time // zero while a request is under way
+	bytes  int       // 0 before the first answer
 }
 
 // shelf has entries in the order in which they came.
@@ -80,8 +82,9 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 	if len(cfg.URLs) == 0 {
 		return nil, errors.New("the Schema Registry has no URL")
 	}
+	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
 	r := &Registry{
-		transport: newTransport(cfg.TLS), timeout: cmp.Or(cfg.Timeout, 5*time.Second),
+		transport: newTransport(cfg.TLS, timeout), timeout: timeout,
 		requests: make(chan struct{}, mostRequests), entries: make(map[uint32]*entry),
 	}
 	for _, text := range cfg.URLs {
@@ -119,8 +122,9 @@ func (cfg *RegistryConfig) authorize(req *http.Request) error {
 	return err
 }
 
-func newTransport(config func(host string) (*tls.Config, error)) *http.Transport {
-	t := &http.Transport{IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}
+func newTransport(config func(host string) (*tls.Config, error), timeout time.Duration) *http.Transport {
+	dialer := &net.Dialer{Timeout: timeout} // a dial goes on when its request has ended
+	t := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}
 	if config != nil {
 		t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, _ := net.SplitHostPort(address)
@@ -128,7 +132,7 @@ func newTransport(config func(host string) (*tls.Config, error)) *http.Transport
 			if err != nil {
 				return nil, err
 			}
-			return (&tls.Dialer{Config: cfg, NetDialer: &net.Dialer{Timeout: time.Minute}}).DialContext(ctx, network, address)
+			return (&tls.Dialer{Config: cfg, NetDialer: dialer}).DialContext(ctx, network, address)
 		}
 	}
 	return t
@@ -169,52 +173,72 @@ func (r *Registry) schema(ctx context.Context, id uint32, mayAsk bool) (schema *
 		return nil, false, nil
 	}
 	r.mu.Lock()
-	e := r.entries[id]
-	if e == nil || !e.until.IsZero() && time.Now().After(e.until) {
-		if !mayAsk {
-			r.mu.Unlock()
-			return nil, false, nil
-		}
+	defer r.mu.Unlock()
+	e, now := r.entries[id], time.Now()
+	switch old := e != nil && !e.until.IsZero() && now.After(e.until); {
+	case old && e.schema != nil:
+		e.until = time.Time{}
+		go r.refresh(e)
+	case (e == nil || old) && !mayAsk:
+		return nil, false, nil
+	case e == nil || old:
 		e = &entry{id: id, done: make(chan struct{})}
 		r.entries[id] = e
 		go r.fetch(e) // others may wait for it, so it does not end with ctx
 	}
-	asked = e.bytes == 0
-	r.mu.Unlock()
-	if asked {
+	if asked = e.bytes == 0; asked {
+		r.mu.Unlock()
 		select {
 		case <-e.done:
 		case <-ctx.Done():
+		}
+		if r.mu.Lock(); e.bytes == 0 {
 			return nil, true, fmt.Errorf("%w: %w", ErrRegistry, ctx.Err())
 		}
 	}
 	return e.schema, asked, e.err
 }
 
-func (r *Registry) fetch(e *entry) {
-	var l loader
-	var schema *avroType
-	err := r.ask(r.ctx, func(ctx context.Context, server *sr.Client) (err error) {
-		l = loader{server: server, seen: make(map[sr.SchemaReference]bool)}
-		if schema, err = l.byID(ctx, e.id); errors.Is(err, errUnusable) {
+// load asks for a schema. bytes is the length of its text, 0 if the registry does not know it.
+func (r *Registry) load(id uint32) (schema *avroType, bytes int, err error) {
+	err = r.ask(r.ctx, func(ctx context.Context, server *sr.Client) (err error) {
+		l := loader{server: server, seen: make(map[sr.SchemaReference]bool)}
+		schema, err = l.byID(ctx, id)
+		if bytes = l.bytes; errors.Is(err, errUnusable) {
 			return nil
 		}
 		return err
 	})
+	return schema, bytes, err
+}
 
+// refresh asks for a known schema again. It stays unless the registry has another one: producers
+// go on with a schema that was deleted.
+func (r *Registry) refresh(e *entry) {
+	schema, bytes, err := r.load(e.id)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e.until = time.Now().Add(rememberSchema); err == nil && bytes > 0 {
+		e.schema = schema
+	}
+}
+
+func (r *Registry) fetch(e *entry) {
+	schema, bytes, err := r.load(e.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer close(e.done)
 	e.schema, e.err, e.bytes = schema, err, entryBytes
-	s, most := &r.others, mostOtherBytes
+	s, most, remember := &r.others, mostOtherBytes, rememberSchema
 	switch {
 	case err != nil:
-		e.until = time.Now().Add(rememberFailure)
-	case l.bytes == 0:
-		e.until = time.Now().Add(rememberUnknown)
+		remember = rememberFailure
+	case bytes == 0:
+		remember = rememberUnknown
 	case schema != nil:
-		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+l.bytes
+		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+bytes
 	}
+	e.until = time.Now().Add(remember)
 	for s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes; s.bytes > most; {
 		old := s.entries[0]
 		s.entries[0], s.entries, s.bytes = nil, s.entries[1:], s.bytes-old.bytes

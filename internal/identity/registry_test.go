@@ -158,7 +158,6 @@ func TestRegistryLoginTLSAndSecondServer(t *testing.T) {
 // Only the registry's own word makes a record one without an id. Anything else is an error.
 func TestRegistryAnswers(t *testing.T) {
 	t.Parallel()
-	const never = 0
 	refers := func(other http.HandlerFunc) http.HandlerFunc {
 		return func(w http.ResponseWriter, req *http.Request) {
 			if strings.HasPrefix(req.URL.Path, "/subjects/") {
@@ -174,15 +173,15 @@ func TestRegistryAnswers(t *testing.T) {
 		fails   bool
 		again   time.Duration // when it is asked again
 	}{
-		"known":             {known, Found, false, never},
+		"known":             {known, Found, false, rememberSchema},
 		"unknown":           {unknown, UnknownSchema, false, rememberUnknown},
-		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnknownSchema, false, never},
-		"invalid":           {answer(200, `{"schema":"{"}`), UnknownSchema, false, never},
-		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", mostSchemaBytes)+`"}`), UnknownSchema, false, never},
-		"a reference":       {refers(known), Found, false, never},
+		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnknownSchema, false, rememberSchema},
+		"invalid":           {answer(200, `{"schema":"{"}`), UnknownSchema, false, rememberSchema},
+		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", mostSchemaBytes)+`"}`), UnknownSchema, false, rememberSchema},
+		"a reference":       {refers(known), Found, false, rememberSchema},
 		"a lost reference":  {refers(answer(404, `{"error_code":40401}`)), UnknownSchema, false, rememberUnknown},
 		"a failed one":      {refers(answer(500, "")), Found, true, rememberFailure},
-		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnknownSchema, false, never},
+		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnknownSchema, false, rememberSchema},
 		"a wrong path":      {answer(404, `{"error_code":404,"message":"HTTP 404 Not Found"}`), Found, true, rememberFailure},
 		"a web page":        {answer(200, "<html>"), Found, true, rememberFailure},
 		"another service":   {answer(200, "{}"), Found, true, rememberFailure},
@@ -198,17 +197,39 @@ func TestRegistryAnswers(t *testing.T) {
 				if why, err := look(t.Context(), &Reader{Registry: r}, 0); why != c.want || errors.Is(err, ErrRegistry) != c.fails {
 					t.Errorf("%s: %v, %v", name, why, err)
 				}
+				synctest.Wait()
 				return h.requests.Load() > before
 			}
 			first, second := asks(), asks()
-			if time.Sleep(c.again + 1); c.again == never {
-				time.Sleep(time.Hour)
-			}
-			if third := asks(); !first || second || third != (c.again != never) {
+			time.Sleep(c.again + 1)
+			if third := asks(); !first || second || !third {
 				t.Errorf("%s: it was asked: %t, %t, %t", name, first, second, third)
 			}
 		})
 	}
+}
+
+// A registry that is set up anew gives the old ids to other schemas. With the old schema, another
+// field would be taken for the id. But nobody waits for the second look, and a failure changes nothing.
+func TestRegistryLooksAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var now atomic.Pointer[http.HandlerFunc]
+		r, _ := handling(t, func(w http.ResponseWriter, req *http.Request) { (*now.Load())(w, req) })
+		other := answer(200, fmt.Sprintf(`{"schema":%q}`, record("R", field("customer", `"int"`))))
+		silent := func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() }
+		for i, c := range []struct {
+			handler http.HandlerFunc
+			want    Why
+		}{{known, Found}, {silent, Found}, {answer(503, ""), Found}, {unknown, Found}, {other, Found}, {other, Missing}} {
+			now.Store(&c.handler)
+			began := time.Now()
+			if why, err := look(t.Context(), &Reader{Registry: r}, 0); why != c.want || err != nil || time.Since(began) > 0 {
+				t.Errorf("step %d: %v, %v, after %v", i, why, err, time.Since(began))
+			}
+			time.Sleep(3 * rememberSchema)
+		}
+	})
 }
 
 func TestRegistryIsAskedOnceForManyWaiters(t *testing.T) {
