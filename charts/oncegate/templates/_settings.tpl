@@ -16,6 +16,9 @@ as true, and Helm reads a number as a float.
 {{- if regexMatch "(PASSWORD|SECRET)$" $name }}
 {{- fail (printf "settings.%s would be readable in a ConfigMap and in pods: put it into a Secret with the key %s, and name that Secret in gateway.settingsFrom.secrets, or for sidecars in the pods' annotation oncegate.io/secret" $name $name) }}
 {{- end }}
+{{- if and (eq $name "SCHEMA_REGISTRY_URL") (contains "@" (toString $value)) }}
+{{- fail "settings.SCHEMA_REGISTRY_URL has a login, which would be readable in a ConfigMap and in pods: set SCHEMA_REGISTRY_USER, and put SCHEMA_REGISTRY_PASSWORD into a Secret" }}
+{{- end }}
 {{- if kindIs "bool" $value }}{{ $value = ternary "on" "off" $value }}{{ end }}
 {{- if kindIs "float64" $value }}{{ $value = int64 $value }}{{ end }}
 {{- $_ := set $all $name (toString $value) }}

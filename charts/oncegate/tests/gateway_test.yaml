@@ -171,6 +171,28 @@ tests:
           path: spec.template.spec.containers[0].env
           content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
+  - it: takes rules with parts and options
+    template: gateway/keys.yaml
+    set:
+      gateway.replicas: 1
+      gateway.settings: {SCHEMA_REGISTRY_URL: "https://registry:8081"}
+      gateway.idempotencyKeys: ["a record-key+avro:id enforce conflict=reject missing=reject", "b cloudevents enforce window=1d12h"]
+    asserts:
+      - matchRegex:
+          path: data.rules
+          pattern: b cloudevents enforce window=1d12h
+
+  - it: reads neither comments nor a rule's own window as a fault
+    template: gateway/deployment.yaml
+    set:
+      gateway.settings:
+        IDEMPOTENCY_KEYS: |
+          # a avro:id enforce
+          b content observe window=10m # later: enforce
+    asserts:
+      - exists:
+          path: spec.strategy.rollingUpdate
+
   - it: replaces one pod at a time if the keys are in a shared store
     template: gateway/deployment.yaml
     set:

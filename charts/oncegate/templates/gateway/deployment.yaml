@@ -11,13 +11,20 @@
 {{- if and (eq (toString $settings.UPSTREAM_IDEMPOTENCE) "none") (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
 {{- fail "with UPSTREAM_IDEMPOTENCE=none, a producer must always reach the same Oncegate: set gateway.replicas to 1 and gateway.autoscaling.enabled to false, or use sidecars" }}
 {{- end }}
-{{- $rules := printf "%s;%s" (join ";" $gateway.idempotencyKeys) ($settings.IDEMPOTENCY_KEYS | default "") | trimAll ";" }}
+{{- $rules := printf "%s;%s" (join ";" $gateway.idempotencyKeys) ($settings.IDEMPOTENCY_KEYS | default "") }}
+{{- /* From here on, the rules have no comments, are in lower case, and are separated by semicolons. */}}
+{{- $rules = regexReplaceAll `(^|[\s;])#.*` $rules "$1" | replace "\n" ";" | lower | trimAll "; \r\t" }}
 {{- $unseen := or $gateway.settingsFrom.configMaps $gateway.settingsFrom.secrets }}
 {{- if and $rules $unseen (not $settings.IDEMPOTENCY_STORE) }}
 {{- fail "the chart has to know where idempotency keys are kept, and can't look into gateway.settingsFrom: set gateway.settings.IDEMPOTENCY_STORE to memory, or to the shared store" }}
 {{- end }}
-{{- if and (regexMatch `\scontent\s+(observe|enforce)` $rules) (not $unseen) (not $settings.IDEMPOTENCY_WINDOW) }}
-{{- fail "a rule with content needs gateway.settings.IDEMPOTENCY_WINDOW: the time after which an equal message counts as a new one, such as 10m" }}
+{{- range $rule := splitList ";" (ternary "" $rules (not (not $unseen))) }}
+{{- if and (regexMatch `^\s*\S+\s+content\s+(observe|enforce)` $rule) (not (regexMatch `[\s,]window\s*=` $rule)) (not $settings.IDEMPOTENCY_WINDOW) }}
+{{- fail "a rule with content needs gateway.settings.IDEMPOTENCY_WINDOW, or window= in the rule: the time after which an equal message counts as a new one, such as 10m" }}
+{{- end }}
+{{- if and (regexMatch `[\s+]avro:` $rule) (not $settings.SCHEMA_REGISTRY_URL) }}
+{{- fail "a rule with avro: needs gateway.settings.SCHEMA_REGISTRY_URL, such as https://registry:8081" }}
+{{- end }}
 {{- end }}
 {{- /* Without a shared store, a pod has keys of its own, and they end with it. */}}
 {{- $ownKeys := and $rules (not (hasPrefix "redis" ($settings.IDEMPOTENCY_STORE | default ""))) }}
