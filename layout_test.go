@@ -21,8 +21,8 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                    "audit certs check config credentials demo inject journal keyed keystore peer proxy records redirect scan telemetry upstream",
-	"cmd/oncegate/internal/check":     "ports upstream",
+	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore peer proxy records redirect scan telemetry upstream",
+	"cmd/oncegate/internal/check":     "identity match ports records upstream",
 	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "config limit",
 	"cmd/oncegate/internal/limit":     "",
@@ -39,7 +39,7 @@ var allowed = map[string]string{
 	"internal/audit/scan":             "audit match",
 	"internal/backoff":                "",
 	"internal/certs":                  "",
-	"internal/config":                 "match",
+	"internal/config":                 "identity match",
 	"internal/credentials":            "certs",
 	"internal/faults":                 "peer",
 	"internal/frame":                  "",

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +23,7 @@ func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
 	if cfg.StateDir != "" {
 		keys.Journal = journal.Config{Dir: filepath.Join(cfg.StateDir, "keys"), Fsync: bool(cfg.StateFsync), Log: log}
 	}
-	if len(cfg.IdempotencyKeys) > 0 || cfg.IdempotencyKeysFile != "" {
+	if cfg.HasKeyRules() {
 		keys.Rules = keyRules(cfg.IdempotencyKeys)
 	}
 	return keys
@@ -29,7 +31,7 @@ func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
 
 // keyRules never returns nil.
 func keyRules(from config.KeyRules) []keyed.Rule {
-	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent}
+	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent, "parts": records.ByParts}
 	rules := make([]keyed.Rule, len(from))
 	for i, r := range from {
 		rules[i] = keyed.Rule{
@@ -40,10 +42,26 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 	return rules
 }
 
+// logKeyRules logs each rule with all its options. window is IDEMPOTENCY_WINDOW.
+func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
+	for i, r := range rules {
+		conflict, missing := "drop", "store"
+		if r.RejectConflicts {
+			conflict = "reject"
+		}
+		if r.RejectMissing {
+			missing = "reject"
+		}
+		// The logger limits equal messages, so each has its number.
+		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), zap.Stringer("rule", r),
+			zap.String("window", config.FormatDuration(cmp.Or(r.Window, window))), zap.String("conflict", conflict), zap.String("missing", missing))
+	}
+}
+
 // watchKeyRules passes the rules in IDEMPOTENCY_KEYS_FILE on whenever they change, until ctx
-// ends. current is what the file had before. As long as the file can't be used, nothing
-// changes.
-func watchKeyRules(ctx context.Context, file string, current config.KeyRules, use func([]keyed.Rule), log *zap.Logger) {
+// ends. As long as the file can't be used, nothing changes.
+func watchKeyRules(ctx context.Context, cfg *config.Config, use func([]keyed.Rule), log *zap.Logger) {
+	file, current := string(cfg.IdempotencyKeysFile), cfg.IdempotencyKeys
 	var cached certs.Cached[config.KeyRules]
 	var warned string
 	ticker := time.NewTicker(time.Second)
@@ -57,6 +75,10 @@ func watchKeyRules(ctx context.Context, file string, current config.KeyRules, us
 				current = cached.Value
 				use(keyRules(current))
 				log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", current))
+				logKeyRules(current, cfg.IdempotencyWindow, log)
+				for _, w := range current.Warnings() {
+					log.Warn(w)
+				}
 			}
 		case warned != err.Error():
 			warned = err.Error()

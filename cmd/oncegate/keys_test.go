@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -43,7 +44,7 @@ func TestWatchKeyRules(t *testing.T) {
 	used := make(chan []keyed.Rule, 10)
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
-	go watchKeyRules(ctx, file, cfg.IdempotencyKeys, func(r []keyed.Rule) { used <- r }, zap.New(core))
+	go watchKeyRules(ctx, &cfg, func(r []keyed.Rule) { used <- r }, zap.New(core))
 
 	write("a key on\nb/c key observe")
 	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
@@ -60,6 +61,10 @@ func TestWatchKeyRules(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("the new rules are not used")
 	}
+	write("\ufeff# new\r\n.* json:id enforce window=7d\r\n")
+	wait.Until(t, "the new rule is logged, with a warning", func() bool {
+		return logs.FilterField(zap.String("window", "7d")).Len() == 1 && logs.FilterMessageSnippet("write *").Len() == 1
+	})
 }
 
 // The rules and the audit take the same headers for marks of a new delivery.
@@ -80,6 +85,28 @@ func TestDeliveryHeaders(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: %q, want %q", flags, got, want)
+		}
+	}
+}
+
+func TestEachRuleIsLogged(t *testing.T) {
+	t.Parallel()
+	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS=a json:id enforce window=1w missing=reject; b key observe"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := keyed.Rule{Topics: "a", By: records.ByParts, Parts: "json:id", Window: 7 * 24 * time.Hour, RejectMissing: true}
+	if got := keyRules(cfg.IdempotencyKeys)[0]; got != want {
+		t.Errorf("%+v", got)
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, zap.New(core))
+	for i, want := range []string{
+		"map[conflict:drop missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
+		"map[conflict:drop missing:store rule:b key observe window:1d]",
+	} {
+		if got := fmt.Sprint(logs.All()[i].ContextMap()); got != want {
+			t.Errorf("%s, want %s", got, want)
 		}
 	}
 }

@@ -87,10 +87,11 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if noted != nil {
 		p.RememberPorts(cfg.StateDir, len(state) == 0)
 	}
+	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
 	if cfg.IdempotencyKeysFile != "" {
-		go watchKeyRules(quit, string(cfg.IdempotencyKeysFile), cfg.IdempotencyKeys, p.SetKeyRules, log)
+		go watchKeyRules(quit, cfg, p.SetKeyRules, log)
 	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
 	closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, health, log)

@@ -73,7 +73,7 @@ type Config struct {
 
 	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"topics whose records are stored once by a key, whoever sends them; see [keys](keys.md)"`
 	IdempotencyKeysFile File          `env:"IDEMPOTENCY_KEYS_FILE" doc:"a file with such rules; Oncegate reads it again when it changes"`
-	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers a key"`
+	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers a key, unless its rule has window="`
 	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for keys, 40 bytes each; if it is full, the oldest are forgotten early"`
 	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if STATE_DIR has no keys, reads them from the topics before their producers may go on"`
 
@@ -88,6 +88,16 @@ type Config struct {
 	IdempotencyStoreTLSCertFile   File     `env:"IDEMPOTENCY_STORE_TLS_CERT_FILE" doc:"rediss: Oncegate's client certificate and its chain (PEM)"`
 	IdempotencyStoreTLSKeyFile    File     `env:"IDEMPOTENCY_STORE_TLS_KEY_FILE" doc:"its key (PEM)"`
 	IdempotencyStoreTLSServerName string   `env:"IDEMPOTENCY_STORE_TLS_SERVER_NAME" is:"host" unset:"the server's host" doc:"the name that must be in the server's certificate"`
+
+	SchemaRegistryURL           URLs   `env:"SCHEMA_REGISTRY_URL" doc:"where rules with avro: find the schemas of records"`
+	SchemaRegistryUser          string `env:"SCHEMA_REGISTRY_USER" unset:"no login" doc:"the user or API key for SCHEMA_REGISTRY_URL (HTTP basic authentication)"`
+	SchemaRegistryPassword      Secret `env:"SCHEMA_REGISTRY_PASSWORD" doc:"its password"`
+	SchemaRegistryPasswordFile  File   `env:"SCHEMA_REGISTRY_PASSWORD_FILE" doc:"a file that holds the password; read for each request"`
+	SchemaRegistryTokenFile     Secret `env:"SCHEMA_REGISTRY_TOKEN_FILE" doc:"a file that holds a bearer token, instead of a user; read for each request"`
+	SchemaRegistryTLSCAFile     File   `env:"SCHEMA_REGISTRY_TLS_CA_FILE" unset:"the system's" doc:"https: CA certificates (PEM) to check the registry's certificate with"`
+	SchemaRegistryTLSCertFile   File   `env:"SCHEMA_REGISTRY_TLS_CERT_FILE" doc:"https: Oncegate's client certificate and its chain (PEM)"`
+	SchemaRegistryTLSKeyFile    File   `env:"SCHEMA_REGISTRY_TLS_KEY_FILE" doc:"its key (PEM)"`
+	SchemaRegistryTLSServerName string `env:"SCHEMA_REGISTRY_TLS_SERVER_NAME" is:"host" unset:"the registry's host" doc:"the name that must be in the registry's certificate"`
 
 	MetricsClientIDs int    `env:"METRICS_CLIENT_IDS" envDefault:"100" min:"0" max:"10000" doc:"how many client ids have their own metrics of retries and errors; the rest are counted as other"`
 	StateDir         string `env:"STATE_DIR" is:"directory" unset:"memory only" doc:"a directory for what is in flight; with it, Oncegate sends unanswered batches without a producer id again after it was killed, and still recognises their retries; each Oncegate needs its own"`

@@ -4,93 +4,62 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
-	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/oncegate/oncegate/internal/match"
 )
 
-// KeyRule says what makes the records of some topics unique.
-type KeyRule struct {
-	Topics  match.Topics
-	By      string // "header", "key", "content" or "parts"
-	Header  string // for "header": its exact name
-	Parts   string // for "parts": the identity in its canonical text
-	Enforce bool   // otherwise records are only counted
-
-	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
-	RejectConflicts bool          // conflict=reject
-	RejectMissing   bool          // missing=reject
-
-	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
-	Deliveries match.Deliveries
-
-	fault string // why the rule can't be used
-}
-
-// KeyRules are separated by semicolons or new lines.
+// KeyRules are separated by semicolons or new lines. A word that begins with # starts a comment,
+// which ends with the line.
 type KeyRules []KeyRule
 
-// UnmarshalText implements encoding.TextUnmarshaler. It takes any text, so that faults can
-// report what is wrong with each rule.
-func (all *KeyRules) UnmarshalText(b []byte) error {
-	for _, text := range strings.FieldsFunc(string(b), func(c rune) bool { return c == ';' || c == '\n' }) {
-		if words := strings.Fields(text); len(words) > 0 {
-			*all = append(*all, parseRule(words))
-		}
-	}
-	return nil
-}
-
-func parseRule(words []string) KeyRule {
-	if len(words) > 3 && (strings.HasSuffix(words[0], ",") || strings.ContainsAny(words[1][:1], ",!")) {
-		return KeyRule{fault: "separate topics by commas, without spaces, as in payments-*,!*-retry*"}
-	}
-	if len(words) != 3 {
-		return KeyRule{fault: "a rule has three words: topics, what makes a record unique, and observe or enforce"}
-	}
-	r := KeyRule{Topics: match.Topics(words[0]), By: words[1], Enforce: words[2] == "enforce"}
-	if name, ok := strings.CutPrefix(r.By, "header:"); ok && name != "" {
-		r.By, r.Header = "header", name
-	}
-	switch err := r.Topics.Check(); {
-	case err != nil:
-		r.fault = err.Error()
-	case r.By != "key" && r.By != "content" && r.Header == "":
-		r.fault = fmt.Sprintf("%q does not say what makes a record unique: use header:NAME, key or content", words[1])
-	case !r.Enforce && words[2] != "observe":
-		r.fault = fmt.Sprintf("%q is neither observe nor enforce", words[2])
-	}
-	return r
-}
+// UnmarshalText implements encoding.TextUnmarshaler. It takes any text and reads nothing, since
+// rules depend on other settings. readKeyRules reads them.
+func (*KeyRules) UnmarshalText([]byte) error { return nil }
 
 // String returns the rules as the setting has them.
 func (all KeyRules) String() string {
-	var texts []string
-	for _, r := range all {
-		by, what := r.By, "observe"
-		if r.Header != "" {
-			by += ":" + r.Header
-		}
-		if r.Enforce {
-			what = "enforce"
-		}
-		texts = append(texts, string(r.Topics)+" "+by+" "+what)
+	texts := make([]string, len(all))
+	for i, r := range all {
+		texts[i] = r.String()
 	}
 	return strings.Join(texts, "; ")
 }
 
-// readKeyRules checks the rules. It reads them from IDEMPOTENCY_KEYS_FILE if that is set.
-func (c *Config) readKeyRules(values map[string]string) Faults {
-	if c.IdempotencyKeysFile == "" {
-		c.IdempotencyKeys.setDeliveries(values)
-		return c.IdempotencyKeys.faults("IDEMPOTENCY_KEYS", values)
+// areRead reports whether there are rules, and each could be read.
+func (all KeyRules) areRead() bool { return len(all) > 0 && !slices.Contains(all, KeyRule{}) }
+
+// Warnings names what is accepted in the rules, but can hardly be meant.
+func (all KeyRules) Warnings() (warnings []string) {
+	for i, r := range all {
+		for _, doubt := range r.Topics.Doubts() {
+			warnings = append(warnings, fmt.Sprintf("rule %d for idempotency keys: %s", i+1, doubt.Why))
+		}
+		if doubt := r.HeaderDoubt(); doubt != "" {
+			warnings = append(warnings, fmt.Sprintf("rule %d for idempotency keys: %s", i+1, doubt))
+		}
 	}
-	if values["IDEMPOTENCY_KEYS"] != "" {
-		return Faults{"IDEMPOTENCY_KEYS and IDEMPOTENCY_KEYS_FILE are set: set one of them"}
+	return warnings
+}
+
+// HasKeyRules reports whether there are rules, or a file that may get some.
+func (c *Config) HasKeyRules() bool { return len(c.IdempotencyKeys) > 0 || c.IdempotencyKeysFile != "" }
+
+// readKeyRules reads the rules from IDEMPOTENCY_KEYS, or from IDEMPOTENCY_KEYS_FILE if that is set.
+func (c *Config) readKeyRules(values map[string]string) (faults Faults) {
+	switch {
+	case c.IdempotencyKeysFile == "":
+		c.IdempotencyKeys, faults = parseRules("IDEMPOTENCY_KEYS", unquoted(values["IDEMPOTENCY_KEYS"]), values)
+	case values["IDEMPOTENCY_KEYS"] != "":
+		faults = Faults{"IDEMPOTENCY_KEYS and IDEMPOTENCY_KEYS_FILE are set: set one of them"}
+	default:
+		c.IdempotencyKeys, faults = readRulesFile(values)
 	}
-	var faults Faults
-	c.IdempotencyKeys, faults = readKeyRules(string(c.IdempotencyKeysFile), values)
 	return faults
 }
 
@@ -98,54 +67,105 @@ func (c *Config) readKeyRules(values map[string]string) Faults {
 // settings were loaded from.
 func ReadKeyRules(environ []string) (KeyRules, error) {
 	values := valuesOf(environ)
-	rules, faults := readKeyRules(values["IDEMPOTENCY_KEYS_FILE"], values)
+	rules, faults := readRulesFile(values)
+	if rules.NeedRegistry() {
+		faults = append(faults, new(Config).readRegistry(values)...)
+	}
 	if len(faults) > 0 {
 		return nil, errors.New(strings.Join(faults, "; "))
 	}
 	return rules, nil
 }
 
-func readKeyRules(path string, values map[string]string) (rules KeyRules, faults Faults) {
-	text, err := os.ReadFile(path)
+func readRulesFile(values map[string]string) (KeyRules, Faults) {
+	raw, err := os.ReadFile(values["IDEMPOTENCY_KEYS_FILE"])
+	if err == nil { // Windows writes a byte order mark, and UTF-16
+		raw, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
+	}
 	if err != nil {
 		return nil, Faults{"IDEMPOTENCY_KEYS_FILE: " + err.Error()}
 	}
-	_ = rules.UnmarshalText(text) // faults has its errors
-	rules.setDeliveries(values)
-	return rules, rules.faults("IDEMPOTENCY_KEYS_FILE", values)
+	text := string(raw)
+	if strings.Contains(text, "\x00") {
+		return nil, Faults{"IDEMPOTENCY_KEYS_FILE is not plain text: save it as UTF-8"}
+	}
+	if !strings.Contains(text, "\n") {
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
+	return parseRules("IDEMPOTENCY_KEYS_FILE", text, values)
 }
 
 // RuleFaults returns the faults of IDEMPOTENCY_KEYS and IDEMPOTENCY_DELIVERY_HEADERS that no other
-// setting can repair. values are some of the settings, by name.
-func RuleFaults(values map[string]string) Faults {
-	var rules KeyRules
-	_ = rules.UnmarshalText([]byte(values["IDEMPOTENCY_KEYS"])) // faults has its errors
-	faults := rules.faults("IDEMPOTENCY_KEYS", map[string]string{"IDEMPOTENCY_WINDOW": "may be set elsewhere"})
-	return append(faults, find("IDEMPOTENCY_DELIVERY_HEADERS").parse(new(Config), values)...)
-}
-
-// setDeliveries gives each rule the headers in IDEMPOTENCY_DELIVERY_HEADERS.
-func (all KeyRules) setDeliveries(values map[string]string) {
-	for i := range all {
-		_ = all[i].Deliveries.UnmarshalText([]byte(values["IDEMPOTENCY_DELIVERY_HEADERS"])) // the setting reports its own fault
+// setting can repair, and the rules' warnings. values are some of the settings, by name.
+func RuleFaults(values map[string]string) (Faults, []string) {
+	const elsewhere = "may be set elsewhere"
+	rules, faults := parseRules("IDEMPOTENCY_KEYS", unquoted(values["IDEMPOTENCY_KEYS"]), map[string]string{"IDEMPOTENCY_WINDOW": elsewhere, registryURL: elsewhere})
+	if rules.NeedRegistry() {
+		faults = append(faults, find(registryURL).parse(new(Config), values)...)
 	}
+	return append(faults, find("IDEMPOTENCY_DELIVERY_HEADERS").parse(new(Config), values)...), rules.Warnings()
 }
 
-// faults returns what is wrong with the rules. setting is where they come from.
-func (all KeyRules) faults(setting string, values map[string]string) (faults Faults) {
-	var before []match.Topics
-	for i, r := range all {
-		switch at := fmt.Sprintf("%s, rule %d: ", setting, i+1); {
-		case r.fault != "":
-			faults = append(faults, at+r.fault)
-		case r.By == "content" && values["IDEMPOTENCY_WINDOW"] == "":
-			faults = append(faults, at+"content needs IDEMPOTENCY_WINDOW: set it to the time after which an equal message counts as a new one, such as 10m")
-		default:
-			if n, hidden := r.Topics.HiddenBy(before); hidden {
-				faults = append(faults, fmt.Sprintf("%sit is never used, since rule %d names %s before", at, n+1, before[n]))
+// unquoted removes a pair of quotes around a whole value. Docker leaves those of an env file.
+func unquoted(value string) string {
+	value = strings.TrimSpace(value)
+	for _, quote := range []string{`"`, `'`} {
+		if strings.Count(value, quote) == 2 && strings.HasPrefix(value, quote) && strings.HasSuffix(value, quote) {
+			return value[1 : len(value)-1]
+		}
+	}
+	return value
+}
+
+// parseRules reads rules, and says what is wrong with each. setting is where they come from. A rule
+// that can't be read is zero.
+func parseRules(setting, text string, values map[string]string) (all KeyRules, faults Faults) {
+	if text == "" {
+		return nil, nil
+	}
+	var deliveries match.Deliveries
+	_ = deliveries.UnmarshalText([]byte(values["IDEMPOTENCY_DELIVERY_HEADERS"])) // the setting reports its own fault
+	comment := regexp.MustCompile(`(^|[\s\pZ;])#.*`)
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		line = comment.ReplaceAllString(strings.TrimPrefix(line, "\ufeff"), "")
+		for one := range strings.SplitSeq(line, ";") {
+			if strings.TrimSpace(one) == "" {
+				continue
+			}
+			r, err := parseRule(one)
+			if err != nil {
+				r = KeyRule{}
+			} else {
+				r.Deliveries = deliveries
+				err = all.admit(r, values)
+			}
+			if all = append(all, r); err != nil {
+				at := fmt.Sprintf("%s, rule %d", setting, len(all))
+				if len(lines) > 1 && i+1 != len(all) {
+					at += fmt.Sprintf(" in line %d", i+1)
+				}
+				faults = append(faults, at+": "+err.Error())
 			}
 		}
-		before = append(before, r.Topics)
 	}
-	return faults
+	return all, faults
+}
+
+// admit returns why a rule can't follow those in all, or why it does not fit the other settings.
+func (all KeyRules) admit(r KeyRule, values map[string]string) error {
+	switch {
+	case r.By == "content" && r.Window == 0 && values["IDEMPOTENCY_WINDOW"] == "":
+		return errors.New("content needs IDEMPOTENCY_WINDOW, or window= in the rule: set it to the time after which an equal message counts as a new one, such as 10m")
+	case r.needsRegistry() && values[registryURL] == "":
+		return fmt.Errorf("%s needs the schemas of the records: set %s, such as https://registry:8081", r.Identity(), registryURL)
+	}
+	before := make([]match.Topics, len(all))
+	for i := range all {
+		before[i] = all[i].Topics
+	}
+	if n, hidden := r.Topics.HiddenBy(before); hidden {
+		return fmt.Errorf("it is never used, since rule %d names %s before: the first rule that names a topic counts, so move it up or remove it", n+1, before[n])
+	}
+	return nil
 }

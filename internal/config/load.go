@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/caarlos0/env/v10"
 )
@@ -26,7 +27,9 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 	values := valuesOf(environ)
 	var faults Faults
 	for i := range settings {
-		faults = append(faults, settings[i].parse(&c, values)...)
+		if !strings.HasPrefix(settings[i].name, registryPrefix) {
+			faults = append(faults, settings[i].parse(&c, values)...)
+		}
 	}
 	c.derive(values)
 	faults = append(faults, c.together(values)...)
@@ -35,10 +38,16 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 	faults = append(faults, c.readKeyRules(values)...)
 	faults = append(faults, c.storeFaults(values)...)
 	warnings = unknown(values)
+	// Other programs have variables of these names, too. They stop Oncegate only if it needs them.
+	if unusable := c.readRegistry(values); c.IdempotencyKeys.NeedRegistry() {
+		faults = append(faults, unusable...)
+	} else if len(unusable) > 0 {
+		warnings = append(warnings, "no rule needs the Schema Registry now, but its settings would not work: "+strings.Join(unusable, "; "))
+	}
 	if len(faults) > 0 {
 		return c, warnings, faults
 	}
-	return c, append(warnings, c.unsafe()...), nil
+	return c, slices.Concat(warnings, c.unsafe(), c.unsafeRegistry(), c.IdempotencyKeys.Warnings()), nil
 }
 
 // valuesOf returns the variables of environ by name. An empty variable counts as
@@ -55,6 +64,10 @@ func valuesOf(environ []string) map[string]string {
 	return values
 }
 
+var parsers = map[reflect.Type]env.ParserFunc{
+	reflect.TypeFor[time.Duration](): func(text string) (any, error) { return ParseDuration(text) },
+}
+
 // parse reads one setting with env/v10. It reads one at a time, so that each
 // error can name its variable and value.
 func (s *setting) parse(c *Config, values map[string]string) Faults {
@@ -63,7 +76,7 @@ func (s *setting) parse(c *Config, values map[string]string) Faults {
 	}
 	one := reflect.New(reflect.StructOf([]reflect.StructField{s.field}))
 	// The library's error text contains Go type names. Ours says what is accepted.
-	if err := env.ParseWithOptions(one.Interface(), env.Options{Environment: values}); err != nil {
+	if err := env.ParseWithOptions(one.Interface(), env.Options{Environment: values, FuncMap: parsers}); err != nil {
 		return Faults{s.fault(values[s.name])}
 	}
 	v := one.Elem().Field(0)

@@ -106,7 +106,7 @@ func (s *setting) accepted() string {
 	case Switch:
 		return "on or off"
 	case time.Duration:
-		return "a duration above zero such as 500ms, 30s, 5m or 48h"
+		return "a duration above zero such as 500ms, 30s, 5m, 48h or 7d"
 	case Bytes:
 		return fmt.Sprintf("a size from %d to %d bytes, also as KiB, MiB or GiB", low, high)
 	case Port:
@@ -131,8 +131,10 @@ func (s *setting) accepted() string {
 		return "name=value, separated by commas"
 	case KeyStore:
 		return "`redis://host:port` or `rediss://host:port` (TLS), without a password"
+	case URLs:
+		return "`https://host:port` or `http://host:port`; several are separated by commas"
 	case KeyRules:
-		return "rules such as `payments-* header:idempotency-key enforce`, separated by semicolons or new lines"
+		return "rules such as `payments-* json:id enforce window=7d`, separated by semicolons or new lines"
 	}
 	switch s.field.Tag.Get("is") {
 	case "host":
@@ -151,11 +153,16 @@ func (s *setting) mayBeSecret(value string) bool {
 		return true
 	case reflect.TypeFor[KeyStore]():
 		return strings.Contains(value, "@")
+	case reflect.TypeFor[URLs]():
+		return strings.ContainsAny(value, "@?#")
 	}
 	return s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && !s.allowed(reflect.ValueOf(File(value)))
 }
 
 func (s *setting) fault(value string) string {
+	if s.name == registryURL && strings.Contains(value, "@") {
+		return registryURL + " can't be used: write it as https://host:port, and move its login to SCHEMA_REGISTRY_USER and SCHEMA_REGISTRY_PASSWORD"
+	}
 	if s.mayBeSecret(value) {
 		return fmt.Sprintf("%s can't be used: it must be %s", s.name, s.accepted())
 	}

@@ -253,9 +253,11 @@ func warnings(p *pod, w *wishes, settings map[string]string, admin int) (all []s
 			all = append(all, warning)
 		}
 	}
-	for _, fault := range config.RuleFaults(w.settings) {
+	faults, doubts := config.RuleFaults(w.settings)
+	for _, fault := range faults {
 		all = append(all, "the sidecar will not start: "+fault)
 	}
+	all = append(all, doubts...)
 	for i := range all {
 		all[i] = "Oncegate: " + all[i]
 	}

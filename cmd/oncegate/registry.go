@@ -1,0 +1,41 @@
+package main
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// openRegistry returns the Schema Registry, or nil if the settings name none. It reads their files,
+// but makes no request.
+func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, error) {
+	if len(cfg.SchemaRegistryURL) == 0 {
+		return nil, nil
+	}
+	tls := certs.NewClient("SCHEMA_REGISTRY_TLS", certs.Files{
+		CAFile: string(cfg.SchemaRegistryTLSCAFile), CertFile: string(cfg.SchemaRegistryTLSCertFile), KeyFile: string(cfg.SchemaRegistryTLSKeyFile),
+		ServerName: cfg.SchemaRegistryTLSServerName,
+	}, log)
+	if _, err := tls.Config(""); err != nil {
+		return nil, err
+	}
+	at := identity.RegistryConfig{URLs: cfg.SchemaRegistryURL, TLS: tls.Config, Token: secret("", config.File(cfg.SchemaRegistryTokenFile))}
+	if password := secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
+		at.Login = func() (string, string, error) {
+			text, err := password()
+			return cfg.SchemaRegistryUser, text, err
+		}
+	}
+	return identity.NewRegistry(at)
+}
+
+// registryFromEnv is openRegistry for a command that needs no other settings.
+func registryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
+	cfg, err := config.LoadRegistry(environ)
+	if err != nil {
+		return nil, err
+	}
+	return openRegistry(&cfg, log)
+}

@@ -1,0 +1,60 @@
+package config
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// setIdentity reads a rule's second word.
+//
+// Earlier releases take any text behind header: for a name. In a rule without options, such a name
+// is still accepted, unless another part follows. HeaderDoubt then says what is wrong with it.
+func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
+	pieces := strings.Split(word, "+")
+	kind, joins := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents)$)`), false
+	for i := range pieces {
+		if kind.MatchString(pieces[i]) && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
+			pieces[i], joins = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower), i > 0
+		}
+	}
+	id, err := identity.Of(strings.Join(pieces, "+"))
+	if err != nil {
+		if name, ok := strings.CutPrefix(word, "header:"); ok && name != "" && !joins && !hasOptions {
+			r.By, r.Header, err = "header", name, nil
+		}
+		return err
+	}
+	var simple bool
+	if r.By, r.Header, simple = id.Simple(); !simple {
+		r.By, r.Parts = "parts", id.String()
+	}
+	return nil
+}
+
+// HeaderDoubt returns a warning if the rule names a header that can hardly be meant.
+func (r KeyRule) HeaderDoubt() string {
+	id, err := identity.Of(r.Identity())
+	switch {
+	case r.By == "": // the rule has a fault
+		return ""
+	case err != nil:
+		return err.Error()
+	}
+	return id.Doubt()
+}
+
+func (r KeyRule) hasContent() bool {
+	id, err := identity.Of(r.Identity())
+	return err == nil && id.HasContent()
+}
+
+func (r KeyRule) needsRegistry() bool {
+	id, err := identity.Of(r.Identity())
+	return err == nil && id.NeedsRegistry()
+}
+
+// NeedRegistry reports whether one of the rules needs schemas.
+func (all KeyRules) NeedRegistry() bool { return slices.ContainsFunc(all, KeyRule.needsRegistry) }

@@ -1,0 +1,236 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/match"
+)
+
+// KeyRule says what makes the records of some topics unique. It is written as
+//
+//	TOPICS IDENTITY observe|enforce [option=value ...]
+type KeyRule struct {
+	Topics  match.Topics
+	By      string // "header", "key", "content" or "parts"
+	Header  string // for "header": its exact name
+	Parts   string // for "parts": the identity in its canonical text
+	Enforce bool   // otherwise records are only counted
+
+	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
+	RejectConflicts bool          // conflict=reject
+	RejectMissing   bool          // missing=reject
+
+	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
+	Deliveries match.Deliveries
+}
+
+// Identity returns the rule's second word.
+func (r KeyRule) Identity() string {
+	switch r.By {
+	case "header":
+		return "header:" + r.Header
+	case "parts":
+		return r.Parts
+	}
+	return r.By
+}
+
+// Mode returns the rule's third word.
+func (r KeyRule) Mode() string {
+	if r.Enforce {
+		return "enforce"
+	}
+	return "observe"
+}
+
+// String returns the rule as the setting has it, without the options that have their defaults.
+func (r KeyRule) String() string {
+	text := string(r.Topics) + " " + r.Identity() + " " + r.Mode()
+	if r.Window > 0 {
+		text += " window=" + FormatDuration(r.Window)
+	}
+	if r.RejectConflicts {
+		text += " conflict=reject"
+	}
+	if r.RejectMissing {
+		text += " missing=reject"
+	}
+	return text
+}
+
+const (
+	exampleRule = "payments-* json:id enforce window=7d"
+	quotes      = "\"'`“”‘’"
+)
+
+// parseRule reads one rule. Its error says what to write.
+func parseRule(text string) (r KeyRule, err error) {
+	words := strings.Fields(text)
+	if err := checkQuotes(words); err != nil {
+		return r, err
+	}
+	if len(words) > 3 && (strings.HasSuffix(words[0], ",") || strings.ContainsAny(words[1][:1], ",!")) {
+		return r, errors.New("separate topics by commas, without spaces, as in payments-*,!*-retry*")
+	}
+	words = joinParts(words)
+	if err := checkOrder(words); err != nil {
+		return r, err
+	}
+	r.Topics, r.Enforce = match.Topics(words[0]), strings.EqualFold(words[2], "enforce")
+	if err := checkTopics(r.Topics); err != nil {
+		return r, err
+	}
+	if err := r.setIdentity(words[1], len(words) > 3); err != nil {
+		return r, err
+	}
+	if !isMode(words[2]) {
+		return r, fmt.Errorf("%q is neither observe nor enforce", words[2])
+	}
+	return r, r.setOptions(words[3:])
+}
+
+func isMode(word string) bool {
+	return strings.EqualFold(word, "observe") || strings.EqualFold(word, "enforce")
+}
+
+// checkQuotes refuses words in quotes. Quotes inside an identity are its own business.
+func checkQuotes(words []string) error {
+	bare := make([]string, len(words))
+	for i, word := range words {
+		bare[i] = strings.Trim(word, quotes)
+		switch name, value, isOption := strings.Cut(bare[i], "="); {
+		case i == 1 && strings.TrimLeft(word, quotes) == word:
+			bare[i] = word
+		case i == 0:
+			bare[i] = withoutQuotes(word)
+		case isOption && i > 1:
+			bare[i] = name + "=" + withoutQuotes(value)
+		}
+	}
+	if !slices.Equal(bare, words) {
+		return fmt.Errorf("a rule has no quotes: write %s", strings.Join(bare, " "))
+	}
+	return nil
+}
+
+func withoutQuotes(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(c rune) bool { return strings.ContainsRune(quotes, c) }), "")
+}
+
+// joinParts makes one word of an identity that has spaces around its +.
+func joinParts(words []string) []string {
+	for len(words) > 3 && !isMode(words[2]) && (strings.HasSuffix(words[1], "+") || strings.HasPrefix(words[2], "+")) {
+		words = slices.Replace(words, 1, 3, words[1]+words[2])
+	}
+	return words
+}
+
+// checkOrder returns an error unless the words can be topics, an identity, a mode and options.
+func checkOrder(words []string) error {
+	if len(words) > 2 {
+		if mode, _, comma := strings.Cut(words[2], ","); comma && isMode(mode) {
+			return fmt.Errorf("%s has a comma behind it: separate options by spaces, and rules by semicolons", mode)
+		}
+	}
+	var options, modes, others []string
+	for _, word := range words {
+		switch name, _, has := strings.Cut(word, "="); {
+		case has && !strings.Contains(name, ":"):
+			options = append(options, word)
+		case isMode(word):
+			modes = append(modes, word)
+		default:
+			others = append(others, word)
+		}
+	}
+	switch mode := slices.IndexFunc(words, isMode); {
+	case len(words) >= 3 && isMode(words[2]) && !isMode(words[1]) && !slices.Contains(options, words[0]) && !slices.Contains(options, words[1]):
+		return nil
+	case len(modes) == 1 && len(others) == 2:
+		return fmt.Errorf("its words are in the wrong order: write %s", strings.Join(slices.Concat(others, modes, options), " "))
+	case len(modes) == 0 && len(others) == 2 && len(options) > 0:
+		return fmt.Errorf("it lacks observe or enforce: write %s", strings.Join(slices.Concat(others, []string{"observe"}, options), " "))
+	case len(options) == len(words):
+		return fmt.Errorf("%s stands alone: options belong to a rule, on its line and before its semicolon, as in %s", words[0], exampleRule)
+	case len(words) < 3 || mode > 2:
+		return fmt.Errorf("a rule has three words: topics, what makes a record unique, and observe or enforce; options may follow, as in %s", exampleRule)
+	}
+	return nil // one of the three is wrong
+}
+
+func checkTopics(topics match.Topics) error {
+	switch meant, is := topics.FromRegexp(); {
+	case meant != "":
+		return fmt.Errorf("%s looks like a regular expression, but topics are a list of names, with * for any characters: write for example %s", topics, meant)
+	case is:
+		return fmt.Errorf("%s looks like a regular expression, but topics are a list of names, with * for any characters and ! to exclude, as in orders,payments-*,!*-retry*", topics)
+	}
+	return topics.Check()
+}
+
+// longestWindow keeps the sums of times far from an overflow.
+const longestWindow = 3650 * day
+
+// setOptions reads the words behind the mode. They may have spaces around =, and commas between them.
+func (r *KeyRule) setOptions(words []string) error {
+	text := regexp.MustCompile(` ?= ?`).ReplaceAllString(strings.Join(words, " "), "=")
+	text = regexp.MustCompile(`(=[0-9.]+) ([A-Za-z]+)( |,|$)`).ReplaceAllString(text, "$1$2$3") // 7 days
+	var given []string
+	for _, option := range strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' }) {
+		name, value, has := strings.Cut(option, "=")
+		if name = strings.ToLower(name); !has && slices.ContainsFunc(words, isMode) {
+			return errors.New("it has observe or enforce twice: separate rules by semicolons or new lines")
+		}
+		if slices.Contains(given, name) {
+			return fmt.Errorf("it has %s= twice: remove one", name)
+		}
+		given = append(given, name)
+		if err := r.setOption(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *KeyRule) setOption(name, value string) (err error) {
+	switch name {
+	case "window":
+		if r.Window, err = ParseDuration(value); err != nil {
+			return fmt.Errorf("window=%s can't be used: %w", value, err)
+		}
+		if r.Window < time.Millisecond || r.Window > longestWindow {
+			return fmt.Errorf("window=%s can't be used: it must be from 1ms to %s, such as 7d", value, FormatDuration(longestWindow))
+		}
+	case "conflict":
+		if r.hasContent() {
+			return fmt.Errorf("conflict= has no effect, since %s includes the content, and other content makes a new message: remove the option, or name only the id", r.Identity())
+		}
+		r.RejectConflicts, err = rejects(name, value, "drop")
+	case "missing":
+		if r.By == "content" {
+			return errors.New("missing= has no effect, since every record has content: remove the option")
+		}
+		r.RejectMissing, err = rejects(name, value, "store")
+	default:
+		for _, known := range []string{"window", "conflict", "missing"} {
+			if strings.Contains(name, known) && value != "" || edits(name, known) <= 2 {
+				return fmt.Errorf("%q is not an option; did you mean %s=%s?", name, known, value)
+			}
+		}
+		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store or missing=reject; a comment begins with #", name)
+	}
+	return err
+}
+
+// rejects reads an option that is either reject or its default.
+func rejects(name, value, usual string) (bool, error) {
+	if !strings.EqualFold(value, "reject") && !strings.EqualFold(value, usual) {
+		return false, fmt.Errorf("%s=%s can't be used: write %[1]s=%[3]s or %[1]s=reject", name, value, usual)
+	}
+	return strings.EqualFold(value, "reject"), nil
+}

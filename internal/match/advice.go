@@ -1,0 +1,133 @@
+package match
+
+import (
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strings"
+)
+
+// FromRegexp reports whether the list has the signs of a regular expression, which no name of a
+// topic can have. meant is a list for about the same topics. It is empty if there is no short one.
+func (t Topics) FromRegexp() (meant Topics, is bool) {
+	text := string(t)
+	if len(text) > 2 && text[0] == '/' && text[len(text)-1] == '/' {
+		text = text[1 : len(text)-1]
+	} else if !strings.ContainsAny(text, `\^$()|+?[]{}`) {
+		return "", false
+	}
+	// A shell writes (a|b) as {a,b}.
+	text = regexp.MustCompile(`\{[^{}]*[^{}0-9,][^{}]*\}`).ReplaceAllStringFunc(text, strings.NewReplacer("{", "(", ",", "|", "}", ")").Replace)
+	var all []string
+	for one := range strings.SplitSeq(text, ",") {
+		pattern, excludes := strings.CutPrefix(one, "!")
+		for _, p := range translate(pattern) {
+			if excludes {
+				p = "!" + p
+			}
+			all = append(all, p)
+		}
+	}
+	if meant = Topics(strings.Join(all, ",")); meant.Check() != nil {
+		return "", true
+	}
+	return meant, true
+}
+
+// translate returns patterns for about the names of a regular expression. It returns one empty
+// pattern if it can't.
+func translate(expression string) []string {
+	if strings.HasPrefix(expression, "*") {
+		expression = "." + expression
+	}
+	parsed, err := syntax.Parse(expression, syntax.Perl)
+	if err != nil {
+		return []string{""}
+	}
+	all := patterns(parsed)
+	for i := range all {
+		for strings.Contains(all[i], "**") {
+			all[i] = strings.ReplaceAll(all[i], "**", "*")
+		}
+	}
+	return slices.Compact(all)
+}
+
+// mostPatterns limits the choices that are spelt out. More of them become a *.
+const mostPatterns = 8
+
+func patterns(r *syntax.Regexp) (all []string) {
+	switch r.Op {
+	case syntax.OpLiteral:
+		return []string{string(r.Rune)}
+	case syntax.OpAnyCharNotNL: // mostly a dot that lacks its backslash
+		return []string{"."}
+	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpEndText:
+		return []string{""}
+	case syntax.OpCapture:
+		return patterns(r.Sub[0])
+	case syntax.OpStar, syntax.OpQuest:
+		if r.Sub[0].Op == syntax.OpLiteral { // as in a shell: orders-*
+			return []string{string(r.Sub[0].Rune) + "*"}
+		}
+	case syntax.OpCharClass:
+		for ends := range slices.Chunk(r.Rune, 2) {
+			for c := ends[0]; c <= ends[1] && len(all) <= mostPatterns; c++ {
+				all = append(all, string(c))
+			}
+		}
+	case syntax.OpAlternate:
+		for _, sub := range r.Sub {
+			all = append(all, patterns(sub)...)
+		}
+	case syntax.OpConcat:
+		all = []string{""}
+		for _, sub := range r.Sub {
+			all = joined(all, patterns(sub))
+		}
+	}
+	if len(all) == 0 || len(all) > mostPatterns {
+		return []string{"*"}
+	}
+	return all
+}
+
+// joined returns each start with each end.
+func joined(starts, ends []string) (all []string) {
+	if len(starts)*len(ends) > mostPatterns {
+		ends = []string{"*"}
+	}
+	for _, start := range starts {
+		for _, end := range ends {
+			all = append(all, start+end)
+		}
+	}
+	return all
+}
+
+// Doubt is a pattern that Check accepts, but that can hardly be meant.
+type Doubt struct {
+	Pattern Topics // without its !
+	Why     string // also says what to write
+}
+
+// longestName is the most characters that Kafka allows in the name of a topic.
+const longestName = 249
+
+// Doubts returns the patterns that match no possible topic, or only ones with very odd names.
+func (t Topics) Doubts() (all []Doubt) {
+	named, excluded := t.split()
+	for _, p := range slices.Concat(named, excluded) {
+		switch {
+		case p == "." || p == ".." || len(strings.ReplaceAll(p, "*", "")) > longestName:
+			all = append(all, Doubt{Topics(p), fmt.Sprintf("Kafka allows no topic with the name %q; write names such as orders,payments-*", p)})
+		case strings.HasPrefix(p, ".*") || strings.Contains(p, "-.*") || strings.Contains(p, "_.*") || strings.Contains(p, "..*"):
+			all = append(all, Doubt{Topics(p), fmt.Sprintf("%s is not read as a regular expression, so its dot stands for a dot; write %s", p, Topics(p).WithoutDots())})
+		}
+	}
+	return all
+}
+
+// WithoutDots returns the list that is meant if each .* comes from a regular expression.
+func (t Topics) WithoutDots() Topics { return Topics(strings.ReplaceAll(string(t), ".*", "*")) }
