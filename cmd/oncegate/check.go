@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,13 +19,15 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
-environment variables as Oncegate itself.
+environment variables as Oncegate itself. With IDEMPOTENCY_KEYS, it also looks for ids in the
+newest records of each rule's topics.
 
   UPSTREAM_BROKERS=kafka-1:9092 oncegate check kafka
 
@@ -114,7 +117,9 @@ func checkKafka(ctx context.Context) *check.Report {
 	report := check.New()
 	cfg, warnings, err := config.Load(os.Environ())
 	for _, w := range warnings {
-		report.Note(w, "")
+		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // they are judged below
+			report.Note(w, "")
+		}
 	}
 	var faults config.Faults
 	if errors.As(err, &faults) {
@@ -131,14 +136,39 @@ func checkKafka(ctx context.Context) *check.Report {
 	checkPort(ctx, &cfg, report)
 	checkStamps(bool(cfg.Stamp), peer.Probe(), report)
 	if unusable == nil {
-		plan := check.Plan{Stamp: bool(cfg.Stamp), Window: cfg.IdempotencyWindow}
-		for _, r := range cfg.IdempotencyKeys {
-			plan.Rules = append(plan.Rules, check.Rule{Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce})
+		plan := planOf(&cfg, report)
+		if plan.Registry != nil {
+			defer plan.Registry.Close()
 		}
 		report.Kafka(ctx, up, plan)
 		report.Ports(cfg.BrokerListenCount)
 	}
 	return report
+}
+
+// planOf returns what the settings ask of Oncegate. It reports the faults that need no cluster.
+func planOf(cfg *config.Config, report *check.Report) check.Plan {
+	plan := check.Plan{Stamp: bool(cfg.Stamp), Window: cfg.IdempotencyWindow}
+	for _, r := range cfg.IdempotencyKeys {
+		id, err := identity.Parse(r.Identity())
+		if err != nil { // Oncegate starts with it, as earlier releases do
+			report.Problem(fmt.Sprintf("the rule for %s finds no ids: %v", r.Topics, err), "")
+		} else if doubt := id.Doubt(); doubt != "" {
+			report.Note(doubt, "")
+		}
+		plan.Rules = append(plan.Rules, check.Rule{
+			Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce,
+			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing,
+		})
+	}
+	if !cfg.HasKeyRules() {
+		return plan
+	}
+	var err error
+	if plan.Registry, err = openRegistry(cfg, zap.NewNop()); err != nil {
+		report.Problem(err.Error(), "")
+	}
+	return plan
 }
 
 // checkStamps warns if producers without idempotence get less than they could. kernel is what

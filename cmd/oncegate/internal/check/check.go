@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -25,14 +26,21 @@ type Plan struct {
 	Stamp  bool          // protect producers without idempotence
 	Rules  []Rule        // for idempotency keys; the first one that names a topic counts
 	Window time.Duration // how long it remembers keys
+
+	Registry *identity.Registry // nil if the settings name none
 }
 
 // Rule says what makes the records of some topics unique.
 type Rule struct {
 	Topics  string // as the user has written them
 	Has     func(topic string) bool
-	By      string // header, key or content
+	By      string // header, key, content or parts
 	Enforce bool
+
+	Text          string             // the whole rule
+	Identity      *identity.Identity // nil if no record can have it
+	Window        time.Duration      // 0 for that of the plan
+	RejectMissing bool
 }
 
 type checker struct {
@@ -41,6 +49,7 @@ type checker struct {
 	plan   Plan
 	// idempotence says who has to check the sequences of producers.
 	idempotence upstream.Idempotence
+	topics      []topic // nil if they are not known
 }
 
 // Kafka examines the cluster that up leads to, and adds what it finds to the report. Nothing
@@ -48,7 +57,12 @@ type checker struct {
 func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 	asked := up.Idempotence
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
-	c := &checker{r, upstream.NewDialer(up), plan, asked}
+	c := &checker{Report: r, dialer: upstream.NewDialer(up), plan: plan, idempotence: asked}
+	for _, rule := range plan.Rules {
+		r.Rules = append(r.Rules, RuleReport{Rule: rule.Text, Samples: []Sample{}})
+	}
+	c.judgeRegistry(ctx)
+	defer c.judgeDoubts()
 	entries := c.visitAll(ctx, up.Brokers, nil)
 	at := slices.IndexFunc(entries, func(v *visit) bool { return v.err == nil })
 	if at < 0 {

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -14,6 +15,28 @@ type Report struct {
 	// Cluster is nil, and Producers is empty, if no broker could be asked.
 	Cluster   *Cluster   `json:"cluster"`
 	Producers []Producer `json:"producers"`
+
+	Rules []RuleReport `json:"rules"`
+	// Registry says whether the Schema Registry answers. It is unknown if none was asked.
+	Registry Answer `json:"registry"`
+}
+
+// RuleReport is what a rule for idempotency keys finds in the cluster.
+type RuleReport struct {
+	Rule    string   `json:"rule"`
+	Topics  int      `json:"topics"`  // to how many it applies
+	Samples []Sample `json:"samples"` // of some of them
+}
+
+// Sample describes the newest records of a topic.
+type Sample struct {
+	Topic     string   `json:"topic"`
+	Records   int      `json:"records"` // without tombstones, if the rule reads values
+	WithID    int      `json:"with_id"`
+	Conflicts int      `json:"conflicts"` // records with an earlier one's id, and another record key or value
+	Lack      string   `json:"lack"`      // the most common reason why a record has no id; may be empty
+	Names     []string `json:"names"`     // if no record has an id: the parts that they have
+	Error     string   `json:"error"`     // why some were not read; may be empty
 }
 
 // Fault is something that is wrong, or that may be intended.
@@ -80,7 +103,7 @@ func howMany(n, of int) Answer {
 
 // New returns a report without faults.
 func New() *Report {
-	return &Report{Ready: true, Problems: []Fault{}, Warnings: []Fault{}, Producers: []Producer{}}
+	return &Report{Ready: true, Problems: []Fault{}, Warnings: []Fault{}, Producers: []Producer{}, Rules: []RuleReport{}, Registry: Unknown}
 }
 
 // Problem adds something that has to be repaired first.
@@ -122,8 +145,43 @@ func (r *Report) String() string {
 	for _, p := range r.Producers {
 		fmt.Fprintf(w, "  %s\t%s\n", kinds[p.Kind], p.Text)
 	}
+	if r.Registry != Unknown {
+		fmt.Fprintf(w, "\nSchema Registry\n  answers\t%s\n", r.Registry)
+	}
+	for i := range r.Rules {
+		r.Rules[i].print(w)
+	}
 	w.Flush()
 	return b.String()
+}
+
+func (r *RuleReport) print(w *tabwriter.Writer) {
+	fmt.Fprintf(w, "\nRule: %s\n", asText(r.Rule))
+	for _, s := range r.Samples {
+		var lines []string
+		if s.Records > 0 {
+			lines = append(lines, fmt.Sprintf("%d of the newest %d records have an id", s.WithID, s.Records))
+		}
+		if s.Lack != "" {
+			lines[0] += "; " + s.Lack
+		}
+		if len(s.Names) > 0 {
+			lines = append(lines, "they have "+strings.Join(s.Names, ", "))
+		}
+		if s.Conflicts > 0 {
+			lines = append(lines, fmt.Sprintf("%d with the id of an earlier one, but other content", s.Conflicts))
+		}
+		if s.Error != "" {
+			lines = append(lines, s.Error)
+		}
+		fmt.Fprintf(w, "  %s\t%s\n", s.Topic, cmp.Or(strings.Join(lines, "\n\t"), "no records"))
+	}
+	switch unread := r.Topics - len(r.Samples); {
+	case r.Topics == 0:
+		fmt.Fprintln(w, "  Oncegate sees no topic for it")
+	case unread > 0:
+		fmt.Fprintf(w, "  not read: %d of its %d topics\n", unread, r.Topics)
+	}
 }
 
 var kinds = map[string]string{

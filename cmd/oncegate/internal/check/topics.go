@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,13 @@ type topic struct {
 	rights   int32             // a bit for each kmsg.ACLOperation; negative if Kafka doesn't tell
 	refused  bool              // Kafka has refused to tell its settings
 	settings map[string]string // nil if they are not known
+
+	partitions []partition
+}
+
+type partition struct {
+	index  int32
+	leader string // its address; empty if there is none
 }
 
 const (
@@ -43,12 +51,14 @@ func (c *checker) judgeTopics(ctx context.Context, from *visit) {
 	if err != nil {
 		c.Note(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
 	}
+	c.topics = all
 	if from.hasTopicIDs() {
 		c.judgeKeys(all)
 	} else {
 		c.noKeys("Kafka gives topics no ids", needsTopicIDs)
 	}
 	if err == nil {
+		c.judgeIDs(ctx, all)
 		c.judgeRights(all)
 		c.judgeCompaction(all)
 	}
@@ -65,9 +75,16 @@ func (c *checker) askTopics(ctx context.Context, from *visit) (all []topic, err 
 	if err != nil {
 		return nil, err
 	}
+	addrs := make(map[int32]string)
+	for _, b := range answer.Brokers {
+		addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
 	for _, t := range answer.Topics {
 		if !t.IsInternal && t.Topic != nil {
 			all = append(all, topic{name: *t.Topic, lacksID: t.ErrorCode == 0 && t.TopicID == [16]byte{}, rights: t.AuthorizedOperations})
+			for _, p := range t.Partitions {
+				all[len(all)-1].partitions = append(all[len(all)-1].partitions, partition{p.Partition, addrs[p.Leader]})
+			}
 		}
 	}
 	slices.SortFunc(all, func(a, b topic) int { return strings.Compare(a.name, b.name) })
