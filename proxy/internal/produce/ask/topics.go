@@ -16,7 +16,7 @@ import (
 // that Oncegate knew. Other connections can't tell: they may hang, while the broker has restarted with
 // another log. As long as a topic is not confirmed, only the broker answers retries. missing is set if
 // the broker has just said that it does not know a topic.
-func (b *Broker) ConfirmTopics() (missing bool, err error) {
+func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	if !b.client.OwnLogin.Load() && b.cfg.Cluster.Guarded() {
 		return false, nil
 	}
@@ -49,6 +49,7 @@ func (b *Broker) ConfirmTopics() (missing bool, err error) {
 		return false, nil
 	}
 	b.conn.Flush()
+	var err error // it escapes, so it is declared late
 	step.OnOwnStack(func() { err = b.Topics(names...) })
 	switch err {
 	case nil:
