@@ -98,6 +98,9 @@ func TestRetryOverAnOlderConnection(t *testing.T) {
 		l.once()
 		c.send(produceRequest(9, 1, plain(0, "a", 7)))
 		<-held
+		// Close alone does nothing while a child process, which another test starts, holds the socket.
+		c.conn.(*net.TCPConn).CloseWrite()
+		c.conn.(*net.TCPConn).CloseRead()
 		c.conn.Close()
 		id := other.send(produceRequest(9, 1, plain(0, "a", 7)))
 		release <- struct{}{}
