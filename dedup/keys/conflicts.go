@@ -1,10 +1,6 @@
 package keys
 
-import (
-	"encoding/binary"
-	"iter"
-	"slices"
-)
+import "slices"
 
 // A record conflicts if its key is known with other content. Usually it is left out like any
 // repeat. But a record that has a Fine must never get a success for other content. Its whole batch is
@@ -19,9 +15,10 @@ type Fine [6]byte
 
 // Exact returns the Sum and the Fine for a digest of a record's content. Neither is zero.
 func Exact(digest uint64) (sum uint16, fine Fine) {
-	var b [8]byte
-	binary.BigEndian.PutUint64(b[:], max(digest, 1<<16))
-	return max(1, uint16(digest)), Fine(b[:6])
+	for i := range fine {
+		fine[i] = byte(max(digest, 1<<16) >> (56 - 8*i))
+	}
+	return max(1, uint16(digest)), fine
 }
 
 // IsExact reports whether the record must be refused if it conflicts.
@@ -109,7 +106,7 @@ type Repeat struct {
 }
 
 // Repeats returns the records that the verdict leaves out.
-func (v *Verdict) Repeats() iter.Seq[Repeat] {
+func (v *Verdict) Repeats() func(yield func(Repeat) bool) {
 	return func(yield func(Repeat) bool) {
 		for i, at := range v.places {
 			if at.repeat && !yield(Repeat{i, at.Place, at.conflicts}) {

@@ -27,7 +27,8 @@ type Memory struct {
 	tag     int
 	added   uint64
 	dropped uint64
-	whole   int64
+	since   int64 // see AddedSince
+	lost    int64 // when the newest key was stored that was dropped
 }
 
 // NewMemory returns a memory with room for so many keys. Each takes KeyBytes, and the size of a Fine
@@ -36,7 +37,7 @@ func NewMemory(room int, now int64) *Memory {
 	// No entry has the number 0. One is spare: a key is added before the oldest one is forgotten.
 	return &Memory{
 		entries: make([]entry, room+2), next: make([]uint32, room+2), heads: make([]uint32, max(1, room)),
-		topics: make(map[[16]byte]*Topic), now: now, whole: now,
+		topics: make(map[[16]byte]*Topic), now: now, since: now,
 	}
 }
 
@@ -52,11 +53,11 @@ func (m *Memory) Added() uint64 { return m.added }
 // Dropped returns how many keys were forgotten for want of room.
 func (m *Memory) Dropped() uint64 { return m.dropped }
 
-// Whole returns since when no share has lost a key early.
-func (m *Memory) Whole() int64 { return m.whole }
+// Whole returns since when all stored keys are known, as long as their windows last.
+func (m *Memory) Whole() int64 { return max(m.since, m.lost) }
 
-// WholeSince sets what Whole returns.
-func (m *Memory) WholeSince(at int64) { m.whole = at }
+// AddedSince is Share.AddedSince for what Whole returns.
+func (m *Memory) AddedSince(at int64) { m.since = at }
 
 // SetTime sets when the next keys count as stored. It may go back, for keys that were stored earlier.
 func (m *Memory) SetTime(at int64) { m.now = at }
@@ -143,7 +144,7 @@ func (m *Memory) drop() {
 	}
 	s.dropped++
 	m.dropped++
-	m.whole = max(m.whole, s.runs[0].at)
+	m.lost = max(m.lost, s.runs[0].at)
 	m.forgetOldest(s)
 }
 

@@ -182,3 +182,22 @@ func BenchmarkFullMemory(b *testing.B) {
 		})
 	}
 }
+
+// Keys that are read from a log come in any order. The newest ones stay.
+func TestKeysInAnyOrder(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(rt *rapid.T) {
+		seconds := rapid.SliceOfNDistinct(rapid.Uint64Range(1, 99), 1, 60, rapid.ID).Draw(rt, "seconds")
+		m := NewMemory(rapid.IntRange(1, len(seconds)).Draw(rt, "room"), 0)
+		for _, at := range seconds {
+			m.SetTime(int64(at) * 1000)
+			m.Add([16]byte{}, Key{at << 25, 1}, Place{})
+		}
+		slices.Sort(seconds)
+		for i, at := range seconds {
+			if _, known := m.Find(Key{at << 25, 1}); known != (i >= len(seconds)-m.Room()) {
+				rt.Fatalf("the key of second %d is known: %t", at, known)
+			}
+		}
+	})
+}

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"cmp"
-	"container/heap"
 	"slices"
 )
 
@@ -49,14 +48,14 @@ func (m *Memory) openRun(t *Topic) *Run {
 	m.runs++
 	m.started++
 	t.open = &Run{topic: t, number: m.started, began: m.now, at: m.now, tag: int32(m.tag)}
-	heap.Push(&t.share.runs, t.open)
+	t.share.runs.push(t.open)
 	return t.open
 }
 
 // endOldestRun removes the oldest run of a share. It must be empty.
 func (m *Memory) endOldestRun(s *Share) {
 	m.runs--
-	if r := heap.Pop(&s.runs).(*Run); r.topic.open == r {
+	if r := s.runs.pop(); r.topic.open == r {
 		r.topic.open = nil
 	}
 }
@@ -84,17 +83,31 @@ func (m *Memory) Each(r *Run, f func(Key, Place)) {
 	}
 }
 
-// runHeap has the oldest run at its top. It implements heap.Interface.
+// runHeap is a binary heap with the oldest run first. A sorted list is one. Keys that are read from a log
+// come in any order, so a queue would not do.
 type runHeap []*Run
 
-func (h runHeap) Len() int           { return len(h) }
-func (h runHeap) Less(i, j int) bool { return compareRuns(h[i], h[j]) < 0 }
-func (h runHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *runHeap) Push(r any)        { *h = append(*h, r.(*Run)) }
+func (h *runHeap) push(r *Run) {
+	all, i := append(*h, r), len(*h)
+	for ; i > 0 && compareRuns(r, all[(i-1)/2]) < 0; i = (i - 1) / 2 {
+		all[i] = all[(i-1)/2]
+	}
+	all[i], *h = r, all
+}
 
-func (h *runHeap) Pop() any {
-	last := len(*h) - 1
-	r := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return r
+func (h *runHeap) pop() (oldest *Run) {
+	all, n, i := *h, len(*h)-1, 0
+	oldest, last := all[0], all[n]
+	for child := 1; child < n; i, child = child, 2*child+1 {
+		if child+1 < n && compareRuns(all[child+1], all[child]) < 0 {
+			child++
+		}
+		if compareRuns(last, all[child]) < 0 {
+			break
+		}
+		all[i] = all[child]
+	}
+	all[i], all[n] = last, nil
+	*h = all[:n]
+	return oldest
 }

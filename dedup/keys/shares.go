@@ -1,17 +1,15 @@
 package keys
 
-import (
-	"container/heap"
-	"maps"
-	"math"
-	"slices"
-)
+import "slices"
 
 // Terms say what a Memory needs to know of a rule.
 type Terms struct {
 	ID     uint64 // it stays the same if the rule is moved, or gets other options
 	Window int64
 }
+
+// ForEver is a window without an end.
+const ForEver = 1 << 62
 
 // Share is the part of a Memory that holds the keys of one rule. Topics without a rule have one
 // for each window.
@@ -73,7 +71,7 @@ func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64)
 		r.topic.share.runs = append(r.topic.share.runs, r)
 	}
 	for _, s := range m.shares {
-		heap.Init(&s.runs)
+		SortRuns(s.runs)
 	}
 }
 
@@ -110,11 +108,11 @@ func (m *Memory) Meet(id [16]byte, name string, window int64) {
 	}
 	from.runs = slices.DeleteFunc(from.runs, func(r *Run) bool {
 		if r.topic == t {
-			heap.Push(&to.runs, r)
+			to.runs.push(r)
 		}
 		return r.topic == t
 	})
-	heap.Init(&from.runs)
+	SortRuns(from.runs)
 	from.len, to.len, to.forgot = from.len-t.len, to.len+t.len, max(to.forgot, from.forgot)
 	m.Sweep(m.now) // its window may be shorter
 }
@@ -122,7 +120,7 @@ func (m *Memory) Meet(id [16]byte, name string, window int64) {
 // topic returns the topic with an id. One that the memory has not met has no limit of time.
 func (m *Memory) topic(id [16]byte) *Topic {
 	if m.last == nil || m.last.ID != id {
-		m.Meet(id, "", math.MaxInt64/2)
+		m.Meet(id, "", ForEver)
 	}
 	return m.last
 }
@@ -136,5 +134,9 @@ func (t *Topic) Window() int64 { return t.share.Window }
 // SweepTopics forgets the topics that have no keys, unless they are in use.
 func (m *Memory) SweepTopics(inUse map[[16]byte]bool) {
 	m.last = nil
-	maps.DeleteFunc(m.topics, func(id [16]byte, t *Topic) bool { return t.len == 0 && !inUse[id] })
+	for id, t := range m.topics {
+		if t.len == 0 && !inUse[id] {
+			delete(m.topics, id)
+		}
+	}
 }
