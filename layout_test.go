@@ -73,7 +73,7 @@ var allowed = map[string]string{
 	"proxy/internal/relay":            "budget dedup endpoint frame intake listen login peer produce step stopwatch",
 	"proxy/internal/roster":           "dedup",
 	"proxy/internal/stopwatch":        "clock stats step",
-	"proxy/keyed":                     "journal keys keystore match outcome records topics upstream",
+	"proxy/keyed":                     "identity journal keys keystore match outcome records topics upstream",
 	"proxy/lanes":                     "dedup numbering stamp topics",
 	"proxy/outcome":                   "backoff frame journal records stamp upstream",
 	"proxy/stats":                     "",

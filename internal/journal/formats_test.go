@@ -103,8 +103,8 @@ func TestNewerFormatIsNotTouched(t *testing.T) {
 		dir, theirs := prepare()
 		before := contentOf(t, dir)
 		_, ofJournal := Open(configOf(dir, zap.NewNop()))
-		stored := keys.NewWindow(10, 0)
-		_, ofKeys := OpenKeys(configOf(filepath.Join(dir, keysDir), zap.NewNop()), keys.NewTable(stored), stored)
+		stored := keys.NewMemory(10, 0)
+		_, ofKeys := OpenKeys(configOf(filepath.Join(dir, keysDir), zap.NewNop()), keys.NewTableIn(stored), stored)
 		for _, err := range []error{ofJournal, ofKeys} {
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("has version %d,", theirs)) || strings.Contains(err.Error(), "empty") {
 				t.Errorf("%s: error %v", name, err)

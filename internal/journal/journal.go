@@ -29,7 +29,7 @@ type Config struct {
 	Size int64
 	// Fsync makes Keys survive a crash of the machine, not only of the process.
 	Fsync bool
-	// Window is how long Keys count a stored key; 0 for ever.
+	// Window is how long Keys count a stored key whose topic they don't know; 0 for ever.
 	Window time.Duration
 	Log    *zap.Logger
 }

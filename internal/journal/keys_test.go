@@ -14,15 +14,15 @@ import (
 // noted is a table whose keys are noted in a directory.
 type noted struct {
 	table  *keys.Table
-	stored *keys.Window
+	stored *keys.Memory
 	log    *Keys
 	slots  int64
 }
 
 func openKeys(t *testing.T, dir string, room int) *noted {
 	t.Helper()
-	n := &noted{stored: keys.NewWindow(room, time.Now().UnixMilli())}
-	n.table = keys.NewTable(n.stored)
+	n := &noted{stored: keys.NewMemory(room, time.Now().UnixMilli())}
+	n.table = keys.NewTableIn(n.stored)
 	var err error
 	if n.log, err = OpenKeys(Config{Dir: dir, Log: zap.NewNop()}, n.table, n.stored); err != nil {
 		t.Fatal(err)
@@ -48,9 +48,19 @@ func (n *noted) claim(values ...uint64) (keys.Verdict, []keys.Record) {
 
 func (n *noted) store(offset int64, values ...uint64) {
 	v, batch := n.claim(values...)
-	from := n.stored.Next()
+	n.stored.SetTime(time.Now().UnixMilli())
 	n.table.Acknowledged(&v, batch, offset)
-	n.log.Settled(v.Claim, from)
+	n.log.Settled(v.Claim)
+}
+
+// refill adds keys that were read from a topic, and notes them.
+func (n *noted) refill(since int64, all []keys.Stored) error {
+	for _, s := range all {
+		n.stored.SetTime(s.At)
+		n.stored.Add([16]byte{1}, s.Key, s.Place)
+	}
+	n.stored.AddedSince(since)
+	return n.log.Refill()
 }
 
 func copyOf(t *testing.T, dir string) string {
@@ -162,7 +172,7 @@ func TestRefilledKeys(t *testing.T) {
 	for i := range int64(3000) {
 		all = append(all, keys.Stored{Key: keys.Key{uint64(i), 1}, Place: keys.Place{Partition: int32(i / 7), Offset: i}, At: since + i*10})
 	}
-	if err := n.log.Refill(since, all); err != nil {
+	if err := n.refill(since, all); err != nil {
 		t.Fatal(err)
 	}
 	n = openKeys(t, copyOf(t, dir), 5000)
@@ -185,7 +195,7 @@ func TestRefillIsWrittenLater(t *testing.T) {
 	if err := os.Mkdir(inTheWay, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.log.Refill(since, []keys.Stored{{Key: keys.Key{1, 1}, At: since + 10}, {Key: keys.Key{2, 1}, At: since + 20}}); err == nil {
+	if err := n.refill(since, []keys.Stored{{Key: keys.Key{1, 1}, At: since + 10}, {Key: keys.Key{2, 1}, At: since + 20}}); err == nil {
 		t.Fatal("no error")
 	}
 	os.Remove(inTheWay)
@@ -199,7 +209,7 @@ func TestRefillIsWrittenLater(t *testing.T) {
 func TestWindowBeginsAfterAFailure(t *testing.T) {
 	dir := t.TempDir()
 	n := openKeys(t, dir, 5000)
-	n.stored.WholeSince(1)
+	n.stored.AddedSince(1)
 	n.store(0, 1)
 	n.log.file.Close()
 	failed := time.Now().UnixMilli()

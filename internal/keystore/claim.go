@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,9 +16,10 @@ import (
 type Batch struct {
 	Records []keys.Record
 	Slot    keys.Slot
-	At      int64       // when the keys are claimed, in milliseconds
-	Held    []keys.Held // the answers, one for each record
-	Unsure  bool        // Claim has failed, and keys may be pending in the slot
+	At      int64         // when the keys are claimed, in milliseconds
+	Window  time.Duration // of its rule; 0 for Config.Window
+	Held    []keys.Held   // the answers, one for each record
+	Unsure  bool          // Claim has failed, and keys may be pending in the slot
 }
 
 // pendingFor is how much longer than others a pending key is kept. It must outlive the brokers'
@@ -75,7 +77,8 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 			if q.batch != of {
 				of, claim = q.batch, pending(q.batch.Slot, q.batch.At)
 			}
-			q.answer = once{redis.NewStatusCmd(ctx, "set", nameOf(of.Records[q.i].Key), claim, "nx", "get", "px", (s.cfg.Window + pendingFor).Milliseconds())}
+			r := &of.Records[q.i]
+			q.answer = once{redis.NewStatusCmd(ctx, "set", nameOf(r.Key), pendingAs(claim, r), "nx", "get", "px", (s.window(of.Window) + pendingFor).Milliseconds())}
 			pipe.Process(ctx, q.answer)
 		}
 	})
@@ -89,6 +92,9 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 		h := &q.batch.Held[q.i]
 		if q.answer.Err() == redis.Nil { // the key was free
 			*h = keys.Held{Slot: q.batch.Slot, At: q.batch.At}
+			if r := &q.batch.Records[q.i]; r.IsExact() {
+				h.Place = r.At(0, 0)
+			}
 		} else if *h, err = parse(q.answer.Val(), q.batch.Slot.Topic); err != nil {
 			s.errors.Add(1)
 			s.unreadable.Do(func() {
@@ -103,6 +109,9 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	return nil
 }
 
+// window returns the window of a rule. It is given as in Batch.
+func (s *Store) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
+
 // once is a command that the client library must not send again after a lost answer. In between,
 // somebody else may have filled the slot with one of the keys, and set another one free. The
 // second answer would hide that.
@@ -115,8 +124,9 @@ func (once) NoRetry() bool { return true }
 type news struct {
 	claim  string // the value of those that are still pending in the slot
 	names  []string
-	values []any // the new ones; empty for keys that are free again
-	since  time.Time
+	values []any     // the new ones; empty for keys that are free again
+	until  time.Time // the end of their window
+	exact  bool      // their values may also be those of pendingAs
 }
 
 // mostUnsent is how many news may wait until the store learns of them. If there are more, the
@@ -125,8 +135,9 @@ type news struct {
 const mostUnsent = 10_000
 
 // Settle records what became of the keys of a claim. mine reports whether they were claimed by
-// this process.
-func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool) {
+// this process. window is as in Batch.
+func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
+	window = s.window(window)
 	var names []string
 	var values []any
 	t.Settled(c, func(key keys.Key, at keys.Place, is bool) {
@@ -136,15 +147,35 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool) {
 		}
 		names, values = append(names, nameOf(key)), append(values, value)
 		if is && mine {
-			s.remember(key, at, c.At)
+			s.remember(key, at, time.UnixMilli(c.At).Add(window))
 		}
 	})
+	s.addNews(news{pending(c.Slot, c.At), names, values, time.Now().Add(window), hasExact(c.Records())})
+}
+
+// Free sets the keys free that are pending in the slot of a batch. The slot must be closed, and empty.
+func (s *Store) Free(b *Batch) {
+	n := news{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
+	for _, r := range b.Records {
+		if r.Key != (keys.Key{}) {
+			n.names, n.values = append(n.names, nameOf(r.Key)), append(n.values, "")
+		}
+	}
+	s.addNews(n)
+}
+
+func hasExact(all []keys.Record) bool {
+	return slices.ContainsFunc(all, func(r keys.Record) bool { return r.IsExact() })
+}
+
+func (s *Store) addNews(all news) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// News are sent whole, so they must be short enough to be sent in time.
-	for i := 0; i < len(names) && len(s.unsent) < mostUnsent; i += most {
-		end := min(i+most, len(names))
-		s.unsent = append(s.unsent, &news{pending(c.Slot, c.At), names[i:end], values[i:end], time.Now()})
+	for i := 0; i < len(all.names) && len(s.unsent) < mostUnsent; i += most {
+		some, end := all, min(i+most, len(all.names))
+		some.names, some.values = all.names[i:end], all.values[i:end]
+		s.unsent = append(s.unsent, &some)
 	}
 }
 
@@ -158,15 +189,28 @@ elseif was == ARGV[1] or not was then redis.call('SET', name, is, 'PX', ARGV[2])
 end
 return 0`
 
+// settleExact is settle for keys that may be pending with their content.
+const settleExact = `for i, name in ipairs(KEYS) do
+local was, is = redis.call('GET', name), ARGV[i + 2]
+local pending = was == ARGV[1] or was and string.sub(was, 1, -9) == 'Q' .. string.sub(ARGV[1], 2)
+if is == '' then
+if pending then redis.call('DEL', name) end
+elseif pending or not was then redis.call('SET', name, is, 'PX', ARGV[2]) end
+end
+return 0`
+
 // tell adds the news to a pipeline. A command for a cluster can only have keys of the same node.
 func (s *Store) tell(ctx context.Context, pipe redis.Pipeliner, n *news) {
-	left := max(1, (s.cfg.Window - time.Since(n.since)).Milliseconds())
+	left, script := max(1, time.Until(n.until).Milliseconds()), settle
+	if n.exact {
+		script = settleExact
+	}
 	step := len(n.names)
 	if s.cfg.Cluster {
 		step = 1
 	}
 	for i := 0; i < len(n.names); i += step {
-		pipe.Eval(ctx, settle, n.names[i:i+step], append([]any{n.claim, left}, n.values[i:i+step]...)...)
+		pipe.Eval(ctx, script, n.names[i:i+step], append([]any{n.claim, left}, n.values[i:i+step]...)...)
 	}
 }
 

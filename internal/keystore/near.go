@@ -32,8 +32,7 @@ func newNear(limit int64) (*ristretto.Cache[uint64, nearKey], error) {
 	return cache, nil
 }
 
-func (s *Store) remember(key keys.Key, at keys.Place, claimed int64) {
-	until := time.UnixMilli(claimed).Add(s.cfg.Window)
+func (s *Store) remember(key keys.Key, at keys.Place, until time.Time) {
 	if left := time.Until(until); left > 0 { // 0 would be for ever
 		s.near.SetWithTTL(key[0], nearKey{key, at, until.UnixMilli()}, 1, left)
 	}

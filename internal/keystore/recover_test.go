@@ -19,7 +19,7 @@ func (s *opened) acknowledge(b *Batch) {
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
 	table.Acknowledged(&v, b.Records, 0)
-	s.Settle(table, v.Claim, true)
+	s.Settle(table, v.Claim, true, 0)
 }
 
 // nameFor returns an address whose new connections lead to the server that is the master then.

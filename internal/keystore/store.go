@@ -35,7 +35,7 @@ type Config struct {
 	User     string
 	Password func() (string, error) // called for each connection; nil for none
 
-	Window time.Duration // how long a key is kept after its record was stored
+	Window time.Duration // how long a key is kept after its record was stored, unless its rule says otherwise
 	Bytes  int64         // memory for keys that are known to be stored
 	Log    *zap.Logger
 
@@ -199,6 +199,7 @@ func (s *Store) failed(err error) error {
 type Stats struct {
 	Near   int           // keys that are known to be stored without asking
 	Whole  time.Duration // for how long the store has lost no keys, as far as anybody knows; at most Config.Window
+	Since  int64         // when that time began, in milliseconds; 0 if nobody knows
 	Errors uint64        // times that the store did not answer, or refused
 	Down   bool          // it can't be used now
 	Lost   uint64        // keys that it had lost, and got back
@@ -208,6 +209,7 @@ type Stats struct {
 func (s *Store) Stats() Stats {
 	stats := Stats{Near: int(s.near.MaxCost() - s.near.RemainingCost()), Errors: s.errors.Load(), Down: s.down.Load() != nil, Lost: s.restored.Load()}
 	if since := s.since.Load(); since > 0 {
+		stats.Since = since
 		stats.Whole = min(time.Since(time.UnixMilli(since)), s.cfg.Window)
 	}
 	return stats

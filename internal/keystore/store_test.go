@@ -103,7 +103,7 @@ func (s *opened) store(t *testing.T, producer int64, letters string, offset int6
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
 	table.Acknowledged(&v, b.Records, offset)
-	s.Settle(table, v.Claim, true)
+	s.Settle(table, v.Claim, true, 0)
 }
 
 func expect(t *testing.T, what string, got []string, want ...string) {
@@ -153,7 +153,7 @@ func TestFreeAgain(t *testing.T) {
 		}
 		v.Claim.At = at.Held[0].At
 		table.Found(v.Claim, marks, 70)
-		s.Settle(table, v.Claim, false)
+		s.Settle(table, v.Claim, false, 0)
 		s.look(t.Context())
 	}
 	found(b, nil)
@@ -365,7 +365,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	v := table.Submit(b.Records, b.Slot)
 	table.Acknowledged(&v, b.Records, 0)
 	var s Store
-	s.Settle(table, v.Claim, false)
+	s.Settle(table, v.Claim, false, 0)
 	for _, want := range []int{most, most, 1} {
 		if some := s.takeNews(most); len(some) != 1 || len(some[0].names) != want {
 			t.Fatalf("the next news don't have %d keys", want)
@@ -461,7 +461,7 @@ func BenchmarkClaim(b *testing.B) {
 				v := table.Submit(one.Records, one.Slot)
 				v.Claim.At = one.At
 				table.Acknowledged(&v, one.Records, 0)
-				s.Settle(table, v.Claim, true)
+				s.Settle(table, v.Claim, true, 0)
 			}
 		})
 	}

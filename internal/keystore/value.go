@@ -12,8 +12,12 @@ import (
 //
 //	P  partition int32, producer id int64, epoch int16, first sequence int32, lowest offset int64, when it was claimed int64
 //	S  partition int32, offset int64, digest of the content uint16
+//	Q  the same as P, digest of the content uint16, and 6 more bytes of it
+//	T  the same as S, and 6 more bytes of the digest
 //
 // P is a key that is pending in this slot, and S one that is stored there. The topic is a part of the digest.
+// Q and T are only written for a rule that refuses conflicts. A release that can't read them has no such
+// rule, and must not answer for these keys: it would give a success for other content.
 //
 // This is format 1. Oncegates of different releases share a store during a rollout, so it never
 // changes:
@@ -25,11 +29,14 @@ import (
 //     that uses them must also claim the names of format 1, until no older Oncegate writes to the
 //     store and a window has passed.
 const (
-	prefix      = "oncegate:"
-	kindPending = 'P'
-	kindStored  = 'S'
-	pendingLen  = 1 + 4 + 8 + 2 + 4 + 8 + 8
-	storedLen   = 1 + 4 + 8 + 2
+	prefix           = "oncegate:"
+	kindPending      = 'P'
+	kindStored       = 'S'
+	kindPendingExact = 'Q'
+	kindStoredExact  = 'T'
+	fineLen          = len(keys.Fine{})
+	pendingLen       = 1 + 4 + 8 + 2 + 4 + 8 + 8
+	storedLen        = 1 + 4 + 8 + 2
 )
 
 func nameOf(key keys.Key) string {
@@ -46,25 +53,42 @@ func pending(slot keys.Slot, at int64) string {
 	return string(binary.BigEndian.AppendUint64(b, uint64(at)))
 }
 
+// pendingAs returns the value of a record's key. claim is the result of pending for its slot.
+func pendingAs(claim string, r *keys.Record) string {
+	if !r.IsExact() {
+		return claim
+	}
+	b := append(append(make([]byte, 0, pendingLen+2+fineLen), kindPendingExact), claim[1:]...)
+	return string(append(binary.BigEndian.AppendUint16(b, r.Sum), r.Fine[:]...))
+}
+
 func stored(at keys.Place) string {
-	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, storedLen), kindStored), uint32(at.Partition))
-	b = binary.BigEndian.AppendUint64(b, uint64(at.Offset))
-	return string(binary.BigEndian.AppendUint16(b, at.Sum))
+	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, storedLen+fineLen), kindStored), uint32(at.Partition))
+	b = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(b, uint64(at.Offset)), at.Sum)
+	if at.Fine != (keys.Fine{}) {
+		b = append(b, at.Fine[:]...)
+		b[0] = kindStoredExact
+	}
+	return string(b)
 }
 
 // parse reads a value of a key that belongs to a topic.
 func parse(value string, topic [16]byte) (h keys.Held, err error) {
 	b := []byte(value)
 	switch {
-	case len(b) == pendingLen && b[0] == kindPending:
+	case len(b) == pendingLen && b[0] == kindPending, len(b) == pendingLen+2+fineLen && b[0] == kindPendingExact:
 		h.Slot = keys.Slot{
 			Topic: topic, Partition: int32(binary.BigEndian.Uint32(b[1:])), ProducerID: int64(binary.BigEndian.Uint64(b[5:])),
 			Epoch: int16(binary.BigEndian.Uint16(b[13:])), First: int32(binary.BigEndian.Uint32(b[15:])), From: int64(binary.BigEndian.Uint64(b[19:])),
 		}
 		h.At = int64(binary.BigEndian.Uint64(b[27:]))
-	case len(b) == storedLen && b[0] == kindStored:
+		if b[0] == kindPendingExact {
+			h.Place.Sum, h.Place.Fine = binary.BigEndian.Uint16(b[pendingLen:]), keys.Fine(b[pendingLen+2:])
+		}
+	case len(b) == storedLen && b[0] == kindStored, len(b) == storedLen+fineLen && b[0] == kindStoredExact:
 		h.Stored = true
 		h.Place = keys.Place{Partition: int32(binary.BigEndian.Uint32(b[1:])), Offset: int64(binary.BigEndian.Uint64(b[5:])), Sum: binary.BigEndian.Uint16(b[13:])}
+		copy(h.Place.Fine[:], b[storedLen:])
 	default:
 		return h, fmt.Errorf("it holds %q, which another version of Oncegate may have written", value)
 	}

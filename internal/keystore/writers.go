@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -23,14 +24,14 @@ if was == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return was`
 
 // CountWriters changes the writers of a slot in one step, and returns the result. If it fails, they
-// are changed once or not at all.
-func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
+// are changed once or not at all. window is as in Batch.
+func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
 	for expected := keys.OnlyOwner; ; {
 		if err := s.down.Load(); err != nil {
 			return 0, *err
 		}
 		next := change(expected)
-		answer := once{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(slot), int(expected), int(next), (s.cfg.Window + pendingFor).Milliseconds(), int(keys.OnlyOwner))}
+		answer := once{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(slot), int(expected), int(next), (s.window(window) + pendingFor).Milliseconds(), int(keys.OnlyOwner))}
 		if err := s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Process(ctx, answer) }); err != nil {
 			return 0, err
 		}

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
@@ -23,7 +23,7 @@ import (
 // Config says for which topics records are stored once by their key.
 type Config struct {
 	Rules  []Rule        // the first one that names a topic counts. If it is nil, no topic ever has keys
-	Window time.Duration // how long a stored key is remembered
+	Window time.Duration // how long a stored key is remembered, unless its rule says otherwise
 	Bytes  int64         // memory for them
 	// Rebuild reads the keys from the topics if the journal has none.
 	Rebuild bool
@@ -33,6 +33,8 @@ type Config struct {
 	Store *keystore.Store
 	// Forward stores records without looking for their keys while the store is down.
 	Forward bool
+	// Registry has the schemas for identities with avro: parts. It may be nil. Close closes it.
+	Registry *identity.Registry
 }
 
 // Keys holds the keys that an Oncegate knows. It is safe for concurrent use.
@@ -42,19 +44,21 @@ type Keys struct {
 	Errands upstream.Errands
 
 	rules      atomic.Pointer[Rules]
-	changed    atomic.Bool // SetRules was called
-	rebuilding atomic.Bool // keys are being read from the topics
+	changed    atomic.Bool   // SetRules was called
+	rebuilding atomic.Bool   // keys are being read from the topics
+	started    int64         // in milliseconds
+	waiting    chan struct{} // has an entry for each batch that waits for the registry
 
 	mu      sync.Mutex
 	unread  map[string]bool // the topics whose keys are not known yet; nil if these may be all
 	log     *journal.Keys   // nil if keys are only in memory
 	table   *keys.Table
-	known   *keys.Window
+	known   *keys.Memory
 	order   *keys.Order
 	began   map[keys.Producer]*Rule    // the rule under which each producer in order began
 	without map[keys.Producer]struct{} // producers that began before there was a rule
 	swept   time.Time                  // when table was last swept
-	seen    *keys.Window               // keys of topics that are only observed; nil if there were none
+	seen    *keys.Memory               // keys of topics that are only observed; nil if there were none
 	values  *keys.Window               // see OtherValues; nil before it is needed
 	// compacted says which topics are compacted, by their ids.
 	compacted map[[16]byte]bool
@@ -76,13 +80,17 @@ func New(cfg Config) (k *Keys, err error) {
 	if cfg.Store != nil {
 		room = 1 // the store has the keys
 	}
-	known := keys.NewWindow(room, now)
+	known := keys.NewMemory(room, now)
 	k = &Keys{
-		Config: cfg, table: keys.NewTable(known), known: known, vain: make(map[keys.Slot]int),
+		Config: cfg, table: keys.NewTableIn(known), known: known, started: now, waiting: make(chan struct{}, mostWaiting), vain: make(map[keys.Slot]int),
 		order: keys.NewOrder(), began: make(map[keys.Producer]*Rule), without: make(map[keys.Producer]struct{}), ends: make(map[topics.Partition]int64), compacted: make(map[[16]byte]bool),
 	}
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
+	k.share(known, false, now)
 	if cfg.Store != nil {
+		for _, s := range known.Shares() {
+			s.AddedSince(0) // others may have had these rules for long
+		}
 		return k, nil
 	}
 	if cfg.Journal.Dir != "" {
@@ -116,6 +124,9 @@ func (k *Keys) Close() {
 		return
 	}
 	k.Errands.Close()
+	if k.Registry != nil {
+		k.Registry.Close()
+	}
 	if k.Store != nil {
 		k.Store.Close()
 	}
@@ -144,7 +155,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	now := time.Now().UnixMilli()
 	batches := make([]*keystore.Batch, len(all))
 	for i, kb := range all {
-		batches[i] = &keystore.Batch{Records: k.toClaim(kb), Slot: kb.Mine, At: now}
+		batches[i] = &keystore.Batch{Records: k.toClaim(kb), Slot: kb.Mine, At: now, Window: k.WindowOf(kb.Rule)}
 	}
 	err = k.Store.Claim(ctx, batches)
 	if err != nil && (!k.Forward || ctx.Err() != nil) {
@@ -158,7 +169,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 		k.recall(kb, held)
 		for n := range kb.Records {
 			if err != nil && !held[n].Stored && kb.Records[n].Key != (keys.Key{}) {
-				kb.Records[n].Key = keys.Key{} // all of them are written: any may be pending in the slot
+				kb.Records[n].Key, kb.Records[n].Fine = keys.Key{}, keys.Fine{} // all of them are written: any may be pending in the slot
 				forwarded++
 			}
 		}
@@ -171,11 +182,12 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	return forwarded, nil
 }
 
-// Knows reports whether some of a batch's records are stored already.
+// Knows reports whether some of a batch's records are stored already, or conflict.
 func (k *Keys) Knows(kb *Batch) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return kb.Table.Knows(kb.Records)
+	k.meet(kb.TopicID, kb)
+	return kb.Table.Knows(kb.Records) || kb.Table.Refuses(kb.Records) != nil
 }
 
 // SearchedInVain counts a failed search, and reports whether Oncegate should give up.
@@ -198,6 +210,7 @@ func (k *Keys) SearchedInVain(c *keys.Claim) bool {
 func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.meet(kb.TopicID, kb)
 	var v keys.Verdict
 	if kb.Lacks = keys.LacksNothing; kb.Borrows {
 		v, kb.Lacks = kb.Table.Borrow(kb.Records, kb.Mine, kb.Link, kb.At)
@@ -227,17 +240,19 @@ func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) key
 func (k *Keys) settle(kb *Batch, mine bool, f func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c, from := kb.Verdict.Claim, k.known.Next()
+	c := kb.Verdict.Claim
 	if c.Over() {
 		return
 	}
+	k.meet(c.Slot.Topic, kb)
+	k.known.SetTime(time.Now().UnixMilli())
 	f()
 	switch {
 	case !c.Over() || len(c.Records()) == 0:
 	case k.Store != nil:
-		k.Store.Settle(kb.Table, c, mine)
+		k.Store.Settle(kb.Table, c, mine, k.WindowOf(kb.Rule))
 	case k.notes():
-		k.log.Settled(c, from)
+		k.log.Settled(c)
 	}
 }
 
@@ -258,26 +273,9 @@ func (k *Keys) Found(kb *Batch, marks []uint64, offset int64) {
 	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, marks, offset) })
 }
 
-// See records that a broker has stored records, whose topic is only observed. It returns how
-// many of them would have been left out.
-func (k *Keys) See(batch []keys.Record, partition int32, offset int64) (again int) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.seen == nil {
-		k.seen = keys.NewWindow(int(k.Bytes/keys.KeyBytes), time.Now().UnixMilli())
-	}
-	for i, r := range batch {
-		if r.Key == (keys.Key{}) {
-			continue
-		}
-		at := keys.Place{Partition: partition, Offset: offset + int64(i)}
-		if before, ok := k.seen.Find(r.Key); !ok {
-			k.seen.Add(r.Key, at)
-		} else if before != at { // otherwise the broker has recognised a retry
-			again++
-		}
-	}
-	return again
+// Holds is Found for a caller that has the records of the slot.
+func (k *Keys) Holds(kb *Batch, logged []keys.Record, offset int64) {
+	k.settle(kb, false, func() { kb.Table.Holds(kb.Verdict.Claim, logged, offset) })
 }
 
 // Compacts reports whether a topic is compacted, as far as ask can tell. It asks once for each
@@ -362,17 +360,18 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	k.Errands.Sweep(at)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.known.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
+	k.known.Sweep(at.UnixMilli())
 	if at.Sub(k.swept) > time.Minute {
 		k.swept = at
 		k.endsBefore, k.ends = k.ends, make(map[topics.Partition]int64)
 		maps.DeleteFunc(k.began, func(p keys.Producer, _ *Rule) bool { return !k.order.Knows(p) })
-		k.table.Sweep(at.Add(-max(k.Window, longestUnderWay)).UnixMilli())
+		k.sweepPending(at.UnixMilli())
 	}
-	for _, w := range []*keys.Window{k.seen, k.values} {
-		if w != nil {
-			w.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
-		}
+	if k.seen != nil {
+		k.seen.Sweep(at.UnixMilli())
+	}
+	if k.values != nil {
+		k.values.Sweep(at.UnixMilli(), at.Add(-k.Window).UnixMilli())
 	}
 	if now > idle {
 		k.order.Sweep(now - idle)
@@ -384,7 +383,7 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 // A client gets its success before the shared store is told. If Oncegate is killed in between, the
 // keys stay pending for longer than the window.
 func (k *Keys) IsExpired(kb *Batch) bool {
-	return k.Store != nil && kb.Rule.By == records.ByContent && time.Since(time.UnixMilli(kb.Verdict.Claim.At)) > k.Window
+	return k.Store != nil && kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.Verdict.Claim.At)) > k.WindowOf(kb.Rule)
 }
 
 // Offset is Verdict.Offset under the lock. Others may write into the same slot meanwhile.

@@ -20,7 +20,12 @@ func TestOldKeysStayForgotten(t *testing.T) {
 	}
 	old := time.Now().Add(-2 * cfg.Window).UnixMilli()
 	all := []keys.Stored{{Key: keys.Key{1}, At: old}, {Key: keys.Key{2}, Place: keys.Place{Partition: 1}, At: old}, {Key: keys.Key{3}, At: time.Now().UnixMilli()}}
-	if err := k.log.Refill(old, all); err != nil {
+	k.known.Meet([16]byte{}, "", cfg.Window.Milliseconds())
+	for _, s := range all {
+		k.known.SetTime(s.At)
+		k.known.Add([16]byte{}, s.Key, s.Place)
+	}
+	if err := k.log.Refill(); err != nil {
 		t.Fatal(err)
 	}
 	k.Close()

@@ -1,6 +1,8 @@
 package keyed
 
 import (
+	"time"
+
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
@@ -14,6 +16,8 @@ func (k *Keys) Told(kb *Batch, state *keys.ProducerState) {
 	if state == nil {
 		kb.Table.NotTold(kb.Mine)
 	} else {
+		k.meet(kb.Mine.Topic, kb)
+		k.known.SetTime(time.Now().UnixMilli())
 		kb.Table.Told(kb.Mine, *state)
 	}
 }

@@ -23,18 +23,20 @@ type reader struct {
 	idOf    func(topic string) [16]byte
 	log     *zap.Logger
 
-	since  time.Time
-	all    []keys.Stored // not in use yet
-	read   int64         // records
-	told   time.Time
-	whole  int64           // since when no key is missing
-	warned map[string]bool // the topics that could not be read at first
+	began   time.Time
+	read    int64 // records
+	told    time.Time
+	whole   int64           // since when no key is missing
+	lacking map[*Rule]bool  // the rules with a topic that may not be read
+	rules   *Rules          // as they were at the beginning
+	warned  map[string]bool // the topics that could not be read at first
 }
 
 // unreadTopic is a topic whose log is not read to its end.
 type unreadTopic struct {
 	name       string
 	rule       *Rule
+	id         [16]byte
 	identity   records.Identity
 	partitions []unreadPartition
 }
@@ -45,7 +47,7 @@ type unreadPartition struct {
 	at    int64 // when the record before it was stored
 }
 
-// ReadBack reads the keys of the last Config.Window from their topics, if they were lost.
+// ReadBack reads the keys of each rule's window from their topics, if they were lost.
 // Until then, clients get a retriable error for these topics. A topic that can't be read does not
 // delay the others.
 func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf func(topic string) [16]byte, log *zap.Logger) {
@@ -53,14 +55,20 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 		return
 	}
 	now := time.Now()
-	r := &reader{k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log, since: now.Add(-k.Window), told: now, warned: make(map[string]bool)}
-	r.whole = r.since.UnixMilli()
-	log.Info("reading the keys of stored records from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", r.since))
+	r := &reader{k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log, began: now, told: now, warned: make(map[string]bool), lacking: make(map[*Rule]bool), rules: k.Rules()}
+	r.whole = now.Add(-k.Window).UnixMilli()
+	var since time.Time // for the longest window
+	for i := range r.rules.all {
+		if rule := &r.rules.all[i]; rule.Enforced() && (since.IsZero() || r.since(rule).Before(since)) {
+			since = r.since(rule)
+		}
+	}
+	log.Info("reading the keys of stored records from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", since))
 	var left []*unreadTopic
 	listed := r.insist(func() bool {
 		all, err := cluster.Topics()
 		left = r.withKeys(all)
-		return cluster.Guarded() || r.isOver("all topics", err)
+		return cluster.Guarded() || r.isOver("all topics", nil, err)
 	})
 	if cluster.Guarded() { // without a login, keys are not used; the next start may have one
 		k.rebuilding.Store(false)
@@ -73,7 +81,7 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 		before := len(left)
 		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
 			err := r.readTopic(t)
-			return r.isDeleted(t, err) || r.isOver(t.name, err)
+			return r.isDeleted(t, err) || r.isOver(t.name, t.rule, err)
 		})
 		if len(left) == 0 || len(left) < before {
 			r.use(left)
@@ -83,6 +91,9 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 		log.Info("the keys of stored records are known again", zap.Int("keys", k.Stats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
 	}
 }
+
+// since returns from when on the records of a rule are read.
+func (r *reader) since(rule *Rule) time.Time { return r.began.Add(-r.k.WindowOf(rule)) }
 
 // insist calls f once a second until it has succeeded. It returns false if ctx ends.
 func (r *reader) insist(f func() bool) bool {
@@ -99,32 +110,44 @@ func (r *reader) insist(f func() bool) bool {
 // withKeys returns the topics whose records have keys.
 func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
 	for name, partitions := range all {
-		rule := r.k.rules.Load().Of(name)
+		rule := r.rules.Of(name)
 		if !rule.Enforced() {
 			continue
 		}
 		id := r.idOf(name)
-		t := &unreadTopic{name: name, rule: rule, identity: rule.Identity(id)}
+		t := &unreadTopic{name: name, rule: rule, id: id, identity: r.k.Identity(rule, id)}
 		for _, index := range partitions {
-			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since.UnixMilli()})
+			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since(rule).UnixMilli()})
 		}
 		unread = append(unread, t)
 	}
 	return unread
 }
 
-// use makes the keys known that were read so far. Only the producers of the topics in left still
+// use makes the keys count that were read so far. Only the producers of the topics in left still
 // have to wait.
 func (r *reader) use(left []*unreadTopic) {
 	k := r.k
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(left) > 0 || k.log == nil {
-		k.known.Refill(r.whole, r.all)
-	} else if err := k.log.Refill(r.whole, r.all); err != nil {
-		r.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
+	k.known.AddedSince(r.whole)
+	for i := range r.rules.all {
+		rule := &r.rules.all[i]
+		if !rule.Enforced() || r.lacking[rule] || r.lacking[nil] || slices.ContainsFunc(left, func(t *unreadTopic) bool { return t.rule == rule }) {
+			continue
+		}
+		for _, s := range k.known.Shares() {
+			if s.ID == rule.id() {
+				s.AddedSince(r.since(rule).UnixMilli())
+			}
+		}
 	}
-	r.all, k.unread = nil, make(map[string]bool)
+	if len(left) == 0 && k.log != nil {
+		if err := k.log.Refill(); err != nil {
+			r.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
+		}
+	}
+	k.unread = make(map[string]bool)
 	for _, t := range left {
 		k.unread[t.name] = true
 	}
@@ -133,26 +156,43 @@ func (r *reader) use(left []*unreadTopic) {
 
 // readTopic reads a topic's log to its end. After an error, it goes on where it was.
 func (r *reader) readTopic(t *unreadTopic) error {
-	if t.rule.By == records.ByKey {
+	if t.identity.OnlyKeyOrContent() && t.rule.By != records.ByContent {
 		if compacted, err := r.cluster.Compacts(t.name); compacted || err != nil {
 			return err // the keys of a compacted topic are not used
 		}
 	}
 	for ; len(t.partitions) > 0; t.partitions = t.partitions[1:] {
-		p := &t.partitions[0]
-		next, err := r.cluster.ReadBack(r.ctx, t.name, p.index, p.next, r.since, func(h *wire.BatchHeader, batch []byte) {
-			at := time.Now().UnixMilli()
-			if h.MaxTimestamp <= at { // a time in the future says nothing of later batches
-				p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
-				at = p.at
-			}
-			r.add(h, batch, &t.identity, p.index, at)
-		})
-		if p.next = next; err != nil {
+		if err := r.readPartition(t, &t.partitions[0]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// readPartition reads a partition's log to its end. It stops at a batch whose keys can't be read yet.
+func (r *reader) readPartition(t *unreadTopic, p *unreadPartition) error {
+	ctx, stop := context.WithCancel(r.ctx)
+	defer stop()
+	var failed error
+	next, err := r.cluster.ReadBack(ctx, t.name, p.index, p.next, r.since(t.rule), func(h *wire.BatchHeader, batch []byte) {
+		if failed != nil {
+			return
+		}
+		at := time.Now().UnixMilli()
+		if h.MaxTimestamp <= at { // a time in the future says nothing of later batches
+			p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
+			at = p.at
+		}
+		if failed = r.add(h, batch, t, p.index, at); failed != nil {
+			p.next = h.BaseOffset
+			stop()
+		}
+	})
+	if failed != nil {
+		return failed
+	}
+	p.next = next
+	return err
 }
 
 // isDeleted reports whether an error means that a topic was deleted. A broker that has just started
@@ -170,13 +210,13 @@ func (r *reader) isDeleted(t *unreadTopic, err error) bool {
 }
 
 // isOver reports whether nothing more is to be read from a topic. If Oncegate may not read, it
-// goes on without these keys.
-func (r *reader) isOver(topic string, err error) bool {
+// goes on without these keys. rule is nil if the error is about all topics.
+func (r *reader) isOver(topic string, rule *Rule, err error) bool {
 	switch {
 	case err == nil:
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
-		r.whole = time.Now().UnixMilli()
+		r.whole, r.lacking[rule] = time.Now().UnixMilli(), true
 		r.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic, and for key also DESCRIBE_CONFIGS", zap.String("topic", topic), zap.Error(err))
 		return true
 	case !r.warned[topic] && r.ctx.Err() == nil:
@@ -187,32 +227,35 @@ func (r *reader) isOver(topic string, err error) bool {
 }
 
 // add adds the keys of one batch. A transaction may have been aborted, so its records don't count.
-func (r *reader) add(h *wire.BatchHeader, batch []byte, identity *records.Identity, index int32, at int64) {
+func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index int32, at int64) error {
 	if h.Control() || h.Transactional() {
-		return
+		return nil
 	}
-	decoded, whole, err := records.DecodeStored(batch)
+	k := r.k
+	got, err := k.ReadStored(r.ctx, batch, t.rule, &t.identity, func() {})
+	if errors.Is(err, ErrUnreadable) {
+		return nil // its keys were not used before, either
+	}
 	if err != nil {
-		return // its keys were not used before, either
+		return err
 	}
-	all, _ := decoded.Keys(identity)
-	for i, one := range all {
-		place := keys.Place{Partition: index, Offset: h.BaseOffset + int64(i), Sum: one.Sum}
-		if !whole {
+	k.mu.Lock()
+	k.known.Meet(t.id, t.name, k.WindowOf(t.rule).Milliseconds())
+	k.known.SetTime(at)
+	for i, one := range got.Records {
+		place := one.At(index, h.BaseOffset+int64(i))
+		if !got.Whole {
 			place.Offset = -1 // unknown
 		}
 		if one.Key != (keys.Key{}) {
-			r.all = append(r.all, keys.Stored{Key: one.Key, Place: place, At: at})
+			k.known.Add(t.id, one.Key, place)
 		}
 	}
-	r.read += int64(len(all))
-	if room := r.k.known.Room(); len(r.all) > 2*room+records.MaxRecords {
-		keys.Sort(r.all)
-		r.all = append(r.all[:0], r.all[len(r.all)-room:]...)
-		r.whole = max(r.whole, r.all[0].At)
-	}
+	k.mu.Unlock()
+	r.read += int64(len(got.Records))
 	if time.Since(r.told) > 10*time.Second {
 		r.told = time.Now()
 		r.log.Info("still reading keys from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
 	}
+	return nil
 }

@@ -34,9 +34,10 @@ type Rule struct {
 	RejectMissing bool
 }
 
-// Identity returns what makes the records of the topic with this id unique.
+// Identity returns what makes the records of the topic with this id unique. Keys.Identity adds the
+// Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
-	return records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
+	return records.Identity{By: r.By, Header: r.Header, Parts: r.Parts, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 }
 
 // Enforced reports whether records are left out.
@@ -78,12 +79,20 @@ func (r *Rules) Observes() bool { return r.observes }
 
 // Of returns the rule for a topic, nil if there is none.
 func (r *Rules) Of(topic string) *Rule {
-	for i := range r.all {
-		if match.Topics(r.all[i].Topics).Has(topic) {
-			return &r.all[i]
-		}
+	if i := r.index(topic); i >= 0 {
+		return &r.all[i]
 	}
 	return nil
+}
+
+// index returns the index of the rule for a topic, −1 if there is none.
+func (r *Rules) index(topic string) int {
+	for i := range r.all {
+		if match.Topics(r.all[i].Topics).Has(topic) {
+			return i
+		}
+	}
+	return -1
 }
 
 // OfName is like Of, for a name that is part of a request. It remembers the names.
@@ -107,10 +116,13 @@ func (r *Rules) OfName(name []byte) *Rule {
 // mostNamed limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
 const mostNamed = 10_000
 
-// SetRules replaces the rules that hold.
+// SetRules replaces the rules that hold. No key is lost by that.
 func (k *Keys) SetRules(all []Rule) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	k.changed.Store(true)
 	k.rules.Store(newRules(all, k.Window))
+	k.reshare(time.Now().UnixMilli())
 }
 
 // Rules returns the rules that hold now.

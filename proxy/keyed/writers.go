@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/keystore"
 )
 
 // Join must be called before records are written into the slot of the batch's verdict. It reports
@@ -14,7 +15,7 @@ func (k *Keys) Join(ctx context.Context, kb *Batch) (open bool, err error) {
 	if k.Store == nil || kb.Uses(slot) {
 		return true, nil
 	}
-	now, err := k.Store.CountWriters(ctx, slot, func(w keys.Writers) keys.Writers { return w.Join(slot.Partition != kb.Mine.Partition) })
+	now, err := k.Store.CountWriters(ctx, slot, k.WindowOf(kb.Rule), func(w keys.Writers) keys.Writers { return w.Join(slot.Partition != kb.Mine.Partition) })
 	return now != keys.Closed, err
 }
 
@@ -35,18 +36,40 @@ func (k *Keys) Refused(kb *Batch) {
 		k.settle(kb, true, func() { kb.Table.Refused(kb.Verdict.Claim) })
 		return
 	}
-	k.leave(kb.Verdict.Claim.Slot)
+	k.leave(kb, kb.Verdict.Claim.Slot)
 }
 
 // GiveUp records that the batch writes nothing more.
 func (k *Keys) GiveUp(kb *Batch) {
 	for _, slot := range kb.Unused {
-		k.leave(slot)
+		k.leave(kb, slot)
 	}
 	kb.Unused = nil
 }
 
+// CloseSlot reports whether the slot of the batch's verdict is closed. It closes one that has no writers.
+// In memory, the keys of such a slot are free already.
+func (k *Keys) CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error) {
+	if k.Store == nil {
+		return false, nil
+	}
+	now, err := k.Store.CountWriters(ctx, kb.Verdict.Claim.Slot, k.WindowOf(kb.Rule), keys.Writers.Close)
+	return now == keys.Closed, err
+}
+
+// Release sets the keys free that a refused batch has claimed in the shared store. They stay pending if
+// somebody else has begun to write one of them into the batch's slot, or if the store is down.
+func (k *Keys) Release(ctx context.Context, kb *Batch) {
+	if !kb.Uses(kb.Mine) {
+		return
+	}
+	now, _ := k.Store.CountWriters(ctx, kb.Mine, k.WindowOf(kb.Rule), func(w keys.Writers) keys.Writers { return w.Leave().Close() })
+	if now == keys.Closed {
+		k.Store.Free(&keystore.Batch{Records: kb.Records, Slot: kb.Mine, At: kb.At})
+	}
+}
+
 // leave counts a writer out. If the store is down, the slot stays open. It logs that itself.
-func (k *Keys) leave(slot keys.Slot) {
-	k.Store.CountWriters(context.Background(), slot, keys.Writers.Leave)
+func (k *Keys) leave(kb *Batch, slot keys.Slot) {
+	k.Store.CountWriters(context.Background(), slot, k.WindowOf(kb.Rule), keys.Writers.Leave)
 }

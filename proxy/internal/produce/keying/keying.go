@@ -28,7 +28,8 @@ type Config struct {
 	Keys    *keyed.Keys // nil if no topic has keys
 	Windows *windows.Table
 
-	changed, values, repeats notices.Once
+	changed, values, repeats, rejected notices.Once
+	registry                           registryTrouble
 }
 
 // Step is the step of one connection.
@@ -41,6 +42,7 @@ type Step struct {
 	ask    *ask.Broker
 	ids    *ownids.Producers
 
+	flush         func() // sends what is gathered for the broker
 	replaceValues func(i int)
 	aheadSince    int64 // see NoteBacklog
 }
@@ -49,7 +51,7 @@ type Step struct {
 // its record keys.
 func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
 	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
-	s.ids, s.replaceValues = ids, replaceValues
+	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
 }
 
 // Decide handles the batches of topics that have a keyed.Rule. It leaves out the records whose
@@ -158,6 +160,10 @@ func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) erro
 		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, ask.ErrNoTopic) { // then clients ask for the topic again
 			code = wire.UnknownTopicOrPartition
 		}
+		if errors.Is(err, keyed.ErrNoSchema) {
+			s.cfg.registry.notice(s, &s.view.Partitions[i], err)
+			code = wire.NotEnoughReplicas
+		}
 		p.Batches[i].AnswerLocally(step.Failure(code))
 	}
 	if b := &p.Batches[i]; b.Fate == step.Local && b.Answer.ErrorCode != wire.None {
@@ -207,6 +213,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	k, part, b, st, topic := s.cfg.Keys, &s.view.Partitions[kb.Index], &p.Batches[kb.Index], &p.Stamps[kb.Index], kb.Topic
 	deadline := time.Now().Add(s.cfg.GiveUp)
 	written := 0 // records that went into new slots, and were read back
+	g := gate{s: s, p: p}
 	for sure := false; ; {
 		if !kb.Looked {
 			err := s.look(p, kb)
@@ -250,6 +257,15 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		case keys.LacksSlot:
 			kb.Borrows, kb.Looked = false, false
 			continue
+		}
+		if kb.Verdict.Refusal != nil {
+			if again, err := g.checkRivals(kb, deadline); err != nil {
+				return nil, err
+			} else if again {
+				continue
+			}
+			g.rejectConflicts(kb)
+			return nil, nil
 		}
 		s.noteLoan(kb)
 		v := &kb.Verdict

@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -78,7 +77,7 @@ func (s *Step) recall(kb *keyed.Batch, deadline time.Time) error {
 	if last != nil {
 		state.Known, state.Epoch, state.Next = true, last.Epoch, nextSequence(last.Last)
 	}
-	if state.Batches, err = s.lastBatches(ctx, kb, last); upstream.MayPass(err) || s.client.Ctx.Err() != nil {
+	if state.Batches, err = s.lastBatches(ctx, kb, last); upstream.MayPass(err) || errors.Is(err, keyed.ErrNoSchema) || s.client.Ctx.Err() != nil {
 		return errors.Join(err, s.client.Ctx.Err())
 	} else if err != nil {
 		s.noteNotRecalled(kb, err)
@@ -118,8 +117,8 @@ func (s *Step) lastBatches(ctx context.Context, kb *keyed.Batch, last *upstream.
 	if !isRetry && since >= 0 && kb.Timestamp-since > clocksDiffer.Milliseconds() { // the producer has paused
 		return nil, nil
 	}
-	if !isRetry && kb.Rule.By == records.ByContent { // behind the window, an equal message is a new one
-		since = max(since, time.Now().Add(-s.cfg.Keys.Window).UnixMilli())
+	if !isRetry && kb.Rule.EndsOnTime() { // behind the window, an equal message is a new one
+		since = max(since, time.Now().Add(-s.cfg.Keys.WindowOf(kb.Rule)).UnixMilli())
 	}
 	errand := s.errand(kb.Topic, kb.Mine.Partition)
 	most := mostRecalled
@@ -136,12 +135,12 @@ func (s *Step) lastBatches(ctx context.Context, kb *keyed.Batch, last *upstream.
 	for _, raw := range batches {
 		h, _ := wire.PeekBatch(raw)
 		b := keys.Logged{Epoch: h.ProducerEpoch, Next: nextSequence(h.BaseSequence + h.LastOffsetDelta), Offset: h.BaseOffset}
-		if decoded, whole, err := records.DecodeStored(raw); err == nil {
-			identity := kb.Identity
-			if !whole { // the records don't lie at their sequences
-				identity.Sequences, b.Offset = false, step.UnknownOffset
-			}
-			b.Records, _ = decoded.Keys(&identity)
+		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, s.flush)
+		if errors.Is(err, keyed.ErrNoSchema) {
+			return nil, err
+		}
+		if b.Records = got.Records; !got.Whole {
+			b.Offset = step.UnknownOffset
 		}
 		all = append(all, b)
 	}

@@ -31,7 +31,8 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		}
 		return nil, err
 	}
-	if rule.By != records.ByHeader {
+	kb.Identity = s.cfg.Keys.Identity(rule, kb.TopicID)
+	if kb.Identity.OnlyKeyOrContent() {
 		compacted, err := s.cfg.Keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
 		if err != nil {
 			return nil, err
@@ -41,14 +42,16 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 			return nil, nil
 		}
 	}
-	kb.Identity = rule.Identity(kb.TopicID)
 	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.cfg.Keys.Store != nil
 	raw := s.view.RecordsOf(i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
 		p.Batches[i].AnswerLocally(step.Failure(wire.CorruptMessage))
 		return nil, nil
 	}
-	decoded, err := records.Decode(raw)
+	got, err := s.cfg.Keys.Read(s.client.Ctx, raw, rule, &kb.Identity, s.flush)
+	if err != nil && !errors.Is(err, keyed.ErrUnreadable) {
+		return nil, err
+	}
 	if err != nil {
 		if part.Batch.ProducerID < 0 {
 			s.skipKeys(part, keysUnreadable)
@@ -63,12 +66,14 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
+	if rule.RejectMissing && (&gate{s: s, p: p}).rejectMissing(kb, got.Lacking) {
+		return nil, nil
+	}
+	decoded, declared := got.Batch, got.Declared
 	if rule.By == records.ByKey {
 		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
-	kb.Timestamp = decoded.Oldest()
-	declared := 0
-	kb.Records, declared = decoded.Keys(&kb.Identity)
+	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
 	kb.Counters = decoded.Counters(&kb.Identity)
 	s.countMissing(part, len(kb.Records)-declared)
 	if declared == 0 && part.Batch.ProducerID < 0 {
@@ -81,7 +86,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 // record key can't be used, and a rule by content is enforced as the user has asked.
 func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
 	s.conn.Flush()
-	if rule.By == records.ByKey {
+	if rule.By != records.ByContent {
 		if compacted, err = s.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 			s.client.Notice(notices.Notice{
 				What:   "producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic",

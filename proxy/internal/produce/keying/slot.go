@@ -10,7 +10,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/meaning"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -133,7 +132,7 @@ func (s *Step) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
 	offset, held, err := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
 	switch {
 	case held != nil:
-		return s.noteHeld(kb, offset, held)
+		return s.noteHeld(ctx, kb, offset, held)
 	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
 		return nil
@@ -161,25 +160,20 @@ func (s *Step) readSlot(ctx context.Context, kb *keyed.Batch, from int64, expire
 		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
 		return true, nil
 	}
-	err = s.noteHeld(kb, offset, held)
+	err = s.noteHeld(ctx, kb, offset, held)
 	return err == nil, err
 }
 
 // noteHeld records the batch that the log has in the slot of a claim.
-func (s *Step) noteHeld(kb *keyed.Batch, offset int64, held []byte) error {
+func (s *Step) noteHeld(ctx context.Context, kb *keyed.Batch, offset int64, held []byte) error {
 	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, held)
-	decoded, whole, err := records.DecodeStored(held)
+	got, err := s.cfg.Keys.ReadStored(ctx, held, kb.Rule, &kb.Identity, s.flush)
 	if err != nil {
 		return err
 	}
-	if !whole {
+	if !got.Whole {
 		offset = step.UnknownOffset
 	}
-	all, _ := decoded.Keys(&kb.Identity)
-	marks := make([]uint64, len(all))
-	for i := range all {
-		marks[i] = all[i].Mark
-	}
-	s.cfg.Keys.Found(kb, marks, offset)
+	s.cfg.Keys.Holds(kb, got.Records, offset)
 	return nil
 }

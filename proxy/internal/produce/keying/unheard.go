@@ -225,6 +225,9 @@ func (s *Step) tryUnheard(request []byte, of func(i int) *unheard) error {
 		case b.Answer.ErrorCode == wire.None:
 			u.next = stepNone
 			s.client.CountOwn(b, &s.view.Partitions[i])
+		case b.Answer.Details == rejectedUnheard:
+			s.client.Log().Info("a rule has refused a batch with acks=0; closing the client's connection, as Kafka does", zap.String("topic", s.client.Topics.Name(s.view.Partitions[i].Topic, s.view.Partitions[i].TopicID)))
+			s.closeUnheard(u, b.Answer.ErrorCode)
 		case m.AboutBatch() && m.Final():
 			s.refuseUnheard(u, b.Answer.ErrorCode)
 		case b.Answer.ErrorCode != wire.RequestTimedOut:
@@ -327,11 +330,16 @@ func (s *Step) decideUnheard(u *unheard, code int16) {
 	}
 }
 
-// refuseUnheard ends the connection of a client whose batch is refused, as a broker does. Then the
-// client asks for metadata again. The requests that have arrived are still handled.
+// refuseUnheard handles a batch that the broker has refused, or would refuse.
 func (s *Step) refuseUnheard(u *unheard, code int16) {
+	s.client.Log().Info("the broker refused a batch with acks=0; closing the client's connection, as Kafka does", zap.Int16("code", code))
+	s.closeUnheard(u, code)
+}
+
+// closeUnheard ends the connection of a client whose batch is refused, as a broker does. Then the
+// client asks for metadata again. The requests that have arrived are still handled.
+func (s *Step) closeUnheard(u *unheard, code int16) {
 	u.next = stepNone
 	s.cfg.Stats.Clients.Failed(s.client.Name(), code)
-	s.client.Log().Info("the broker refused a batch with acks=0; closing the client's connection, as Kafka does", zap.Int16("code", code))
 	s.conn.StopReading()
 }

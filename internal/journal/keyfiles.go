@@ -1,0 +1,139 @@
+package journal
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// Each run of stored keys has the number of its file as its tag. Files go from the front of the row,
+// since a later one may settle the claims of an earlier one.
+//
+// A few keys of a quiet rule would keep all the files of a busy one. So if most keys of the first
+// files are forgotten, the others are copied into one file that takes their place.
+
+// closedFile is a file that is no longer written.
+type closedFile struct {
+	number int
+	keys   int // how many stored keys were noted in it
+}
+
+// turnTo closes the current file in the books. Keys that are stored from now on are in the file with
+// this number.
+func (k *Keys) turnTo(number int) {
+	if k.number > 0 {
+		k.closed = append(k.closed, closedFile{k.number, int(k.stored.Added() - k.before)})
+		k.before = k.stored.Added()
+	}
+	k.number = number
+	k.stored.SetTag(number)
+}
+
+// begin begins a new file with all pending keys, and removes the files that are not needed any
+// more.
+func (k *Keys) begin() (err error) {
+	if k.file != nil {
+		k.file.Close()
+		k.file = nil
+	}
+	if err := k.removeOld(); err != nil { // first, since the disk may be full
+		return err
+	}
+	k.file, err = k.create(k.number+1, k.cfg.Fsync, func(w *itemWriter) {
+		for _, c := range k.table.Claims() {
+			w.claim(c, k.stored.Topic(c.Slot.Topic))
+		}
+		if k.refill {
+			w.runs(k.stored, k.stored.Runs())
+		}
+	})
+	if err != nil {
+		return err
+	}
+	k.turnTo(k.number + 1)
+	k.pending, k.refill = k.file.written, false
+	if err := k.removeOld(); err != nil {
+		return err
+	}
+	return k.compact()
+}
+
+// create makes a file that begins with some items. It gets its name once they are all written.
+func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWriter, error) {
+	name := fileName(k.cfg.Dir, number)
+	unfinished := name + ".new"
+	file, err := os.OpenFile(unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	w := newItemWriter(file)
+	w.header(max(k.stored.Whole(), k.failed))
+	k.putRules(w)
+	items(w)
+	if err = w.flush(sync); err == nil {
+		err = os.Rename(unfinished, name)
+	}
+	if err != nil { // the disk may be full, and there will be many attempts
+		file.Close()
+		return nil, errors.Join(err, os.Remove(unfinished))
+	}
+	return w, nil
+}
+
+// known returns for each closed file how many of its keys are not forgotten. Keys from before the
+// first file count for that one.
+func (k *Keys) known() []int {
+	known := make([]int, len(k.closed)+1)
+	for _, r := range k.stored.Runs() {
+		i, _ := slices.BinarySearchFunc(k.closed, r.Tag(), func(f closedFile, tag int) int { return f.number - tag })
+		known[i] += r.Len()
+	}
+	return known[:len(k.closed)]
+}
+
+// removeOld removes the first closed files, as far as their stored keys are all forgotten.
+func (k *Keys) removeOld() error {
+	known, n := k.known(), 0
+	for n < len(known) && known[n] == 0 {
+		n++
+	}
+	return k.remove(n)
+}
+
+// remove removes the first n closed files.
+func (k *Keys) remove(n int) error {
+	for ; n > 0; n-- {
+		if err := os.Remove(fileName(k.cfg.Dir, k.closed[0].number)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		k.closed = k.closed[1:]
+	}
+	return nil
+}
+
+// compact replaces the first files by one, if that frees at least half of their room, and that of a whole file.
+func (k *Keys) compact() error {
+	last, kept := -1, 0
+	noted, known := 0, 0
+	for i, n := range k.known() {
+		noted, known = noted+k.closed[i].keys, known+n
+		if int64(noted-known) > max(int64(known), k.most/storedKeyLen) {
+			last, kept = i, known
+		}
+	}
+	if last < 0 {
+		return nil
+	}
+	number := k.closed[last].number
+	runs := slices.DeleteFunc(k.stored.Runs(), func(r *keys.Run) bool { return r.Tag() > number })
+	// It is always synced: a crash of the machine must not take keys that were safe before.
+	w, err := k.create(number, true, func(w *itemWriter) { w.runs(k.stored, runs) })
+	if err != nil {
+		return err
+	}
+	w.Close()
+	k.closed[last].keys = kept
+	return k.remove(last) // after a kill in between, some keys are read twice
+}

@@ -1,0 +1,178 @@
+package journal
+
+import (
+	"encoding/binary"
+	"os"
+	"slices"
+
+	"github.com/syndtr/goleveldb/leveldb/journal"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// keysVersion is the version of the format. All integers are big-endian.
+//
+//	H  version byte, since when no key was forgotten early int64, the length of the bootID byte, bootID
+//	C  slot, when it was claimed int64, and for each key: key 16 bytes, mark uint64
+//	S  slot, when it was settled int64, and for each stored key: key 16 bytes, offset int64
+//
+// A slot has the topic's id, partition int32, producer id int64, epoch int16, first sequence int32 and the
+// lowest offset int64.
+//
+// The following items have the same shape: a slot, an int64, and rows of 24 bytes. Releases that don't
+// know them skip them.
+//
+//	T  a slot with only a topic, 0, and the topic's name, filled up with zeros
+//	R  an empty slot, 0, and for each rule: its id uint64, its window int64, since when its keys are whole int64
+//	X  the slot of the next item, 0, and for each of its exact keys: key 16 bytes, sum uint16, fine 6 bytes
+const keysVersion = 1
+
+const (
+	kindClaim    = 'C'
+	kindSettled  = 'S'
+	kindTopic    = 'T'
+	kindRules    = 'R'
+	kindExact    = 'X'
+	keyLen       = 16
+	rowLen       = keyLen + 8
+	storedKeyLen = 2 * rowLen // claimed and settled
+)
+
+// itemWriter writes one file of keys. It keeps its first error for flush.
+type itemWriter struct {
+	*os.File
+	items   *journal.Writer
+	written int64
+	named   map[[16]byte]bool // the topics whose names are in the file
+	b       []byte            // the item that is being made
+	err     error
+}
+
+func newItemWriter(file *os.File) *itemWriter {
+	w := &itemWriter{File: file, named: make(map[[16]byte]bool)}
+	w.items = journal.NewWriter(counter{file, &w.written})
+	return w
+}
+
+// begin begins an item with rows.
+func (w *itemWriter) begin(kind byte, s keys.Slot, at int64) {
+	w.b = binary.BigEndian.AppendUint32(append(append(w.b[:0], kind), s.Topic[:]...), uint32(s.Partition))
+	w.b = binary.BigEndian.AppendUint64(w.b, uint64(s.ProducerID))
+	w.b = binary.BigEndian.AppendUint16(w.b, uint16(s.Epoch))
+	w.b = binary.BigEndian.AppendUint32(w.b, uint32(s.First))
+	w.b = binary.BigEndian.AppendUint64(w.b, uint64(s.From))
+	w.b = binary.BigEndian.AppendUint64(w.b, uint64(at))
+}
+
+func (w *itemWriter) row(key keys.Key, number uint64) {
+	w.b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(w.b, key[0]), key[1]), number)
+}
+
+// end writes the item.
+func (w *itemWriter) end() {
+	if w.err != nil {
+		return
+	}
+	item, err := w.items.Next()
+	if w.err = err; err == nil {
+		_, w.err = item.Write(w.b)
+	}
+}
+
+func (w *itemWriter) flush(sync bool) error {
+	if w.err == nil {
+		w.err = w.items.Flush()
+	}
+	if w.err == nil && sync {
+		w.err = w.Sync()
+	}
+	return w.err
+}
+
+func (w *itemWriter) header(whole int64) {
+	id := bootID()
+	w.b = binary.BigEndian.AppendUint64(append(w.b[:0], kindHeader, keysVersion), uint64(whole))
+	w.b = append(append(w.b, byte(len(id))), id...)
+	w.end()
+}
+
+// rules writes the rules. failed is when an item could last not be written.
+func (w *itemWriter) rules(all []*keys.Share, failed int64) {
+	w.begin(kindRules, keys.Slot{}, 0)
+	for _, s := range all {
+		w.row(keys.Key{s.ID, uint64(s.Window)}, uint64(max(s.Whole(), failed)))
+	}
+	w.end()
+}
+
+// name writes the name of a topic, unless the file has it. t may be nil.
+func (w *itemWriter) name(t *keys.Topic) {
+	if t == nil || t.Name == "" || w.named[t.ID] {
+		return
+	}
+	w.named[t.ID] = true
+	w.begin(kindTopic, keys.Slot{Topic: t.ID}, 0)
+	w.b = append(append(w.b, t.Name...), make([]byte, rowLen-1-(len(t.Name)-1)%rowLen)...)
+	w.end()
+}
+
+func (w *itemWriter) content(key keys.Key, sum uint16, fine keys.Fine) {
+	if fine != (keys.Fine{}) {
+		w.row(key, uint64(sum)<<48)
+		copy(w.b[len(w.b)-len(fine):], fine[:])
+	}
+}
+
+func (w *itemWriter) claim(c *keys.Claim, of *keys.Topic) {
+	w.name(of)
+	if slices.ContainsFunc(c.Records(), func(r keys.Record) bool { return r.IsExact() }) {
+		w.begin(kindExact, c.Slot, 0)
+		for _, r := range c.Records() {
+			w.content(r.Key, r.Sum, r.Fine)
+		}
+		w.end()
+	}
+	w.begin(kindClaim, c.Slot, c.At)
+	for _, r := range c.Records() {
+		w.row(r.Key, r.Mark)
+	}
+	w.end()
+}
+
+func (w *itemWriter) settled(slot keys.Slot, of *keys.Topic, at int64, all []keys.Stored) {
+	w.name(of)
+	if slices.ContainsFunc(all, func(s keys.Stored) bool { return s.Fine != keys.Fine{} }) {
+		w.begin(kindExact, slot, 0)
+		for _, s := range all {
+			w.content(s.Key, s.Sum, s.Fine)
+		}
+		w.end()
+	}
+	w.begin(kindSettled, slot, at)
+	for _, s := range all {
+		w.row(s.Key, uint64(s.Offset))
+	}
+	w.end()
+}
+
+// mostCopied is how many keys an item holds at most that were not stored at once.
+const mostCopied = 1000
+
+// runs writes stored keys, oldest first. Those of one partition look as if they had been in one slot.
+func (w *itemWriter) runs(m *keys.Memory, all []*keys.Run) {
+	keys.SortRuns(all)
+	var some []keys.Stored
+	for _, r := range all {
+		end := func() {
+			w.settled(keys.Slot{Topic: r.Topic().ID, Partition: some[0].Partition}, r.Topic(), r.At(), some)
+			some = some[:0]
+		}
+		m.Each(r, func(key keys.Key, at keys.Place) {
+			if len(some) == mostCopied || len(some) > 0 && some[0].Partition != at.Partition {
+				end()
+			}
+			some = append(some, keys.Stored{Key: key, Place: at})
+		})
+		end()
+	}
+}

@@ -1,0 +1,157 @@
+package journal
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/syndtr/goleveldb/leveldb/journal"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// keyReader applies items to a table.
+type keyReader struct {
+	table  *keys.Table
+	stored *keys.Memory
+	window int64 // Config.Window in milliseconds
+	claims map[keys.Slot]*keys.Claim
+	whole  int64
+	boot   string
+	rules  map[uint64]notedRule // by their ids; nil if the last file names none
+	swept  int64
+
+	exact   map[keys.Key]keys.Record // the contents for the next item
+	exactIn keys.Slot
+}
+
+// notedRule is a rule of the earlier process.
+type notedRule struct{ window, whole int64 }
+
+func (r *keyReader) readFile(name string, log *zap.Logger) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := eachItem(journal.NewReader(f, dropped{log, name}, false, true), r.apply); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// dropped logs damaged parts. A key that is missing can only cause a duplicate.
+type dropped struct {
+	log  *zap.Logger
+	file string
+}
+
+func (d dropped) Drop(err error) {
+	d.log.Info("a part of the keys in STATE_DIR can't be read; the end of a file may be cut off after a kill", zap.String("file", d.file), zap.Error(err))
+}
+
+func (r *keyReader) apply(item []byte) error {
+	const slotLen = 42
+	number := binary.BigEndian
+	if len(item) < 11 {
+		return errShort
+	}
+	kind, b := item[0], item[1:]
+	if kind == kindHeader {
+		if b[0] != keysVersion {
+			return errVersion{uint64(b[0]), keysVersion}
+		}
+		r.whole, r.boot, r.rules = int64(number.Uint64(b[1:])), string(b[10:]), nil
+		return nil
+	}
+	if len(b) < slotLen+8 || (len(b)-slotLen-8)%rowLen != 0 {
+		return errShort
+	}
+	slot := keys.Slot{
+		Topic: [16]byte(b), Partition: int32(number.Uint32(b[16:])), ProducerID: int64(number.Uint64(b[20:])),
+		Epoch: int16(number.Uint16(b[28:])), First: int32(number.Uint32(b[30:])), From: int64(number.Uint64(b[34:])),
+	}
+	at, b := int64(number.Uint64(b[slotLen:])), b[slotLen+8:]
+	if kind == kindTopic {
+		r.meet(slot.Topic, strings.TrimRight(string(b), "\x00"))
+		return nil
+	}
+	var rows []keys.Record // Mark is the last number
+	for ; len(b) > 0; b = b[rowLen:] {
+		row := keys.Record{Key: keys.Key{number.Uint64(b), number.Uint64(b[8:])}, Mark: number.Uint64(b[keyLen:])}
+		if kind == kindExact {
+			row.Sum, row.Fine = number.Uint16(b[keyLen:]), keys.Fine(b[keyLen+2:])
+		} else if r.exact != nil && r.exactIn == slot {
+			row.Sum, row.Fine = r.exact[row.Key].Sum, r.exact[row.Key].Fine
+		}
+		rows = append(rows, row)
+	}
+	r.exact = nil
+	r.applyRows(kind, slot, at, rows)
+	return nil
+}
+
+func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.Record) {
+	switch kind {
+	case kindRules:
+		r.rules = make(map[uint64]notedRule)
+		for _, row := range rows {
+			r.rules[row.Key[0]] = notedRule{int64(row.Key[1]), int64(row.Mark)}
+		}
+	case kindExact:
+		r.exact, r.exactIn = make(map[keys.Key]keys.Record, len(rows)), slot
+		for _, row := range rows {
+			r.exact[row.Key] = row
+		}
+	case kindClaim:
+		if r.meet(slot.Topic, ""); r.claims[slot] == nil { // a new file repeats what was pending
+			r.claims[slot] = r.table.Restore(slot, at, rows)
+		}
+	case kindSettled:
+		if c := r.claims[slot]; c != nil {
+			r.table.Found(c, nil, -1)
+			delete(r.claims, slot)
+		}
+		if at/1000 != r.swept/1000 { // keys that were over by then must not fill the room
+			r.stored.Sweep(at)
+			r.swept = at
+		}
+		r.stored.SetTime(at)
+		r.meet(slot.Topic, "")
+		for _, row := range rows {
+			r.stored.Add(slot.Topic, row.Key, row.At(slot.Partition, int64(row.Mark)))
+		}
+	}
+}
+
+// meet tells the memory of a topic. Earlier releases have noted no names. Then a topic may belong to any
+// rule, so its keys get the longest window until a client names it. Keys without a topic never get a name.
+func (r *keyReader) meet(id [16]byte, name string) {
+	window := cmp.Or(r.window, keys.ForEver)
+	if name == "" && id != [16]byte{} {
+		for _, s := range r.stored.Shares() {
+			window = max(window, s.Window)
+		}
+	}
+	r.stored.Meet(id, name, window)
+}
+
+// finish sets since when the keys are whole. complete is false if the last items may be missing.
+func (r *keyReader) finish(now int64, complete bool) {
+	if r.whole <= 0 || !complete {
+		return // they are whole since the memory was made
+	}
+	for _, s := range r.stored.Shares() {
+		was, known := r.rules[s.ID]
+		if r.rules == nil {
+			was, known = notedRule{cmp.Or(r.window, now), r.whole}, true
+		}
+		if known { // older keys were forgotten, if the window was shorter
+			s.AddedSince(max(was.whole, now-was.window))
+		}
+	}
+	r.stored.AddedSince(r.whole)
+}

@@ -1,0 +1,90 @@
+package keyed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+var (
+	// ErrUnreadable says that a batch is too large or damaged. That never changes.
+	ErrUnreadable = errors.New("the batch can't be read")
+	// ErrNoSchema says that the Schema Registry gave no answer. Nothing is known of the batch's keys then.
+	ErrNoSchema = errors.New("the ids of a batch can't be read yet")
+)
+
+// Identity returns what makes the records of the topic with this id unique.
+func (k *Keys) Identity(rule *Rule, topic [16]byte) records.Identity {
+	id := rule.Identity(topic)
+	id.Registry = k.Registry
+	return id
+}
+
+// Reading is a batch with its keys.
+type Reading struct {
+	records.Keyed
+	Batch *records.Batch
+	Whole bool // compaction has removed none of its records
+}
+
+// Read returns the keys of a client's batch. If it has to wait for the Schema Registry, it calls
+// beforeWait first. Its error is ErrUnreadable or ErrNoSchema.
+func (k *Keys) Read(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
+	return k.read(ctx, raw, false, rule, id, beforeWait)
+}
+
+// ReadStored is Read for a batch from the log.
+func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
+	return k.read(ctx, raw, true, rule, id, beforeWait)
+}
+
+// mostWaiting is how many batches may wait for the registry with their records decompressed. The memory
+// budget has no room for those. Others wait for their turn without them.
+const mostWaiting = 2
+
+// AtOnce is a context that has ended. With it, only schemas are used that are known already. The
+// registry is asked for the others all the same.
+var AtOnce = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+func (k *Keys) read(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
+	got, err := readOnce(AtOnce, raw, stored, rule, id)
+	if !errors.Is(err, context.Canceled) {
+		return got, err
+	}
+	beforeWait()
+	select {
+	case k.waiting <- struct{}{}:
+		defer func() { <-k.waiting }()
+		return readOnce(ctx, raw, stored, rule, id)
+	case <-ctx.Done():
+		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, ctx.Err())
+	}
+}
+
+func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity) (got Reading, err error) {
+	if got.Whole = true; stored {
+		got.Batch, got.Whole, err = records.DecodeStored(raw)
+	} else {
+		got.Batch, err = records.Decode(raw)
+	}
+	if err != nil {
+		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	if !got.Whole { // the records don't lie at their sequences
+		without := *id
+		without.Sequences, id = false, &without
+	}
+	if got.Keyed, err = got.Batch.ReadKeys(ctx, id); err != nil {
+		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)
+	}
+	if rule.RejectConflicts {
+		got.Batch.MakeExact(got.Records)
+	}
+	return got, nil
+}

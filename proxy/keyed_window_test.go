@@ -1,0 +1,156 @@
+package proxy
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+const week = 7 * 24 * time.Hour
+
+// The quiet topic has keys for a week. The busy one has Config.Window, an hour.
+var (
+	quietRule = keyed.Rule{Topics: "quiet", By: records.ByContent, Window: week}
+	busyRule  = keyed.Rule{Topics: "busy", By: records.ByContent}
+)
+
+func copyOfState(t *testing.T, dir string) string {
+	t.Helper()
+	copied := t.TempDir()
+	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	return copied
+}
+
+func twoTopics(t *testing.T) *kfake.Cluster {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic, "quiet", "busy"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	return broker
+}
+
+// stores sends letters to a topic, with the timestamp of some time ago. It returns how many more records the
+// topic has then.
+func (r *rig) stores(t *testing.T, topic, letters string, ago time.Duration) int64 {
+	t.Helper()
+	admin := kadm.NewClient(r.client(t))
+	end := func() int64 {
+		ends, err := admin.ListEndOffsets(t.Context(), topic)
+		expect(t, "error", err, nil)
+		return ends[topic][0].Offset
+	}
+	before, c := end(), r.dial(t)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		req := produceRequest(9, -1, plain(0, letters, time.Now().Add(-ago).UnixMilli()))
+		req.Topics[0].Topic = topic
+		if code := c.produce(req)[0].code; code == 0 {
+			return end() - before
+		} else if time.Now().After(deadline) {
+			t.Fatalf("error %d", code)
+		}
+	}
+}
+
+// ruleStats describes each rule: its keys, those that were dropped, and its real window in hours.
+func (r *rig) ruleStats() string {
+	var all []string
+	for _, s := range r.keys.RuleStats() {
+		all = append(all, fmt.Sprintf("%s %d-%d %dh", s.Rule.Topics, s.Keys, s.Dropped, int(s.Whole.Hours())))
+	}
+	return strings.Join(all, ", ")
+}
+
+// Each rule has its own window, and a busy one pushes out only its own keys. That holds through changes of
+// the rules, and through kills.
+func TestWindowOfEachRule(t *testing.T) {
+	t.Parallel()
+	broker, dir := twoTopics(t), t.TempDir()
+	start := func() *rig {
+		dir = copyOfState(t, dir)
+		return newRigBefore(t, broker, broker.ListenAddrs(), ruled(quietRule, busyRule), func(c *Config) {
+			c.Keys.Bytes, c.Keys.Journal.Dir, c.Keys.Journal.Log = 10*keys.KeyBytes, dir, zap.NewNop()
+		})
+	}
+	r := start()
+	expect(t, "quiet", r.stores(t, "quiet", "ab", 0), 2)
+	expect(t, "busy", r.stores(t, "busy", "abcdefghijklmnopqrst", 0), 20)
+	expect(t, "rules", r.ruleStats(), "quiet 2-0 0h, busy 8-12 0h")
+	observed := keyed.Rule{Topics: testTopic, By: records.ByContent, Observe: true}
+	r.SetKeyRules([]keyed.Rule{observed, busyRule})
+	r.SetKeyRules([]keyed.Rule{busyRule, {Topics: "q*", By: records.ByContent, Window: 2 * week}, observed})
+	expect(t, "other rules", r.ruleStats(), "busy 8-12 0h, q* 2-0 0h, "+testTopic+" 0-0 0h")
+	for _, r := range []*rig{r, start()} {
+		expect(t, "known keys", r.stores(t, "quiet", "ab", 0)+r.stores(t, "busy", "mt", 0), 0)
+	}
+	r = start()
+	r.keys.Sweep(time.Now().Add(2*time.Hour), 0, 0)
+	expect(t, "after two hours", []int64{r.stores(t, "quiet", "ab", 0), r.stores(t, "busy", "t", 0)}, []int64{0, 1})
+	r.keys.Sweep(time.Now().Add(week+time.Hour), 0, 0)
+	expect(t, "after a week", r.stores(t, "quiet", "ab", 0), 2)
+}
+
+// The rebuild reads each rule's window. The keys outlive a kill with their times.
+func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
+	t.Parallel()
+	broker, dir := twoTopics(t), t.TempDir()
+	plainly := newRigBefore(t, broker, broker.ListenAddrs())
+	for _, topic := range []string{"quiet", "busy"} {
+		plainly.stores(t, topic, "o", 2*week)
+		plainly.stores(t, topic, "d", 48*time.Hour)
+		plainly.stores(t, topic, "n", time.Minute)
+	}
+	for _, rebuild := range []bool{true, false} {
+		dir = copyOfState(t, dir)
+		r := newRigBefore(t, broker, broker.ListenAddrs(), ruled(quietRule, busyRule), func(c *Config) {
+			c.Keys.Rebuild, c.Keys.Journal.Dir, c.Keys.Journal.Log = rebuild, dir, zap.NewNop()
+		})
+		expect(t, "within the windows", r.stores(t, "quiet", "dn", 0)+r.stores(t, "busy", "n", 0), 0)
+		expect(t, "rules", r.ruleStats(), "quiet 2-0 168h, busy 1-0 1h")
+		if !rebuild {
+			expect(t, "behind them", r.stores(t, "quiet", "o", 0)+r.stores(t, "busy", "od", 0), 3)
+		}
+	}
+}
+
+// In a shared store, a key lives for the window of its rule. Its value is that of earlier releases, unless
+// the rule refuses conflicts. A refused batch leaves no key behind.
+func TestWindowsInTheStore(t *testing.T) {
+	t.Parallel()
+	server, broker := redis.Start(t), twoTopics(t)
+	r := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server), ruled(quietRule, busyRule, keyed.Rule{Parts: "json:id", Window: 24 * time.Hour, RejectConflicts: true}))
+	r.stores(t, "quiet", "a", 0)
+	r.stores(t, "busy", "a", 0)
+	expect(t, "exact", r.persist(t, valued{words: "a=1"}), 0)
+	r.dial(t).rejected(valued{words: "b=1 a=2"}, 9, "conflict")
+	expect(t, "rules", r.ruleStats(), "quiet -1-0 0h, busy -1-0 0h, "+testTopic+" -1-0 0h")
+	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
+	defer store.Close()
+	held := func() map[string]int {
+		all := make(map[string]int)
+		for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
+			value := store.Get(t.Context(), name).Val()
+			all[fmt.Sprintf("%.1s of %d bytes for %vh", value, len(value), store.PTTL(t.Context(), name).Val().Round(time.Hour).Hours())]++
+		}
+		return all
+	}
+	want := map[string]int{"S of 15 bytes for 168h": 1, "S of 15 bytes for 1h": 1, "T of 21 bytes for 24h": 1}
+	for deadline := time.Now().Add(time.Minute); fmt.Sprint(held()) != fmt.Sprint(want) && time.Now().Before(deadline); {
+		time.Sleep(50 * time.Millisecond)
+	}
+	expect(t, "the store", held(), want)
+}
