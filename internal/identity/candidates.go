@@ -129,7 +129,7 @@ func (l *lister) jsonChildren(b []byte) (all []child[[]byte], isLeaf bool) {
 	for i := skipSpace(b, 1); i < len(b)-1 && (b[0] == '{' || len(all) < candidateItems); {
 		name := strconv.Itoa(len(all))
 		if b[0] == '{' {
-			end, _ := skipString(b, i)
+			end := skipString(b, i)
 			name, i = string(appendUnquoted(nil, b[i+1:end-1])), skipSign(b, end)
 		}
 		end := s.value(i, 0, 0)

@@ -47,7 +47,7 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 	}
 	switch b[i] {
 	case '"':
-		end, _ = skipString(b, i)
+		end = skipString(b, i)
 		r.out = append(r.out, tagText)
 		start := r.open()
 		r.out = appendUnquoted(r.out, b[i+1:end-1])

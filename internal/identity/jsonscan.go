@@ -51,7 +51,7 @@ func (s *jsonScanner) value(i, depth int, on set) (end int) {
 	ends := endingAt(s.paths, on, depth)
 	switch c := b[i]; {
 	case c == '"':
-		end, _ = skipString(b, i)
+		end = skipString(b, i)
 	case c != '{' && c != '[':
 		end = skipScalar(b, i)
 	case depth == MaxDepth:
@@ -67,63 +67,83 @@ func (s *jsonScanner) value(i, depth int, on set) (end int) {
 	return end
 }
 
+// object has the loop that most time goes to. It calls nothing for a member that has a plain string
+// and no spaces.
 func (s *jsonScanner) object(i, depth int, on set) int {
 	b := s.b
-	if i = skipSpace(b, i+1); i < len(b) && b[i] == '}' {
+	if i = skipSpace(b, i+1); is(b, i, '}') {
 		return i + 1
 	}
-	var seen set
-	for i < len(b) && b[i] == '"' {
-		end, escaped := skipString(b, i)
-		if end < 0 {
-			break
+	for seen := set(0); ; i++ {
+		if !is(b, i, '"') {
+			if i = skipSpace(b, i); !is(b, i, '"') {
+				return malformed
+			}
 		}
 		var next set
-		if on != 0 {
-			name := b[i+1 : end-1]
-			if escaped {
-				s.name = appendUnquoted(s.name[:0], name)
-				name = s.name
-			}
-			next = named(s.paths, on, depth, name)
-			s.twice |= seen & next
-			seen |= next
+		if end := skipPlain(b, i+1); is(b, end, '"') && is(b, end+1, ':') {
+			next, i = named(s.paths, on, depth, b[i+1:end]), end+2
+		} else if next, i = s.member(i, depth, on); i < 0 {
+			return i
 		}
-		if i = skipSpace(b, end); i >= len(b) || b[i] != ':' {
-			break
-		}
-		if i = skipSpace(b, i+1); next == 0 && i < len(b) && b[i] == '"' { // the usual case
-			i, _ = skipString(b, i)
-		} else {
+		switch i = skipSpace(b, i); {
+		case next != 0:
+			s.twice, seen = s.twice|seen&next, seen|next
 			i = s.value(i, depth+1, next)
+		case is(b, i, '"'):
+			end := skipPlain(b, i+1)
+			if is(b, end, '"') && is(b, end+1, ',') {
+				i = end + 1
+				continue
+			}
+			i = skipString(b, end-1)
+		case uint(i) < uint(len(b)) && b[i] != '{' && b[i] != '[':
+			i = skipScalar(b, i)
+		default:
+			i = s.value(i, depth+1, 0)
 		}
 		if i < 0 {
 			return i
 		}
-		if i = skipSpace(b, i); i < len(b) && b[i] == '}' {
+		if i = skipSpace(b, i); is(b, i, '}') {
 			return i + 1
 		}
-		if i >= len(b) || b[i] != ',' {
-			break
+		if !is(b, i, ',') {
+			return malformed
 		}
-		i = skipSpace(b, i+1)
 	}
-	return malformed
 }
+
+// member reads a name and its colon. next are the paths that go on with it.
+func (s *jsonScanner) member(i, depth int, on set) (next set, end int) {
+	if end = skipString(s.b, i); end < 0 {
+		return 0, end
+	}
+	if on != 0 {
+		s.name = appendUnquoted(s.name[:0], s.b[i+1:end-1])
+		next = named(s.paths, on, depth, s.name)
+	}
+	if end = skipSpace(s.b, end); !is(s.b, end, ':') {
+		return 0, malformed
+	}
+	return next, end + 1
+}
+
+func is(b []byte, i int, c byte) bool { return uint(i) < uint(len(b)) && b[i] == c }
 
 func (s *jsonScanner) array(i, depth int, on set) int {
 	b := s.b
-	if i = skipSpace(b, i+1); i < len(b) && b[i] == ']' {
+	if i = skipSpace(b, i+1); is(b, i, ']') {
 		return i + 1
 	}
 	for index := 0; ; index++ {
 		if i = s.value(i, depth+1, numbered(s.paths, on, depth, index)); i < 0 {
 			return i
 		}
-		if i = skipSpace(b, i); i < len(b) && b[i] == ']' {
+		if i = skipSpace(b, i); is(b, i, ']') {
 			return i + 1
 		}
-		if i >= len(b) || b[i] != ',' {
+		if !is(b, i, ',') {
 			return malformed
 		}
 		i = skipSpace(b, i+1)
@@ -137,34 +157,38 @@ func skipSpace(b []byte, i int) int {
 	return i
 }
 
-// skipString skips the string whose quote is at i.
-func skipString(b []byte, i int) (end int, escaped bool) {
+// skipPlain returns the position of the first quote, backslash or control character. It looks at eight
+// bytes at a time, and may stop early among the last eight.
+func skipPlain(b []byte, i int) int {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	for i++; ; {
-		// Eight bytes at a time, find the first that is a quote, a backslash or below a space.
-		for ; i+8 <= len(b); i += 8 {
-			w := binary.LittleEndian.Uint64(b[i : i+8 : i+8])
-			// Flipping bit 1 turns a quote into 0x20, and leaves control characters below that.
-			if hits := ((w ^ ones*2 - ones*0x21) | (w ^ ones*'\\' - ones)) &^ w & highs; hits != 0 {
-				i += bits.TrailingZeros64(hits) / 8
-				break
-			}
+	for ; i <= len(b)-8; i += 8 {
+		w := binary.LittleEndian.Uint64(b[i : i+8 : i+8])
+		// Flipping bit 1 turns a quote into 0x20, and leaves control characters below that.
+		if hits := ((w ^ ones*2 - ones*0x21) | (w ^ ones*'\\' - ones)) &^ w & highs; hits != 0 {
+			return i + bits.TrailingZeros64(hits)>>3
 		}
-		switch {
+	}
+	return i
+}
+
+// skipString skips the rest of a string. i is its quote, or a plain character in it.
+func skipString(b []byte, i int) int {
+	for i++; ; {
+		switch i = skipPlain(b, i); {
 		case i >= len(b):
-			return malformed, false
+			return malformed
 		case b[i] == '"':
-			return i + 1, escaped
+			return i + 1
 		case b[i] < ' ':
-			return malformed, false
+			return malformed
 		case b[i] != '\\':
 			i++
 		case i+1 < len(b) && escapes[b[i+1]] != 0:
-			i, escaped = i+2, true
+			i += 2
 		case codeUnit(b[i:]) >= 0:
-			i, escaped = i+6, true
+			i += 6
 		default:
-			return malformed, false
+			return malformed
 		}
 	}
 }
