@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,6 +44,9 @@ func jsonTags(t *testing.T, of tree, f facts) {
 	for _, name := range []string{"audit", "check", "demo", "telemetry"} {
 		seen := make(map[string]int)
 		tags := append(tagsIn(t, of, "internal/"+name), tagsIn(t, of, "cmd/oncegate/internal/"+name)...)
+		if name == "audit" {
+			tags = slices.Concat(tags, tagsIn(t, of, "internal/audit/scan"), tagsIn(t, of, "internal/audit/referee"))
+		}
 		for _, tag := range tags {
 			if field, _, _ := strings.Cut(tag.Get("json"), ","); field != "" && field != "-" {
 				seen[field]++
