@@ -19,6 +19,8 @@ type Batch struct {
 	NotLeader bool  // asked about its producer, the broker said that it does not lead the partition
 	Answer    wire.PartitionAnswer
 	Tracked   windows.Batch // set if it has come with a sequence
+	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
+	NoIDs *keyed.Rule
 }
 
 // Reword replaces the broker's answer for b by one with this code.
