@@ -129,7 +129,7 @@ Oncegate sends it again with the same sequence number, so Kafka stores it once.
 
 Then the producer is killed. It starts again, and sends its last payments once
 more, to another partition. Oncegate restarts, too. Each payment has an id in
-a header, and Oncegate has a rule for it (IDEMPOTENCY_KEYS).
+its JSON, and Oncegate has a rule for it: payments-* json:id enforce
 
 `)
 	row("", "without Oncegate", "with Oncegate")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
 	"sync"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 const (
 	killedTopic  = "payments-killed"
 	keyedTopic   = "payments-keyed"
-	keyHeader    = "idempotency-key"
 	killedAfter  = 500 // payments
 	paymentsBack = 100 // that a producer starts before the last payment it knows to be stored
 )
@@ -77,9 +75,9 @@ func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition in
 	var mu sync.Mutex
 	for next = first; next < payments && running.Err() == nil; next++ {
 		r := referee.Record{Client: "payment", Seq: int64(next)}
-		client.Produce(running, &kgo.Record{
-			Partition: partition, Value: r.Value(100), Headers: []kgo.RecordHeader{{Key: keyHeader, Value: strconv.AppendInt(nil, r.Seq, 10)}},
-		}, func(sent *kgo.Record, err error) {
+		// Each run has its own time, so only the id is equal.
+		value := fmt.Appendf(nil, `{"id": "%s", "cents": 1250, "sent": %d}`, r.Value(0), time.Now().UnixNano())
+		client.Produce(running, &kgo.Record{Partition: partition, Value: value}, func(sent *kgo.Record, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil && running.Err() == nil {
@@ -94,8 +92,8 @@ func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition in
 	return next, ctx.Err()
 }
 
-// killedWithKeys is killed through an Oncegate that knows the payments by their header. Between
-// the two runs, Oncegate starts anew.
+// killedWithKeys is killed through an Oncegate that knows the payments by the id in their value.
+// Between the two runs, Oncegate starts anew.
 func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progress) (k Killed, err error) {
 	dir, err := os.MkdirTemp("", "oncegate-demo-")
 	if err != nil {
@@ -103,7 +101,7 @@ func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progres
 	}
 	defer os.RemoveAll(dir)
 	keys := keyed.Config{
-		Rules:  []keyed.Rule{{Topics: keyedTopic, By: records.ByHeader, Header: keyHeader}},
+		Rules:  []keyed.Rule{{Topics: keyedTopic, By: records.ByParts, Parts: "json:id"}},
 		Window: time.Hour, Bytes: 1 << 20, Journal: journal.Config{Dir: dir, Log: zap.NewNop()},
 	}
 	var current *oncegate

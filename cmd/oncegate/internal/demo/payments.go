@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -86,8 +87,15 @@ func count(ctx context.Context, broker, topic string, h *referee.History) (Count
 	if err != nil {
 		return Count{}, err
 	}
-	if err := checker.AddAll(log.Entries(ctx)); err != nil {
-		return Count{}, err
+	for e, err := range log.Entries(ctx) {
+		if err != nil {
+			return Count{}, err
+		}
+		var payment struct{ ID string }
+		if json.Unmarshal(e.Value, &payment) == nil { // other values are the payment's name itself
+			e.Value = []byte(payment.ID)
+		}
+		checker.Add(e)
 	}
 	r := checker.Report()
 	return Count{Acked: int(r.Acked), Stored: int(r.Stored), Duplicates: int(r.Duplicated), Lost: int(r.Lost)}, nil
