@@ -161,11 +161,8 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing,
 		})
 	}
-	if !cfg.HasKeyRules() {
-		return plan
-	}
 	var err error
-	if plan.Registry, err = openRegistry(cfg, zap.NewNop()); err != nil {
+	if plan.Registry, err = registryForRules(cfg, zap.NewNop(), func(text string) { report.Note(text, "") }); err != nil {
 		report.Problem(err.Error(), "")
 	}
 	return plan

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,12 +63,19 @@ func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
 // ends. As long as the file can't be used, nothing changes.
 func watchKeyRules(ctx context.Context, cfg *config.Config, use func([]keyed.Rule), log *zap.Logger) {
 	file, current := string(cfg.IdempotencyKeysFile), cfg.IdempotencyKeys
+	read := func() (config.KeyRules, error) {
+		rules, err := config.ReadKeyRules(os.Environ())
+		if rules.NeedRegistry() && len(cfg.SchemaRegistryURL) == 0 {
+			return nil, errors.New("avro: needs the Schema Registry, whose settings did not work at the start: repair them, and restart Oncegate")
+		}
+		return rules, err
+	}
 	var cached certs.Cached[config.KeyRules]
 	var warned string
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
-		err := cached.Refresh(func() (config.KeyRules, error) { return config.ReadKeyRules(os.Environ()) }, file)
+		err := cached.Refresh(read, file)
 		switch {
 		case err == nil:
 			warned = ""

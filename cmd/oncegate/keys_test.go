@@ -110,3 +110,32 @@ func TestEachRuleIsLogged(t *testing.T) {
 		}
 	}
 }
+
+// A registry whose files are wrong stops only the rules that need it, also later ones.
+func TestARegistryThatCanNotBeUsed(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	load := func(rules string) *config.Config {
+		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg, _, err := config.Load(os.Environ())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &cfg
+	}
+	checkWith(t, "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS_FILE="+file, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1", "SCHEMA_REGISTRY_TLS_CA_FILE="+file)
+	cfg, warned := load("a key observe"), ""
+	if registry, err := registryForRules(cfg, zap.NewNop(), func(text string) { warned = text }); registry != nil || err != nil || !strings.Contains(warned, "TLS_CA_FILE") {
+		t.Errorf("%v, %v, %q", registry, err, warned)
+	}
+	if _, err := registryForRules(load("a avro:id enforce"), zap.NewNop(), nil); err == nil {
+		t.Error("a rule with avro: starts")
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	go watchKeyRules(t.Context(), cfg, func([]keyed.Rule) {}, zap.New(core))
+	wait.Until(t, "the file is read", func() bool { return logs.Len() > 0 })
+	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "restart Oncegate") {
+		t.Error(got)
+	}
+}

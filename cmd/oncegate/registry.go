@@ -31,6 +31,20 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 	return identity.NewRegistry(at)
 }
 
+// registryForRules is openRegistry if there may be rules. Files that can't be used are an error only
+// if a rule needs the registry. Otherwise warn gets the reason, and cfg no longer names a registry.
+func registryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*identity.Registry, error) {
+	if !cfg.HasKeyRules() {
+		return nil, nil
+	}
+	registry, err := openRegistry(cfg, log)
+	if err != nil && !cfg.IdempotencyKeys.NeedRegistry() {
+		warn(config.UnusedRegistry + err.Error())
+		cfg.SchemaRegistryURL, err = nil, nil
+	}
+	return registry, err
+}
+
 // registryFromEnv is openRegistry for a command that needs no other settings.
 func registryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
 	cfg, err := config.LoadRegistry(environ)

@@ -68,6 +68,9 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err := shareKeys(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
+	if settings.Keys.Registry, err = registryForRules(cfg, log, func(text string) { log.Warn(text) }); err != nil {
+		return err
+	}
 	if keys := &settings.Keys; keys.Rules != nil && keys.Store == nil {
 		limitGarbage(keys.Bytes)
 	}

@@ -42,7 +42,7 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 	if unusable := c.readRegistry(values); c.IdempotencyKeys.NeedRegistry() {
 		faults = append(faults, unusable...)
 	} else if len(unusable) > 0 {
-		warnings = append(warnings, "no rule needs the Schema Registry now, but its settings would not work: "+strings.Join(unusable, "; "))
+		warnings = append(warnings, UnusedRegistry+strings.Join(unusable, "; "))
 	}
 	if len(faults) > 0 {
 		return c, warnings, faults

@@ -13,6 +13,9 @@ const (
 	registryURL    = registryPrefix + "URL"
 )
 
+// UnusedRegistry begins the warning about faults in the settings of a registry that no rule needs.
+const UnusedRegistry = "no rule needs the Schema Registry now, but its settings would not work: "
+
 // URLs are addresses of HTTP servers, separated by commas.
 type URLs []string
 
