@@ -39,4 +39,7 @@ type Counters struct {
 	Clients            Clients       // retries and errors by client id
 	Added              Latencies     // the time that Oncegate adds to Produce requests; a sample of them
 	Stopped            Recent        // the last duplicates
+	Rules              Rules         // records by their rule for idempotency keys
+	Repeats            Repeats       // the last records whose id was known
+	Counted            Counted       // lets Rules count a stored record once
 }

@@ -46,11 +46,18 @@ func writtenOf(kb *keyed.Batch) []bool {
 	return written
 }
 
-// Observe counts the records that keyed.Rule.Observe is about: those whose keys were stored
-// before. r is the broker's answer to p.
+// Observe counts the stored batches that have a rule, and got no slot by their keys: the rule only
+// observes, or it has found no id. r is the broker's answer to p.
 func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 	k := s.cfg.Keys
-	if k == nil || !k.Rules().Observes() || s.asked.ReadOnce(p.Frame) != nil {
+	if k == nil {
+		return
+	}
+	concerned := k.Rules().Observes()
+	for i := range p.Batches {
+		concerned = concerned || p.Batches[i].NoIDs != nil
+	}
+	if !concerned || s.asked.ReadOnce(p.Frame) != nil {
 		return
 	}
 	for j := range r.Partitions {
@@ -59,14 +66,16 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 		if i < 0 || told.ErrorCode != wire.None || told.BaseOffset < 0 {
 			continue
 		}
-		if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
-			s.seeKeys(&s.asked.Partitions[i], s.asked.RecordsOf(i), rule, told.BaseOffset)
+		if rule := p.Batches[i].NoIDs; rule != nil {
+			counting{s}.countWithoutIDs(&s.asked.Partitions[i], rule, told.BaseOffset)
+		} else if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
+			counting{s}.seeKeys(&s.asked.Partitions[i], s.asked.RecordsOf(i), rule, told.BaseOffset)
 		}
 	}
 }
 
-// seeKeys counts the repeats in a batch that is stored at an offset.
-func (s *Step) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
+// seeKeys counts the records of an observed batch that is stored at an offset.
+func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
 	if part.Batch.Transactional() { // enforce stores it as usual
 		s.skipKeys(part, keysInTransaction)
 		return
@@ -76,23 +85,35 @@ func (s *Step) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule
 		s.skipKeys(part, keysUnreadable)
 		return
 	}
-	identity, topic := rule.Identity(s.client.Topics.ID(part.Topic, part.TopicID)), s.client.Topics.Name(part.Topic, part.TopicID)
-	all, declared := decoded.Keys(&identity)
-	s.countMissing(part, len(all)-declared)
-	again, next := 0, 0
-	see := func(to int) (n int) { // the records from next on
-		n = s.cfg.Keys.See(all[next:to], part.Index, offset+int64(next))
-		again, next = again+n, to
-		return n
+	topic, topicID := s.topicOf(part), s.client.Topics.ID(part.Topic, part.TopicID)
+	identity := s.cfg.Keys.Identity(rule, topicID)
+	got, ok := s.observedKeys(part, decoded, &identity)
+	if !ok {
+		return
 	}
-	for _, c := range decoded.Counters(&identity) {
-		if see(c.Record); see(c.Record+1) > 0 {
-			s.noticeCounter(topic, c.Header)
+	s.cfg.Stats.Keyless.Add(uint64(len(got.Lacking)))
+	s.noticeLacking(part, rule, got.Lacking)
+	t := tally{rule: rule, topic: topic}
+	counters := decoded.Counters(&identity)
+	var named []string // the counters of repeats
+	s.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
+		t.repeat(r)
+		for ; len(counters) > 0 && counters[0].Record <= r.Index; counters = counters[1:] {
+			if counters[0].Record == r.Index {
+				named = append(named, counters[0].Header)
+			}
 		}
+	})
+	for _, header := range named {
+		s.noticeCounter(topic, header)
 	}
-	see(len(all))
-	if s.cfg.Stats.KeysRepeated.Add(uint64(again)); again > 0 && s.cfg.repeats.ForName(topic) {
-		s.client.Log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Int("records", again))
+	if !s.isFreshAt(topic, part, offset) { // the broker has recognised a retry
+		return
+	}
+	t.NoID, t.Stored = uint64(len(got.Lacking)), uint64(got.Declared)-t.Repeated
+	s.add(&t)
+	if s.cfg.Stats.KeysRepeated.Add(t.Repeated); t.Repeated > 0 && s.cfg.repeats.ForName(topic) {
+		s.client.Log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Uint64("records", t.Repeated))
 	}
 }
 
@@ -107,9 +128,4 @@ func (s *Step) countOtherValues(kb *keyed.Batch) {
 	if n > 0 && s.cfg.values.ForName(s.client.Name()) {
 		s.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
 	}
-}
-
-// countRejected counts the records for which a batch got INVALID_RECORD.
-func (s *Step) countRejected(part *wire.ProducePartition, rule *keyed.Rule, conflicts, missing int) {
-	s.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
 }

@@ -1,8 +1,13 @@
 package keying
 
 import (
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // Why a topic's rule is not applied to any of its records.
@@ -43,11 +48,47 @@ var (
 		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
 		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",
 	}
-	keysMissing = notices.Notice{
-		What:   "a topic's rule is not applied to messages that have no key",
-		Remedy: "send the header or the record key that the rule names, and not an empty one; the names of headers must match exactly",
+	keysMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no key"}
+)
+
+// Why a rule is probably wrong.
+var (
+	ruleFindsNoIDs = notices.Notice{What: "most records of a rule have no id, so the rule does not protect them"}
+	ruleRejectsAll = notices.Notice{What: "most records of a rule have no id, so the rule rejects them"}
+
+	conflictsDropped = notices.Notice{
+		What: "many records of a rule have a known id but other content, and are dropped; the rule's id is probably not an id",
+		Remedy: "find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records, " +
+			"or conflict=reject to give their producers an error",
+	}
+	conflictsObserved = notices.Notice{
+		What:   "many records of a rule have a known id but other content, and enforce would not store them; the rule's id is probably not an id",
+		Remedy: conflictsDropped.Remedy,
+	}
+	conflictsRejected = notices.Notice{
+		What:   "many records of a rule have a known id but other content, and are rejected; the rule's id is probably not an id",
+		Remedy: "find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records",
 	}
 )
+
+const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
+
+// remedyFor says what to do about records without an id.
+func remedyFor(why identity.Why) string {
+	switch why {
+	case identity.Missing:
+		return "send that part in every message, under a name that must match exactly" + orCorrect
+	case identity.NoValue, identity.Unreadable:
+		return "send values in the format that the rule names" + orCorrect
+	case identity.Ambiguous:
+		return "send each name on the id's path only once in a value" + orCorrect
+	case identity.TooLarge:
+		return "send smaller or flatter values, or send the id in a header and use header:NAME in the rule"
+	case identity.UnknownSchema:
+		return "set SCHEMA_REGISTRY_URL to the registry that the producers use" + orCorrect
+	}
+	return "give that part a value in every message" + orCorrect
+}
 
 // noticeRule says why a rule is not applied to a batch. What does not hold for the whole topic is
 // said for each client.
@@ -72,8 +113,63 @@ func (s *Step) skipKeys(part *wire.ProducePartition, why notices.Notice) {
 func (s *Step) countMissing(part *wire.ProducePartition, n int) {
 	if n > 0 {
 		s.cfg.Stats.Keyless.Add(uint64(n))
-		s.noticeRule(part, keysMissing)
+		s.noticeRule(part, notices.Notice{What: keysMissing.What, Remedy: remedyFor(identity.Missing)})
 	}
+}
+
+// noteLacking is told which records of a batch have no id, before an enforced rule decides on it.
+func (s counting) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
+	part := &s.view.Partitions[kb.Index]
+	kb.Lacking = lacking
+	s.cfg.Stats.Keyless.Add(uint64(len(lacking)))
+	s.noticeLacking(part, kb.Rule, lacking)
+	switch {
+	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // it gets a slot
+	case p.WithoutAcks:
+		s.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
+	default:
+		p.Batches[kb.Index].NoIDs = kb.Rule
+	}
+}
+
+// noticeLacking says why records of a batch have no id, and warns if most of the rule's records have none.
+// It is told of every batch. Tombstones don't count: few can have an id.
+func (s counting) noticeLacking(part *wire.ProducePartition, rule *keyed.Rule, lacking []records.Lacking) {
+	var lack identity.Lack
+	without := 0
+	for i := range lacking {
+		if !lacking[i].Tombstone {
+			lack, without = lacking[i].Lack, without+1
+		}
+	}
+	with := max(0, int(part.Batch.RecordCount)-len(lacking))
+	detail, most := s.cfg.Stats.Rules.Of(rule.Name()).SawIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
+	var n notices.Notice
+	switch rejects := rule.Enforced() && rule.RejectMissing; {
+	case without == 0, rejects && !most: // the client gets an error
+		return
+	case rejects:
+		n = ruleRejectsAll
+	case most:
+		n = ruleFindsNoIDs
+	default:
+		n = keysMissing
+		n.Client = s.client.Name()
+	}
+	n.Topic, n.Detail, n.Remedy = s.topicOf(part), detail, remedyFor(lack.Why)
+	s.client.Notice(n)
+}
+
+// noticeConflicts warns that many records of a rule conflict.
+func (s counting) noticeConflicts(topic string, rule *keyed.Rule, name string) {
+	n := conflictsDropped
+	if rule.Observe {
+		n = conflictsObserved
+	} else if rule.RejectConflicts {
+		n = conflictsRejected
+	}
+	n.Topic, n.Detail = topic, name
+	s.client.Notice(n)
 }
 
 // noticeCounter names a header that looks like a retry counter, on a record whose key is stored.

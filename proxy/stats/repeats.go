@@ -1,0 +1,46 @@
+package stats
+
+import (
+	"sync"
+	"time"
+)
+
+// Repeat is a record whose id was known. It has neither the id nor any content.
+type Repeat struct {
+	At        time.Time
+	Client    string // its client id
+	Topic     string
+	Rule      string
+	Observed  bool  // it was stored, since the rule only observes
+	Conflicts bool  // the original has other content
+	Partition int32 // of the original
+	Offset    int64 // of the original; −1 if that isn't known
+}
+
+// MostRepeats is how many repeats are remembered.
+const MostRepeats = 20
+
+// Repeats remembers the last repeats.
+type Repeats struct {
+	mu    sync.Mutex
+	ring  [MostRepeats]Repeat
+	count uint64
+}
+
+// Add remembers a repeat.
+func (r *Repeats) Add(one Repeat) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ring[r.count%MostRepeats] = one
+	r.count++
+}
+
+// Last returns the repeats that are remembered, the newest first.
+func (r *Repeats) Last() (all []Repeat) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for n := range min(r.count, MostRepeats) {
+		all = append(all, r.ring[(r.count-1-n)%MostRepeats])
+	}
+	return all
+}
