@@ -21,7 +21,7 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore peer proxy records redirect scan telemetry upstream",
+	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore match peer proxy records redirect scan suggest telemetry upstream",
 	"cmd/oncegate/internal/check":     "identity match ports records upstream",
 	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "config limit",
@@ -34,9 +34,10 @@ var allowed = map[string]string{
 	"dedup/emulate":                   "",
 	"dedup/keys":                      "",
 	"dedup/stamp":                     "",
-	"internal/audit":                  "",
+	"internal/audit":                  "identity",
 	"internal/audit/referee":          "audit",
-	"internal/audit/scan":             "audit match",
+	"internal/audit/scan":             "audit identity match records",
+	"internal/audit/suggest":          "audit identity match",
 	"internal/backoff":                "",
 	"internal/certs":                  "",
 	"internal/config":                 "identity match",

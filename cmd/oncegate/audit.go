@@ -7,11 +7,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
@@ -22,9 +24,11 @@ const (
 	auditClean  = 0
 	auditFound  = 1
 	auditFailed = 2 // it could not run, or did not finish
+
+	suggestedNone = 1 // with --suggest: a topic got no rule
 )
 
-// runAudit looks for duplicates, gaps and reordering in a topic.
+// runAudit looks for duplicates, gaps and reordering in a topic, or for its id.
 func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f, err := parseAuditFlags(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -34,37 +38,62 @@ func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate audit: %v\n'oncegate audit -h' lists the flags\n", err)
 		return auditFailed
 	}
-	result, err := auditTopic(ctx, f, stderr)
+	run := runChecks
+	if f.suggest {
+		run = runSuggest
+	}
+	code, err := run(ctx, f, stdout, stderr)
 	if err != nil {
 		fmt.Fprintf(stderr, "oncegate audit: %v\n", err)
 		return auditFailed
 	}
-	if f.json {
-		out := json.NewEncoder(stdout)
-		out.SetIndent("", "  ")
-		if err := out.Encode(result); err != nil {
-			fmt.Fprintf(stderr, "oncegate audit: %v\n", err)
-			return auditFailed
-		}
-	} else {
-		fmt.Fprint(stdout, result)
+	return code
+}
+
+func runChecks(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (code int, err error) {
+	result, err := auditTopic(ctx, f, stderr)
+	if err != nil {
+		return auditFailed, err
 	}
 	for kind := range f.failOn {
 		if result.Found(kind) > 0 {
-			return auditFound
+			code = auditFound
 		}
 	}
-	return auditClean
+	if f.json {
+		return code, printAuditJSON(stdout, result)
+	}
+	fmt.Fprint(stdout, result)
+	return code, nil
 }
 
-func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (*scan.Result, error) {
-	client, err := kgo.NewClient(
+func printAuditJSON(stdout io.Writer, v any) error {
+	out := json.NewEncoder(stdout)
+	out.SetIndent("", "  ")
+	return out.Encode(v)
+}
+
+func auditClient(f *auditFlags) (*kgo.Client, error) {
+	return kgo.NewClient(
 		kgo.SeedBrokers(f.brokers...),
 		kgo.ClientID("oncegate-audit"),
 		kgo.DialTimeout(5*time.Second),
 		kgo.RequestRetries(3),
 		kgo.RetryTimeout(15*time.Second),
 	)
+}
+
+func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (_ *scan.Result, err error) {
+	if id := f.options.Identity; id != nil && id.NeedsRegistry() {
+		if f.options.Registry, err = registryFromEnv(os.Environ(), zap.NewNop()); err != nil {
+			return nil, err
+		}
+		if f.options.Registry == nil {
+			return nil, fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", id)
+		}
+		defer f.options.Registry.Close()
+	}
+	client, err := auditClient(f)
 	if err != nil {
 		return nil, err
 	}
@@ -89,10 +118,13 @@ func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (*scan.Res
 		if err != nil {
 			return nil, err
 		}
-		if err := auditor.Add(b); err != nil {
+		if err := auditor.Add(ctx, b); err != nil {
 			return nil, err
 		}
 		p.read(b)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	p.comparing()
 	return auditor.Result()

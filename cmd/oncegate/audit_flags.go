@@ -21,20 +21,32 @@ const auditUsage = `oncegate audit reads a topic and reports duplicates, gaps an
 
   oncegate audit --brokers localhost:9092 --topic orders
   oncegate audit --topic orders --by sequence,content --since 24h --json
+  oncegate audit --topic orders --by json:order.id+json:type
 
 Exit code 0: nothing found; 1: something found; 2: the audit could not run.
 Records without a sequence number are compared by content. If equal records
 are intended, use --by sequence.
+
+With --suggest, it finds the id of a topic's messages, and prints a rule for
+IDEMPOTENCY_KEYS. The rule says observe while there are doubts.
+
+  oncegate audit --topic 'orders,payments-*' --suggest
+
+Its exit code is 0: each topic got a rule; 1: some got none; 2: it could not run.
+Avro needs SCHEMA_REGISTRY_URL. No content of a record is printed.
 
 `
 
 type auditFlags struct {
 	brokers   config.Addresses
 	topic     string
+	topics    []string // all values of --topic, for --suggest
 	selection audit.Selection
 	options   scan.Options
 	failOn    map[scan.FindingKind]bool
 	json      bool
+	suggest   bool
+	sample    int64
 }
 
 // failOnWords are the values of --fail-on.
@@ -53,17 +65,27 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 		f.brokers = nil
 		return f.brokers.UnmarshalText([]byte(s))
 	})
-	set.StringVar(&f.topic, "topic", "", "the `topic` to read")
+	set.Func("topic", "the `topic` to read; with --suggest, a list as in a rule, such as orders,payments-*", func(s string) error {
+		f.topic, f.topics = s, append(f.topics, s)
+		return nil
+	})
+	set.BoolVar(&f.suggest, "suggest", false, "find the id of the topic's messages, and print a rule for it")
+	set.Int64Var(&f.sample, "sample", 100_000, "with --suggest: how many of the newest `records` of a topic to read, as far as --memory allows")
 	set.Func("partitions", "`numbers` separated by commas; default: all", f.parsePartitions)
 	set.Int64Var(&f.selection.From, "from", 0, "the first `offset` of each partition")
 	set.Int64Var(&f.selection.To, "to", 0, "the `offset` to stop before; default: the high watermark at the start")
 	set.Func("since", "the `time` to start at: RFC 3339, or a duration back from now such as 24h", parseTime(&f.selection.Since))
 	set.Func("until", "the `time` to stop at, in the same form", parseTime(&f.selection.Until))
 	set.BoolVar(&f.selection.ReadCommitted, "read-committed", false, "stop at the last stable offset instead of the high watermark")
-	by := set.String("by", "", "`checks` separated by commas: sequence, content, header:NAME, or key with --key-header; default: sequence, and content for records that have no sequence number")
+	by := set.String("by", "", "`checks` separated by commas: sequence, content, or an identity as in a rule, such as header:NAME, json:PATH or json:order+json:type; default: sequence, and content for records that have no sequence number")
 	set.StringVar(&f.options.KeyHeader, "key-header", "", "the `header` whose value identifies a record")
-	deliveries := set.String("delivery-headers", "", "for header:NAME: further `headers` that mark a new delivery, separated by commas; default: $IDEMPOTENCY_DELIVERY_HEADERS")
-	set.DurationVar(&f.options.Window, "window", 0, "for content and key: copies count only if their timestamps are at most this `duration` apart; default: always")
+	deliveries := set.String("delivery-headers", "", "for an identity: further `headers` that mark a new delivery, separated by commas; default: $IDEMPOTENCY_DELIVERY_HEADERS")
+	set.Func("window", "for content and ids: copies count only if their timestamps are at most this `duration` apart; default: always. With --suggest: the rules' usual window; default: $IDEMPOTENCY_WINDOW", func(s string) (err error) {
+		if f.options.Window, err = time.ParseDuration(s); err != nil {
+			f.options.Window, err = config.ParseDuration(s)
+		}
+		return err
+	})
 	set.Func("memory", "memory for the checks, in `bytes` or with KiB, MiB or GiB; the rest is sorted on disk, in $TMPDIR; default: 64MiB", func(s string) error {
 		return memory.UnmarshalText([]byte(s))
 	})
@@ -80,23 +102,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	}
 	f.options.Memory = int64(memory)
 	return f, errors.Join(
-		noMore(set), f.orEnvironment(), f.complete(), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
-}
-
-// parseDeliveries must be called after parseBy.
-func (f *auditFlags) parseDeliveries(names string) error {
-	from := "--delivery-headers"
-	switch {
-	case f.options.KeyHeader == "" && names != "":
-		return errors.New("--delivery-headers needs --by header:NAME")
-	case f.options.KeyHeader != "" && names == "":
-		from = "IDEMPOTENCY_DELIVERY_HEADERS"
-		names = os.Getenv(from)
-	}
-	if err := f.options.Deliveries.UnmarshalText([]byte(names)); err != nil {
-		return fmt.Errorf("%s: %w", from, err)
-	}
-	return nil
+		noMore(set), f.orEnvironment(), f.complete(), f.checkSuggest(set), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
 }
 
 func noMore(set *flag.FlagSet) error {
@@ -159,42 +165,6 @@ func (f *auditFlags) complete() error {
 		return errors.New("--until isn't after --since, so there is nothing to read")
 	case f.options.Keep < 0 || f.options.Window < 0:
 		return errors.New("--show and --window can't be negative")
-	}
-	return nil
-}
-
-func (f *auditFlags) parseBy(by string) error {
-	if by == "" {
-		f.options.Sequence = true
-		f.options.Plain = f.options.KeyHeader == "" // otherwise the key shows duplicates
-		return nil
-	}
-	key := false
-	for _, word := range strings.Split(by, ",") {
-		word = strings.TrimSpace(word)
-		if header, ok := strings.CutPrefix(word, "header:"); ok && header != "" {
-			if f.options.KeyHeader != "" && f.options.KeyHeader != header {
-				return fmt.Errorf("--by %s: only one header can be checked", by)
-			}
-			key, f.options.KeyHeader = true, header
-			continue
-		}
-		switch word {
-		case "sequence":
-			f.options.Sequence = true
-		case "content":
-			f.options.Content = true
-		case "key":
-			key = true
-		default:
-			return fmt.Errorf("--by %s: %q isn't sequence, content, header:NAME or key", by, word)
-		}
-	}
-	switch {
-	case key && f.options.KeyHeader == "":
-		return errors.New("--by key needs --key-header, the name of the header")
-	case !key && f.options.KeyHeader != "":
-		return fmt.Errorf("--key-header needs key among the checks: --by %s,key", by)
 	}
 	return nil
 }

@@ -4,5 +4,6 @@
 // The packages below it judge what was read:
 //
 //   - scan needs only the log. It finds duplicates, gaps and reordering.
+//   - suggest finds the id of a topic's messages.
 //   - referee also knows what was sent and acknowledged. It is for tests and the demo.
 package audit

@@ -1,6 +1,10 @@
 package audit
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
 
 // Entry is a record of the log.
 type Entry struct {
@@ -37,3 +41,12 @@ func (p Place) String() string {
 
 // Place returns the position of the entry.
 func (e *Entry) Place() Place { return Place{e.Partition, e.Offset} }
+
+// Record returns the entry in the form that ids are read from. It refers to the entry's bytes.
+func (e *Entry) Record() identity.Record {
+	r := identity.Record{Key: e.Key, Value: e.Value}
+	for _, h := range e.Headers {
+		r.Headers = append(r.Headers, identity.Header{Name: []byte(h.Key), Value: h.Value})
+	}
+	return r
+}

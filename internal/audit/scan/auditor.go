@@ -3,11 +3,13 @@
 package scan
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/match"
 )
 
@@ -15,14 +17,18 @@ import (
 type Options struct {
 	Sequence  bool   // duplicates, gaps and order breaks by producer id, epoch and sequence
 	KeyHeader string // duplicates by the value of this header; empty: no such check
-	// Deliveries are further headers that mark a new delivery, for KeyHeader. Each delivery is a
-	// record of its own.
+	// Identity is what makes a record unique, as in a rule. It takes the place of KeyHeader.
+	Identity *identity.Identity
+	Registry *identity.Registry // for an Identity that reads Avro
+	// Deliveries are further headers that mark a new delivery, for the check by key. Each delivery
+	// is a record of its own.
 	Deliveries match.Deliveries
 	Content    bool // duplicates by key, value and headers
 	Plain      bool // the same, but only among records without a sequence
 
 	// Window limits the checks by key and content. Copies count as duplicates only
-	// if their timestamps are at most this far apart. 0: no limit.
+	// if their timestamps are at most this far apart. 0: no limit. With an Identity, that is
+	// the time since the first copy. Otherwise it is the time since the last one.
 	Window time.Duration
 
 	Memory  int64  // bytes for the checks; what does not fit is sorted on disk
@@ -43,13 +49,14 @@ type Auditor struct {
 	keys   *spill[digest]
 	bodies *spill[digest]
 	hasher *hasher
+	rule   *keyCheck
 	result Result
 }
 
 // NewAuditor returns an auditor for the topic's ranges. The caller must close it.
 func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	var checks int64
-	for _, on := range []bool{o.Sequence, o.KeyHeader != "", o.Content || o.Plain} {
+	for _, on := range []bool{o.Sequence, o.checksKeys(), o.Content || o.Plain} {
 		checks += count(on)
 	}
 	if checks == 0 {
@@ -65,8 +72,8 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	if o.Sequence {
 		a.marks = newMarkSpill(o.TempDir, memory)
 	}
-	if o.KeyHeader != "" {
-		a.hasher.deliveries = o.Deliveries
+	if o.checksKeys() {
+		a.rule = newKeyCheck(t, &o)
 		a.keys = newDigestSpill(o.TempDir, memory)
 	}
 	if o.Content || o.Plain {
@@ -78,7 +85,7 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 func itemsIn(memory, size int64) int { return int(memory / size) }
 
 // Add takes the next batch.
-func (a *Auditor) Add(b *audit.Batch) error {
+func (a *Auditor) Add(ctx context.Context, b *audit.Batch) error {
 	a.result.Batches++
 	if b.Marker != audit.NoMarker {
 		a.result.Markers++
@@ -103,26 +110,28 @@ func (a *Auditor) Add(b *audit.Batch) error {
 		return nil
 	}
 	for i := range b.Entries {
-		if err := a.addEntry(&b.Entries[i]); err != nil {
-			return err
+		if e := &b.Entries[i]; a.opts.Content || a.opts.Plain && e.Sequence < 0 {
+			if err := a.bodies.add(a.hasher.content(e)); err != nil {
+				return err
+			}
 		}
 	}
-	return nil
+	if a.keys == nil {
+		return nil
+	}
+	return a.addKeys(ctx, b)
 }
 
-func (a *Auditor) addEntry(e *audit.Entry) error {
-	if a.opts.Content || a.opts.Plain && e.Sequence < 0 {
-		if err := a.bodies.add(a.hasher.content(e)); err != nil {
+func (a *Auditor) addKeys(ctx context.Context, b *audit.Batch) error {
+	digests, err := a.rule.read(ctx, b)
+	if err != nil {
+		return err
+	}
+	a.result.Keyless += int64(len(b.Entries) - len(digests))
+	for _, d := range digests {
+		if err := a.keys.add(d); err != nil {
 			return err
 		}
-	}
-	if a.keys != nil {
-		d, ok := a.hasher.key(e, a.opts.KeyHeader)
-		if !ok {
-			a.result.Keyless++
-			return nil
-		}
-		return a.keys.add(d)
 	}
 	return nil
 }
@@ -141,6 +150,7 @@ func (a *Auditor) Result() (*Result, error) {
 		if err := a.judgeDigests(found, a.keys, DuplicateByKey); err != nil {
 			return nil, err
 		}
+		r.Rule = &a.rule.Rule
 	}
 	if a.opts.Content || a.opts.Plain && r.Unsequenced > 0 {
 		if err := a.judgeDigests(found, a.bodies, DuplicateByContent); err != nil {
@@ -174,12 +184,15 @@ func (a *Auditor) judgeSequences(found *findings) error {
 
 func (a *Auditor) judgeDigests(found *findings, digests *spill[digest], kind FindingKind) error {
 	found.check(kind)
-	c := &digestCheck{kind: kind, window: a.opts.Window, found: found}
+	c := &digestCheck{kind: kind, window: a.opts.Window, found: found, fromFirst: kind == DuplicateByKey && a.opts.Identity != nil}
 	for d, err := range digests.sorted() {
 		if err != nil {
 			return err
 		}
 		c.add(d)
+		if kind == DuplicateByKey {
+			a.rule.add(d)
+		}
 	}
 	a.result.Spilled += digests.written
 	return digests.close()

@@ -26,7 +26,7 @@ func auditTopic(t testing.TB, topic *audit.Topic, o Options) *Result {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Add(b); err != nil {
+		if err := a.Add(testContext(t), b); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -54,7 +54,7 @@ func BenchmarkAudit(b *testing.B) {
 			b.Fatal(err)
 		}
 		for batch := range manyBatches(records) {
-			if err := a.Add(batch); err != nil {
+			if err := a.Add(b.Context(), batch); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -5,11 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
-	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/match"
 )
 
 // digest represents a record in the checks by key and content. With 128 bits of
@@ -19,6 +17,15 @@ type digest struct {
 	time      int64 // milliseconds
 	offset    int64
 	partition int32
+
+	// Only in the check by key:
+	sum           uint16 // of record key and value
+	transactional bool
+}
+
+// repeats reports whether d is a copy of an earlier record, within a window. 0: any time apart.
+func (d *digest) repeats(earlier *digest, window time.Duration) bool {
+	return d.high == earlier.high && d.low == earlier.low && (window == 0 || d.time-earlier.time <= window.Milliseconds())
 }
 
 func (d *digest) place() audit.Place { return audit.Place{Partition: d.partition, Offset: d.offset} }
@@ -27,7 +34,7 @@ func (d *digest) place() audit.Place { return audit.Place{Partition: d.partition
 // oldest first.
 func newDigestSpill(dir string, memory int64) *spill[digest] {
 	return &spill[digest]{
-		dir: dir, limit: itemsIn(memory, 40), size: 36,
+		dir: dir, limit: itemsIn(memory, 40), size: 39,
 		compare: func(a, b digest) int {
 			if c := cmp.Compare(a.high, b.high); c != 0 { // nearly always
 				return c
@@ -42,6 +49,8 @@ func newDigestSpill(dir string, memory int64) *spill[digest] {
 			binary.BigEndian.PutUint64(b[16:], uint64(d.time))
 			binary.BigEndian.PutUint64(b[24:], uint64(d.offset))
 			binary.BigEndian.PutUint32(b[32:], uint32(d.partition))
+			binary.BigEndian.PutUint16(b[36:], d.sum)
+			b[38] = byte(count(d.transactional))
 		},
 		decode: func(b []byte, d *digest) {
 			*d = digest{
@@ -50,6 +59,7 @@ func newDigestSpill(dir string, memory int64) *spill[digest] {
 				time:      int64(binary.BigEndian.Uint64(b[16:])),
 				offset:    int64(binary.BigEndian.Uint64(b[24:])),
 				partition: int32(binary.BigEndian.Uint32(b[32:])),
+				sum:       binary.BigEndian.Uint16(b[36:]), transactional: b[38] != 0,
 			}
 		},
 	}
@@ -59,17 +69,18 @@ func newDigestSpill(dir string, memory int64) *spill[digest] {
 type digestCheck struct {
 	kind   FindingKind
 	window time.Duration // 0: any time apart
-	found  *findings
-	last   digest
-	any    bool
+	// fromFirst counts the window from the first copy, as a rule does. Otherwise each copy renews it.
+	fromFirst bool
+	found     *findings
+	last      digest
+	any       bool
 }
 
 func (c *digestCheck) add(d *digest) {
-	same := c.any && d.high == c.last.high && d.low == c.last.low
-	if same && (c.window == 0 || d.time-c.last.time <= c.window.Milliseconds()) {
+	if c.any && d.repeats(&c.last, c.window) {
 		first := c.last.place()
 		c.found.add(Finding{Kind: c.kind, Place: d.place(), Records: 1, First: &first})
-		if c.window > 0 {
+		if c.window > 0 && !c.fromFirst {
 			c.last = *d
 		}
 		return
@@ -81,9 +92,6 @@ func (c *digestCheck) add(d *digest) {
 type hasher struct {
 	hash hash.Hash
 	buf  []byte
-
-	deliveries match.Deliveries // see Options
-	marks      []audit.Header   // such headers of the last record
 }
 
 func newHasher() *hasher { return &hasher{hash: sha256.New()} }
@@ -120,35 +128,4 @@ func (h *hasher) part(b []byte) {
 	}
 	h.buf = binary.AppendUvarint(h.buf, n)
 	h.buf = append(h.buf, b...)
-}
-
-// key returns the digest of a header's value. If there are several such headers,
-// the last one counts, as in Kafka's Headers.lastHeader. As in Oncegate's rules, a
-// tombstone and a new delivery are records of their own.
-func (h *hasher) key(e *audit.Entry, name string) (digest, bool) {
-	var id []byte
-	h.marks = h.marks[:0]
-	for _, one := range e.Headers {
-		switch {
-		case one.Key == name && one.Value != nil:
-			id = one.Value
-		case one.Key != name && h.deliveries.Has(one.Key):
-			h.marks = append(h.marks, one)
-		}
-	}
-	if id == nil {
-		return digest{}, false
-	}
-	h.buf = append(h.buf[:0], 0)
-	if e.Value == nil {
-		h.buf[0] = 1
-		h.part(e.Key)
-	}
-	h.part(id)
-	slices.SortStableFunc(h.marks, func(a, b audit.Header) int { return cmp.Compare(a.Key, b.Key) })
-	for _, one := range h.marks {
-		h.part([]byte(one.Key))
-		h.part(one.Value)
-	}
-	return h.sum(e), true
 }

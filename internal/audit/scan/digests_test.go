@@ -86,14 +86,20 @@ func TestContentAgreesWithDumbTwin(t *testing.T) {
 }
 
 func TestKeyHeader(t *testing.T) {
-	h := newHasher()
+	key := func(e *audit.Entry, name string) (digest, bool) {
+		all, err := newKeyCheck(&audit.Topic{}, &Options{KeyHeader: name}).read(t.Context(), &audit.Batch{Entries: []audit.Entry{*e}})
+		if err != nil || len(all) == 0 {
+			return digest{}, false
+		}
+		return all[0], true
+	}
 	e := &audit.Entry{Headers: []audit.Header{{Key: "id", Value: []byte("1")}, {Key: "id", Value: []byte("2")}, {Key: "other", Value: nil}, {Key: "idx", Value: []byte("3")}}}
-	two, _ := h.key(&audit.Entry{Headers: []audit.Header{{Key: "id", Value: []byte("2")}}}, "id")
-	if d, ok := h.key(e, "id"); !ok || d != two {
+	two, _ := key(&audit.Entry{Headers: []audit.Header{{Key: "id", Value: []byte("2")}}}, "id")
+	if d, ok := key(e, "id"); !ok || d != two {
 		t.Error("the last header of the name should count")
 	}
 	for _, name := range []string{"ID", "i", "other", ""} {
-		if _, ok := h.key(e, name); ok {
+		if _, ok := key(e, name); ok {
 			t.Errorf("header %q was found", name)
 		}
 	}

@@ -14,7 +14,7 @@ type FindingKind string
 
 const (
 	DuplicateBySequence FindingKind = "duplicate_by_sequence" // the same sequence numbers were stored before
-	DuplicateByKey      FindingKind = "duplicate_by_key"      // the same value of the header was stored before
+	DuplicateByKey      FindingKind = "duplicate_by_key"      // the same id was stored before
 	DuplicateByContent  FindingKind = "duplicate_by_content"  // an equal record was stored before
 	Gap                 FindingKind = "gap"                   // sequence numbers that no batch has
 	OrderBreak          FindingKind = "order_break"           // a batch that was stored after a later one of its producer

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// This file reads the flags of oncegate audit that say what a duplicate is.
+
+func (f *auditFlags) parseBy(by string) error {
+	o := &f.options
+	if by == "" {
+		o.Sequence = true
+		o.Plain = o.KeyHeader == "" // otherwise the key shows duplicates
+		return nil
+	}
+	flagged, key := o.KeyHeader != "", false
+	for _, word := range splitChecks(by) {
+		header, isHeader := namesHeader(word)
+		switch {
+		case word == "sequence":
+			o.Sequence = true
+		case word == "content":
+			o.Content = true
+		case word == "key" && (flagged || o.KeyHeader != "" || strings.Contains(by, "header:")):
+			key = true
+		case isHeader && o.KeyHeader != "" && o.KeyHeader != header:
+			return fmt.Errorf("--by %s: only one header can be checked; for an id of several, join them by +", by)
+		case isHeader:
+			key, o.KeyHeader = true, header
+		default:
+			id, err := identity.Parse(strings.TrimPrefix(word, "rule:"))
+			if err != nil {
+				return fmt.Errorf("--by: %q isn't sequence, content, header:NAME or key, nor another identity: %w", word, err)
+			}
+			if o.Identity != nil && o.Identity.String() != id.String() {
+				return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, join them by +", by)
+			}
+			o.Identity = id
+		}
+	}
+	switch {
+	case o.Identity != nil && o.KeyHeader != "":
+		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, write %s+header:%s", by, o.Identity, o.KeyHeader)
+	case key && o.KeyHeader == "":
+		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, join them by +", by)
+	case !key && flagged:
+		return fmt.Errorf("--key-header needs key among the checks: --by %s,key", by)
+	}
+	return nil
+}
+
+// splitChecks cuts the value of --by at its commas. In a path, \, is part of a name.
+func splitChecks(by string) (words []string) {
+	for word := range strings.SplitSeq(by, ",") {
+		if last := len(words) - 1; last >= 0 && endsInEscape.MatchString(words[last]) {
+			words[last] += "," + strings.TrimSpace(word)
+		} else {
+			words = append(words, strings.TrimSpace(word))
+		}
+	}
+	return words
+}
+
+var (
+	endsInEscape = regexp.MustCompile(`(json|avro):.*[^\\](\\\\)*\\$`)
+	anotherPart  = regexp.MustCompile(`(?i)\+\s*((header|json|avro|protobuf):|(key|content|record-key|cloudevents)\s*(\+|$))`)
+)
+
+// namesHeader reports whether a check is one header alone. Its name may be one that no rule can have.
+func namesHeader(word string) (name string, ok bool) {
+	name, ok = strings.CutPrefix(word, "header:")
+	if id, err := identity.Parse(word); err == nil {
+		return name, ok && len(id.Parts()) == 1
+	}
+	return name, ok && name != "" && !anotherPart.MatchString(name)
+}
+
+// parseDeliveries must be called after parseBy.
+func (f *auditFlags) parseDeliveries(names string) error {
+	from := "--delivery-headers"
+	switch readsIDs := f.options.KeyHeader != "" || f.options.Identity != nil || f.suggest; {
+	case !readsIDs && names != "":
+		return errors.New("--delivery-headers needs --by header:NAME or another identity, or --suggest")
+	case readsIDs && names == "":
+		from = "IDEMPOTENCY_DELIVERY_HEADERS"
+		names = os.Getenv(from)
+	}
+	if err := f.options.Deliveries.UnmarshalText([]byte(names)); err != nil {
+		return fmt.Errorf("%s: %w", from, err)
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/suggest"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/match"
+)
+
+// suggestions is the output of oncegate audit --suggest --json.
+type suggestions struct {
+	Rules  string            `json:"rules"` // for IDEMPOTENCY_KEYS
+	Topics []*suggest.Advice `json:"topics"`
+}
+
+// checkSuggest refuses flags that would have no effect, and reads the window that rules have by default.
+func (f *auditFlags) checkSuggest(set *flag.FlagSet) (err error) {
+	set.Visit(func(given *flag.Flag) {
+		switch name := given.Name; {
+		case f.suggest && slices.Contains([]string{"by", "key-header", "fail-on"}, name):
+			err = fmt.Errorf("--%s has no effect with --suggest; leave one of them out", name)
+		case !f.suggest && name == "sample":
+			err = errors.New("--sample needs --suggest; an audit reads everything that --from, --since and --partitions select")
+		}
+	})
+	switch {
+	case err != nil || !f.suggest:
+		return err
+	case f.sample < 1:
+		return errors.New("--sample must be 1 or more")
+	case f.options.Memory < 1<<20:
+		return errors.New("--memory is too little for --suggest; it needs 1MiB or more")
+	}
+	if f.topic != "" {
+		if err := f.topicList().Check(); err != nil {
+			return fmt.Errorf("--topic: %w", err)
+		}
+	}
+	if text := os.Getenv("IDEMPOTENCY_WINDOW"); f.options.Window == 0 && text != "" {
+		if f.options.Window, err = config.ParseDuration(text); err != nil {
+			return fmt.Errorf("IDEMPOTENCY_WINDOW=%q: %w", text, err)
+		}
+	}
+	if f.options.Window <= 0 {
+		f.options.Window = defaultKeyWindow
+	}
+	return nil
+}
+
+// defaultKeyWindow is the default of IDEMPOTENCY_WINDOW.
+const defaultKeyWindow = 24 * time.Hour
+
+func (f *auditFlags) topicList() match.Topics {
+	return match.Topics(strings.ReplaceAll(strings.Join(f.topics, ","), ", ", ","))
+}
+
+// runSuggest looks for the id of each topic. A topic that can't be read does not stop the others.
+func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (code int, err error) {
+	client, err := auditClient(f)
+	if err != nil {
+		return auditFailed, err
+	}
+	defer client.Close()
+	names, err := namedTopics(ctx, client, f.topicList())
+	if err != nil {
+		return auditFailed, withBrokers(err, f)
+	}
+	o := suggest.Options{Records: f.sample, Memory: f.options.Memory, Deliveries: f.options.Deliveries}
+	if o.Registry, err = registryFromEnv(os.Environ(), zap.NewNop()); err != nil { // the topics may not need it
+		fmt.Fprintf(stderr, "oncegate audit: Avro is not read: %v\n", err)
+	} else if o.Registry != nil {
+		defer o.Registry.Close()
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(o.Memory + o.Memory/4 + auditOverhead))
+
+	var all suggestions
+	var rules []string
+	gap := ""
+	for _, name := range names {
+		advice, err := adviseTopic(ctx, client, name, f, o, stderr)
+		switch {
+		case ctx.Err() != nil:
+			return auditFailed, ctx.Err()
+		case err != nil:
+			advice, code = suggest.Failed(name, err), auditFailed
+			fmt.Fprintf(stderr, "oncegate audit: %s: %s\n", name, audit.Printable(err.Error()))
+		case advice.Suggestion == nil:
+			code = max(code, suggestedNone)
+		default:
+			rules = append(rules, advice.Suggestion.Rule)
+		}
+		if all.Topics = append(all.Topics, advice); err == nil && !f.json {
+			fmt.Fprint(stdout, gap, advice.Text(f.options.Keep))
+			gap = "\n"
+		}
+	}
+	if all.Rules = strings.Join(rules, "; "); f.json {
+		return code, printAuditJSON(stdout, all)
+	}
+	if len(rules) > 1 {
+		fmt.Fprintf(stdout, "\nall rules:\n\n  %s\n", suggest.Setting(all.Rules))
+	}
+	return code, nil
+}
+
+// namedTopics returns the topics of a list. A pattern stands for those that exist, and are not Kafka's own.
+func namedTopics(ctx context.Context, client *kgo.Client, list match.Topics) (names []string, err error) {
+	if err := client.Ping(ctx); err != nil {
+		return nil, err
+	}
+	var existing kadm.TopicDetails
+	if strings.Contains(string(list), "*") {
+		if existing, err = kadm.NewClient(client).ListTopics(ctx); err != nil {
+			return nil, fmt.Errorf("the list of topics: %w", err)
+		}
+	}
+	for one := range strings.SplitSeq(string(list), ",") {
+		switch {
+		case strings.HasPrefix(one, "!"):
+		case !strings.Contains(one, "*"):
+			names = append(names, one)
+		case !slices.ContainsFunc(existing.Names(), match.Topics(one).Has):
+			return nil, fmt.Errorf("no topic matches %s (or its Describe permission is missing)", one)
+		}
+	}
+	names = slices.DeleteFunc(append(names, existing.Names()...), func(name string) bool { return !list.Has(name) })
+	if len(names) == 0 {
+		return nil, fmt.Errorf("%s excludes all topics that it names", list)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+func adviseTopic(ctx context.Context, client *kgo.Client, name string, f *auditFlags, o suggest.Options, stderr io.Writer) (*suggest.Advice, error) {
+	topic, err := audit.OpenTopic(ctx, client, name, f.selection)
+	if err != nil {
+		return nil, err
+	}
+	p := newProgress(stderr, 0)
+	defer p.end()
+	o.Progress = func(offsets int64) func(*audit.Batch) {
+		p.total = offsets
+		return p.read
+	}
+	sample, err := suggest.Read(ctx, topic, o)
+	if err != nil {
+		return nil, err
+	}
+	p.comparing()
+	return suggest.Judge(sample, f.options.Window), nil
+}

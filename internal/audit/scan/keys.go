@@ -1,0 +1,113 @@
+package scan
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// Rule says what an enforced rule would have done with the records.
+type Rule struct {
+	Identity string `json:"identity"`
+	LeftOut  int64  `json:"left_out"`
+	// Conflicts are those left out whose record key or value differs from the original's.
+	Conflicts int64 `json:"conflicts"`
+	// InTransactions are committed records. A rule neither leaves them out nor remembers them.
+	InTransactions int64 `json:"in_transactions"`
+
+	unused bool // the topic is compacted, and the identity is not used there
+	lacks  map[identity.Lack]int64
+}
+
+// checksKeys reports whether duplicates are looked for by key.
+func (o *Options) checksKeys() bool { return o.KeyHeader != "" || o.Identity != nil }
+
+// keyCheck reads keys with the proxy's own code, and counts what the proxy would leave out.
+type keyCheck struct {
+	Rule
+	id       records.Identity
+	window   time.Duration // 0: no limit
+	original digest        // the last record that the rule would have stored
+	any      bool
+}
+
+func newKeyCheck(t *audit.Topic, o *Options) *keyCheck {
+	k := &keyCheck{window: o.Window, id: records.Identity{Header: o.KeyHeader, Deliveries: o.Deliveries, Registry: o.Registry}}
+	k.Identity, k.lacks = "header:"+o.KeyHeader, make(map[identity.Lack]int64)
+	if o.Identity != nil {
+		k.Identity = o.Identity.String()
+		switch by, header, simple := o.Identity.Simple(); {
+		case !simple:
+			k.id.By, k.id.Parts = records.ByParts, k.Identity
+		case by == "key":
+			k.id.By = records.ByKey
+		case by == "content":
+			k.id.By = records.ByContent
+		default:
+			k.id.Header = header
+		}
+	}
+	k.unused = t.Compacted() && k.id.OnlyKeyOrContent()
+	return k
+}
+
+// read returns a digest for each of the batch's records that has an id.
+func (k *keyCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
+	all := make([]identity.Record, len(b.Entries))
+	for i := range b.Entries {
+		all[i] = b.Entries[i].Record()
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, &k.id)
+	if err != nil {
+		return nil, err
+	}
+	k.InTransactions += count(b.Transactional) * int64(len(all))
+	digests, lacking := make([]digest, 0, got.Declared), got.Lacking
+	for i, r := range got.Records {
+		if len(lacking) > 0 && lacking[0].Record == i {
+			k.lacks[lacking[0].Lack]++
+			lacking = lacking[1:]
+			continue
+		}
+		e := &b.Entries[i]
+		digests = append(digests, digest{
+			high: r.Key[0], low: r.Key[1], time: e.Timestamp, offset: e.Offset, partition: e.Partition,
+			sum: r.Sum, transactional: b.Transactional,
+		})
+	}
+	return digests, nil
+}
+
+// add takes the digests in sorted order. A repeat does not make the window longer.
+func (k *keyCheck) add(d *digest) {
+	switch {
+	case d.transactional || k.unused:
+	case k.any && d.repeats(&k.original, k.window):
+		k.LeftOut++
+		k.Conflicts += count(d.sum != k.original.sum)
+	default:
+		k.original, k.any = *d, true
+	}
+}
+
+// notes says where the rule differs from what was found, and why records have no id. Of a check by
+// KeyHeader, it tells only what is unexpected.
+func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
+	note(o.Identity != nil || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
+	note(r.Conflicts > 0, "duplicates by key whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
+	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
+	note(r.unused, "the topic is compacted: a rule by record key or content is not enforced there")
+	if o.Identity == nil {
+		return
+	}
+	for _, lack := range slices.SortedFunc(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
+		note(true, "records without an id: %d; %s", r.lacks[lack], audit.Printable(lack.String()))
+	}
+	note(o.Identity.Doubt() != "", "%s", audit.Printable(o.Identity.Doubt()))
+}

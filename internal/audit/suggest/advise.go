@@ -1,0 +1,139 @@
+package suggest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	day           = 24 * time.Hour
+	longestWindow = 3650 * day // that a rule can have
+)
+
+// advise puts the results of the trials into words.
+func (j *judge) advise(window time.Duration) *Advice {
+	a := j.advice
+	for i, t := range j.fit {
+		if s := j.suggestion(t, window); i == 0 {
+			a.Suggestion = &s
+		} else {
+			a.Others = append(a.Others, s)
+		}
+	}
+	for _, t := range j.conflicting {
+		if t.distinct > 1 { // nobody takes a constant for an id
+			a.Warnings = append(a.Warnings, Warning{Identity: t.id.part, WouldLose: t.conflicts, Example: t.example})
+		}
+	}
+	j.addNotes()
+	return a
+}
+
+func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
+	s := Suggestion{
+		Identity: t.identity(), WithID: t.covered, Duplicates: t.stopped,
+		RepeatsDifferIn: append([]string{}, t.differing(byTrace)...), Doubts: j.doubts(t),
+	}
+	// The word enforce is never pasted while there is a doubt.
+	s.Sure = len(s.Doubts) == 0
+	s.Rule = j.Topic + " " + s.Identity + map[bool]string{true: " enforce", false: " observe"}[s.Sure]
+	if len(t.apart) == 0 {
+		return s
+	}
+	most := t.apart[len(t.apart)-1]
+	within, _ := slices.BinarySearch(t.apart, window.Milliseconds())
+	s.Apart = &Apart{Median: t.apart[len(t.apart)/2], Most: most, BeyondWindow: len(t.apart) - within}
+	if s.Apart.BeyondWindow > 0 {
+		s.Window = windowFor(most)
+		s.Rule += " window=" + s.Window
+	}
+	return s
+}
+
+// windowFor returns a window that is about twice as long as so many milliseconds.
+func windowFor(ms int64) string {
+	twice := 2 * time.Duration(min(ms, longestWindow.Milliseconds()/2)) * time.Millisecond
+	if twice <= day {
+		return fmt.Sprintf("%dh", max(1, (twice+time.Hour-1)/time.Hour))
+	}
+	return fmt.Sprintf("%dd", (twice+day-1)/day)
+}
+
+// doubts returns what the sample can't show, and the user has to know.
+func (j *judge) doubts(t *trial) []Remark {
+	all := []Remark{}
+	doubt := func(yes bool, code, format string, args ...any) {
+		if yes {
+			all = append(all, Remark{code, fmt.Sprintf(format, args...)})
+		}
+	}
+	id, sure := short(t.id.part), t.id.role.isSure()
+	switch {
+	case t.withContent:
+		doubt(true, "shared", "some messages share their %s with another; +content keeps them apart, but also stores a repeat that differs", id)
+	case t.second != nil:
+		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, short(t.second.part))
+	default:
+		doubt(!sure, "meaning", "if a later message can have the same %s, such as an update, it is lost; with %[1]s+content, only equal ones are left out", id)
+		doubt(t.id.shape != shapeRandom && t.id.role != roleDeclared, "not_random",
+			"%s is not random; if it starts again, or each producer counts for itself, messages are lost", id)
+	}
+	least := byTime
+	if sure && j.hasWitness(t) {
+		least = perhaps
+	}
+	doubt(t.worst() >= least, "repeats_differ", "the duplicates differ from their originals in %s; if that makes them messages of their own, they are lost", some(t.differing(least)))
+	doubt(t.repeats == 0, "no_duplicates", "there are no duplicates, so nothing shows that a message keeps this id when it is sent again")
+	doubt(t.repeats*2 > t.covered, "mostly_duplicates", "most records would be left out: %d of %d", t.repeats, t.covered)
+	doubt(t.repeats > t.stopped, "transactions", "duplicates in transactions, to which no rule applies: %d", t.repeats-t.stopped)
+	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.valued-t.valued)
+	tombstones := len(j.rows) - j.valued - (t.covered - t.valued)
+	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and can delete a newer value whose repeat is left out", tombstones)
+	doubt(t.distinct < manyMessages, "few", "%d messages are a small sample", t.distinct)
+	return all
+}
+
+func (j *judge) addNotes() {
+	a := j.advice
+	note := func(yes bool, format string, args ...any) {
+		if yes {
+			a.Notes = append(a.Notes, fmt.Sprintf(format, args...))
+		}
+	}
+	switch {
+	case a.Suggestion != nil:
+	case len(j.rows) == 0:
+		a.NoRule = &Remark{"empty", "there are no records to look at"}
+	case j.contents < leastMessages && len(j.rows) < manyMessages:
+		a.NoRule = &Remark{"few", fmt.Sprintf("there are too few records to tell; it takes %d different ones", leastMessages)}
+	default:
+		a.NoRule = &Remark{"no_candidate", "no header, record key or field looks like the id of a message; the best remedy is that producers send one"}
+	}
+	equal := len(j.rows) - j.contents
+	note(a.Suggestion == nil && equal > 0 && !j.isCompacted(),
+		"records with the record key and value of an earlier one: %d; if equal messages are never meant, a rule by content stops them", equal)
+	note(a.Sampled, "this is a sample from the partitions' ends: older records, and repeats that lie further apart, were not seen; --sample and --memory make it larger, and --by IDENTITY reads everything")
+	note(j.isDebezium(), "these look like Debezium's change events: a row has many, and several rows can share one position in the log; the manual has a recipe for them")
+	note(j.opaque > 0, "values that begin like those of a Schema Registry: %d; if they are Avro, set SCHEMA_REGISTRY_URL to see their fields", j.opaque)
+	note(j.uncommitted > 0, "records of aborted or open transactions, which were not looked at: %d", j.uncommitted)
+	note(j.isCompacted(), "the topic is compacted: duplicates and updates may be gone already")
+	note(j.Cleanup == "", "the topic's cleanup.policy is unknown (permission DescribeConfigs is missing): if it is compacted, a field may be unique only because its updates are gone")
+}
+
+// some names the first few parts of a list.
+func some(parts []string) string {
+	const most = 3
+	var names []string
+	for _, p := range parts[:min(len(parts), most)] {
+		names = append(names, short(p))
+	}
+	switch {
+	case len(parts) == 0:
+		return "a rare field"
+	case len(parts) > most:
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(parts)-most)
+	}
+	return strings.Join(names, ", ")
+}

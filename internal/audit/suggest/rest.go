@@ -1,0 +1,174 @@
+package suggest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// Not all of a record is a candidate: long texts, deep fields and the later items of an array are
+// not. Two records that differ there are two messages. So each row has a digest of that rest. It is a
+// sum over the pieces of the record, less the pieces that are candidates.
+
+// listing says of each part whether it is a candidate, or holds some.
+type listing map[string]int
+
+const (
+	leaf = iota + 1
+	parent
+)
+
+func list(parts []identity.Candidate) listing {
+	l := make(listing, len(parts))
+	for _, p := range parts { // those near the top come first
+		l[p.Part] = leaf
+		for up := p.Part; p.Kind == identity.KindProtobuf && strings.Contains(up, "."); {
+			up = up[:strings.LastIndexByte(up, '.')]
+			l[up] = parent
+		}
+	}
+	return l
+}
+
+func (s *Sample) restOf(e *audit.Entry, parts []identity.Candidate, listed listing) (sum uint64) {
+	if listed["record-key"] == 0 {
+		sum = digest(e.Key)
+	}
+	for _, h := range e.Headers {
+		if listed["header:"+h.Key] == 0 && !s.deliveries.Has(h.Key) && !isTrace(wordsOf(h.Key), identity.KindHeader) {
+			sum += digest([]byte(h.Key), h.Value)
+		}
+	}
+	value, format := e.Value, identity.KindContent
+	if len(parts) > 0 {
+		format = parts[len(parts)-1].Kind
+	}
+	if hasPrefix(value) {
+		value = value[prefixLen:]
+	}
+	switch format {
+	case identity.KindJSON:
+		return sum + restOfJSON(value, parts)
+	case identity.KindAvro:
+		return sum + restOfAvro(value, parts)
+	case identity.KindProtobuf:
+		if hasPrefix(e.Value) {
+			value = skipIndexes(value)
+		}
+		return sum + digest(e.Value[:len(e.Value)-len(value)]) + restOfProtobuf(value, "protobuf:", listed)
+	}
+	return sum + digest(nil, e.Value)
+}
+
+// prefixLen is the length of what a Schema Registry's serializers put before a value.
+const prefixLen = 5
+
+func hasPrefix(value []byte) bool { return len(value) >= prefixLen && value[0] == 0 }
+
+// restOfJSON takes strings and numbers for the pieces. The value is valid.
+func restOfJSON(value []byte, parts []identity.Candidate) (sum uint64) {
+	for i := 0; i < len(value); i++ {
+		start := i
+		switch c := value[i]; {
+		case c == '"':
+			for i++; i < len(value) && value[i] != '"'; i++ {
+				if value[i] == '\\' {
+					i++
+				}
+			}
+			sum += xxhash.Sum64(unquote(value[start:min(i+1, len(value))]))
+		case c > ' ' && !isSign(c):
+			for i+1 < len(value) && value[i+1] > ' ' && !isSign(value[i+1]) {
+				i++
+			}
+			sum += xxhash.Sum64(value[start : i+1])
+		}
+	}
+	for i := range parts {
+		if _, text := scalarOf(&parts[i]); parts[i].Kind == identity.KindJSON && text != nil {
+			sum -= xxhash.Sum64(text)
+		}
+	}
+	return sum
+}
+
+func isSign(c byte) bool { return strings.IndexByte("{}[],:", c) >= 0 }
+
+func unquote(quoted []byte) []byte {
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return bytes.Trim(quoted, `"`)
+	}
+	var text string
+	if json.Unmarshal(quoted, &text) != nil {
+		return quoted
+	}
+	return []byte(text)
+}
+
+// restOfAvro takes bytes for the pieces, since only the schema knows where a field ends.
+func restOfAvro(value []byte, parts []identity.Candidate) uint64 {
+	sum := sumOfBytes(value)
+	var room [binary.MaxVarintLen64]byte
+	for i := range parts {
+		switch is, text := scalarOf(&parts[i]); {
+		case parts[i].Kind != identity.KindAvro:
+		case is == typeText:
+			sum -= sumOfBytes(binary.AppendVarint(room[:0], int64(len(text)))) + sumOfBytes(text)
+		case is == typeInteger:
+			n, _ := strconv.ParseInt(string(text), 10, 64)
+			sum -= sumOfBytes(binary.AppendVarint(room[:0], n))
+		}
+	}
+	return sum
+}
+
+var byteDigests = func() (all [256]uint64) {
+	for i := range all {
+		all[i] = xxhash.Sum64([]byte{byte(i)})
+	}
+	return all
+}()
+
+func sumOfBytes(b []byte) (sum uint64) {
+	for _, c := range b {
+		sum += byteDigests[c]
+	}
+	return sum
+}
+
+// skipIndexes skips the list that says which message of a Protobuf schema this is. It is valid.
+func skipIndexes(b []byte) []byte {
+	count, size := binary.Varint(b)
+	for b = b[max(size, 0):]; count > 0; count-- {
+		_, size = binary.Varint(b)
+		b = b[max(size, 0):]
+	}
+	return b
+}
+
+// restOfProtobuf takes fields for the pieces.
+func restOfProtobuf(message []byte, path string, listed listing) (sum uint64) {
+	for len(message) > 0 {
+		number, kind, size := protowire.ConsumeField(message)
+		if size < 0 {
+			return sum + xxhash.Sum64(message)
+		}
+		field, part := message[:size], path+strconv.Itoa(int(number))
+		switch message = message[size:]; {
+		case listed[part] == parent && kind == protowire.BytesType:
+			inner, _ := protowire.ConsumeBytes(field[protowire.SizeTag(number):])
+			sum += restOfProtobuf(inner, part+".", listed)
+		case listed[part] != leaf:
+			sum += digest([]byte(part), field)
+		}
+	}
+	return sum
+}

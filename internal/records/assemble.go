@@ -1,0 +1,31 @@
+package records
+
+import (
+	"encoding/binary"
+
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// Assemble returns a batch of records that are decoded already, so that their keys can be read. The
+// batch has no producer id and no timestamps.
+func Assemble(all []identity.Record) *Batch {
+	b := &Batch{header: wire.BatchHeader{ProducerID: -1}, records: make([]record, len(all))}
+	for i, r := range all {
+		content := appendNullable(appendNullable(nil, r.Key), r.Value)
+		content = binary.AppendVarint(content, int64(len(r.Headers)))
+		for _, h := range r.Headers {
+			content = appendNullable(appendNullable(content, h.Name), h.Value)
+		}
+		b.records[i].content = content
+	}
+	return b
+}
+
+// appendNullable appends what fields.next reads.
+func appendNullable(to, field []byte) []byte {
+	if field == nil {
+		return binary.AppendVarint(to, -1)
+	}
+	return append(binary.AppendVarint(to, int64(len(field))), field...)
+}
