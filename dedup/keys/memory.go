@@ -23,6 +23,9 @@ type Memory struct {
 	runs    int                    // in all shares
 	started uint64                 // runs so far
 
+	warmed int    // how many of the keys that are forgotten next are in the cache
+	read   uint32 // see warm
+
 	now     int64
 	tag     int
 	added   uint64
@@ -75,6 +78,32 @@ func (m *Memory) place(n uint32) Place {
 		at.Fine = m.fines[n]
 	}
 	return at
+}
+
+// warm reads the first entries with a key's hash. A loop over such reads waits for all of them at once,
+// since nothing depends on them. A loop over Find would wait for the main memory at each step.
+func (m *Memory) warm(key Key) uint32 { return m.entries[m.entries[*m.head(key)].older].older }
+
+// warmFor makes it quick to look for the keys of a batch.
+func (m *Memory) warmFor(batch []Record) {
+	if m == nil {
+		return
+	}
+	read := m.read
+	for i := range batch {
+		read += m.warm(batch[i].Key)
+	}
+	m.read = read // so that the compiler keeps the loop
+}
+
+// warmRun makes it quick to forget the next keys of a run.
+func (m *Memory) warmRun(r *Run) {
+	read := m.read
+	m.warmed = min(r.Len(), 64)
+	for n, left := r.first, m.warmed; left > 0; n, left = m.next[n], left-1 {
+		read += m.warm(m.entries[n].key)
+	}
+	m.read = read
 }
 
 // Find returns where a key is stored.
@@ -151,6 +180,9 @@ func (m *Memory) drop() {
 // forgetOldest forgets the oldest key of a share.
 func (m *Memory) forgetOldest(s *Share) {
 	r := s.runs[0]
+	if m.warmed--; m.warmed <= 0 {
+		m.warmRun(r)
+	}
 	n := r.first
 	link := m.head(m.entries[n].key)
 	for *link != n {

@@ -135,6 +135,7 @@ func (t *Table) Pending() int { return len(t.pending) }
 
 // Knows reports whether some of these records are stored already.
 func (t *Table) Knows(batch []Record) bool {
+	t.memory.warmFor(batch)
 	for _, r := range batch {
 		if _, ok := t.find(r.Key); ok && r.Key != (Key{}) {
 			return true
@@ -178,6 +179,7 @@ type place struct {
 // fresh. That may only happen if all other records are stored, so a claim never waits for
 // another one. Nothing else may have been written into fresh, and nothing else ever may be.
 func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
+	t.memory.warmFor(batch)
 	if refusal := t.Refuses(batch); refusal != nil {
 		return Verdict{Refusal: refusal}
 	}
