@@ -274,6 +274,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		}
 		if v.Claim == nil {
 			k.Stored(kb)
+			counting{s}.countAnswered(kb)
 			s.countLeftOut(kb, max(0, len(kb.Records)-written))
 			b.Written = written > 0
 			a := step.Failure(wire.None)
@@ -299,6 +300,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		default:
 			return nil, sarama.KError(refusal.ErrorCode)
 		}
+		counting{s}.countTurn(kb)
 		if v.Claim == kb.Made {
 			written += len(v.Write)
 		}

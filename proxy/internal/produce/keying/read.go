@@ -67,6 +67,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		return kb, nil
 	}
 	if rule.RejectMissing && (&gate{s: s, p: p}).rejectMissing(kb, got.Lacking) {
+		counting{s}.noticeLacking(part, rule, got.Lacking)
 		return nil, nil
 	}
 	decoded, declared := got.Batch, got.Declared
@@ -75,7 +76,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	}
 	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
 	kb.Counters = decoded.Counters(&kb.Identity)
-	s.countMissing(part, len(kb.Records)-declared)
+	counting{s}.noteLacking(p, kb, got.Lacking)
 	if declared == 0 && part.Batch.ProducerID < 0 {
 		return nil, nil // it is stamped like others without a producer id
 	}

@@ -39,7 +39,7 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 		written := m.Offset
 		k.Acknowledged(kb, written)
 		k.Stored(kb)
-		s.countOtherValues(kb)
+		counting{s}.countAnswered(kb)
 		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
 		if offset := k.Offset(kb, b.Partition, written); offset != written || len(kb.Verdict.Write) < len(kb.Records) {
 			b.Reword(wire.None)
