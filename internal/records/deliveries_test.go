@@ -41,10 +41,9 @@ func TestKeysAreThoseOfEarlierReleases(t *testing.T) {
 	} {
 		id := everyRule[i]
 		id.Scope = "0123456789abcdef"
-		got := fmt.Sprintf("%x", []keys.Record{
-			keyOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b"),
-			keyOf(t, id, []byte("k"), []byte{}, "id=1"),
-		})
+		a := keyOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b")
+		b := keyOf(t, id, []byte("k"), []byte{}, "id=1")
+		got := fmt.Sprintf("[{%x %x %x} {%x %x %x}]", a.Key, a.Mark, a.Sum, b.Key, b.Mark, b.Sum)
 		if got != want {
 			t.Errorf("%+v: %s", id, got)
 		}
