@@ -17,6 +17,7 @@ type Batch struct {
 	Counters  []records.Counter // headers to name if their records are left out
 	Lacking   []records.Lacking // its records without an id
 	Counted   []bool            // for each record: an earlier turn has counted it as stored; nil if none is
+	Rows      []keys.Row        // see ReadRows
 	Timestamp int64             // the oldest of its records
 	Looked    bool              // the next four are set
 	Claimed   bool              // keys are pending in the slot Mine, in the shared store

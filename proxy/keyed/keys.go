@@ -45,21 +45,23 @@ type Keys struct {
 
 	rules      atomic.Pointer[Rules]
 	changed    atomic.Bool   // SetRules was called
+	deletes    atomic.Bool   // a tombstone without an id has come
 	rebuilding atomic.Bool   // keys are being read from the topics
 	started    int64         // in milliseconds
 	waiting    chan struct{} // has an entry for each batch that waits for the registry
 
-	mu      sync.Mutex
-	unread  map[string]bool // the topics whose keys are not known yet; nil if these may be all
-	log     *journal.Keys   // nil if keys are only in memory
-	table   *keys.Table
-	known   *keys.Memory
-	order   *keys.Order
-	began   map[keys.Producer]*Rule    // the rule under which each producer in order began
-	without map[keys.Producer]struct{} // producers that began before there was a rule
-	swept   time.Time                  // when table was last swept
-	seen    *keys.Memory               // keys of topics that are only observed; nil if there were none
-	values  *keys.Window               // see OtherValues; nil before it is needed
+	mu         sync.Mutex
+	unread     map[string]bool // the topics whose keys are not known yet; nil if these may be all
+	log        *journal.Keys   // nil if keys are only in memory
+	table      *keys.Table
+	known      *keys.Memory
+	order      *keys.Order
+	began      map[keys.Producer]*Rule    // the rule under which each producer in order began
+	without    map[keys.Producer]struct{} // producers that began before there was a rule
+	swept      time.Time                  // when table was last swept
+	seen       *keys.Memory               // keys of topics that are only observed; nil if there were none
+	values     *keys.Window               // see OtherValues; nil before it is needed
+	tombstones *keys.Tombstones           // nil before it is needed
 	// compacted says which topics are compacted, by their ids.
 	compacted map[[16]byte]bool
 	vain      map[keys.Slot]int          // failed searches, if the store is shared

@@ -226,6 +226,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				return nil, err
 			}
 		}
+		passTombstones(s, kb)
 		if !sure && k.Knows(kb) {
 			// A batch of nothing but known records never reaches a broker. So nobody else would
 			// notice that the topic was deleted and created again.

@@ -75,9 +75,11 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
 	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
+	kb.ReadRows(s.cfg.Keys, &got.Keyed, decoded)
 	kb.Counters = decoded.Counters(&kb.Identity)
 	counting{s}.noteLacking(p, kb, got.Lacking)
 	if declared == 0 && part.Batch.ProducerID < 0 {
+		passTombstones(s, kb)
 		return nil, nil // it is stamped like others without a producer id
 	}
 	return kb, nil

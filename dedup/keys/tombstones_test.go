@@ -1,0 +1,70 @@
+package keys
+
+import (
+	"slices"
+	"testing"
+)
+
+// A program has sent a history of one record key. Then it sends any part of it again, up to the end, in
+// batches of any size. The log must end as the history does, and without a tombstone nothing is stored twice.
+func TestReplayEndsAsItsHistory(t *testing.T) {
+	const length = 6
+	wrongWithout := 0
+	for deletes := range 1 << length {
+		var history []Record // an id is its position; a tombstone has none
+		for i := range uint64(length) {
+			if deletes>>i&1 == 0 {
+				history = append(history, Record{Key: Key{i + 1}, Mark: i + 1})
+			} else {
+				history = append(history, Record{})
+			}
+		}
+		for from := range length {
+			for size := 1; size <= 2*length; size++ {
+				sent := slices.Concat(history, history[from:])
+				log, last := logOf(sent, size, NewTombstones(100, 0, size%2 == 0)), history[length-1].Mark
+				if log[len(log)-1] != last || deletes == 0 && len(log) != length {
+					t.Fatalf("tombstones at %06b, again from %d, batches of %d: the log is %v", deletes, from, size, log)
+				}
+				if log = logOf(sent, size, nil); log[len(log)-1] != last {
+					wrongWithout++
+				}
+			}
+		}
+	}
+	if wrongWithout == 0 {
+		t.Error("the control never ends with a wrong value")
+	}
+}
+
+// An id that is new behind a tombstone is stored once.
+func TestRepeatBehindATombstoneIsLeftOut(t *testing.T) {
+	one := Record{Key: Key{1}, Mark: 1}
+	for size := 1; size <= 3; size++ {
+		if log := logOf([]Record{{}, one, one}, size, NewTombstones(100, 0, false)); !slices.Equal(log, []uint64{0, 1}) {
+			t.Errorf("batches of %d: the log is %v", size, log)
+		}
+	}
+}
+
+// logOf returns the marks of the records that are stored.
+func logOf(sent []Record, size int, ts *Tombstones) (log []uint64) {
+	table := NewTable(NewWindow(100, 1000))
+	for batch := range slices.Chunk(slices.Clone(sent), size) {
+		slot, rows := Slot{First: int32(len(log))}, make([]Row, len(batch))
+		for i, r := range batch {
+			rows[i] = Row{Key: 1, Deletes: r.Mark == 0}
+		}
+		if ts != nil {
+			ts.Pass(table, batch, rows, slot)
+		}
+		v := table.Submit(batch, slot)
+		if v.Claim != nil {
+			table.Acknowledged(&v, batch, int64(len(log)))
+		}
+		for _, i := range v.Write {
+			log = append(log, batch[i].Mark)
+		}
+	}
+	return log
+}

@@ -1,0 +1,52 @@
+package keyed
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// mostTombstones limits the memory for keys.Tombstones to about 6 MiB.
+const mostTombstones = 50_000
+
+// ReadRows sets kb.Rows if a tombstone without an id may matter to the batch. got is what it holds.
+func (kb *Batch) ReadRows(k *Keys, got *records.Keyed, decoded *records.Batch) {
+	if kb.Rule.By != records.ByParts || !k.deletes.Load() && !slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
+		return
+	}
+	k.deletes.Store(true)
+	kb.Rows = make([]keys.Row, len(got.Records))
+	topic := xxhash.Sum64(kb.TopicID[:])
+	var r identity.Record
+	for i := range kb.Rows {
+		if decoded.Record(i, &r); r.Key != nil {
+			kb.Rows[i].Key = max(1, xxhash.Sum64(r.Key)^topic) // a collision only causes a duplicate
+		}
+	}
+	for _, l := range got.Lacking {
+		kb.Rows[l.Record].Deletes = l.Tombstone
+	}
+}
+
+// PassTombstones is keys.Tombstones.Pass. The batch's keys must be looked up, if it has any.
+func (kb *Batch) PassTombstones(k *Keys) (again int) {
+	if kb.Rows == nil {
+		return 0
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.tombstones == nil {
+		k.tombstones = keys.NewTombstones(mostTombstones, uint64(time.Now().UnixNano()), k.Store != nil)
+	}
+	if kb.Looked {
+		k.meet(kb.TopicID, kb)
+	}
+	rows := kb.Rows
+	kb.Rows = nil // later turns find the batch's own records stored
+	return k.tombstones.Pass(kb.Table, kb.Records, rows, kb.Mine)
+}

@@ -1,0 +1,46 @@
+package proxy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// A connector deletes a row and inserts it again. After a crash, it sends both once more. The tombstone
+// has no id, so it is stored again. The row must not end up deleted.
+func TestReplayedTombstoneUndoesNoValue(t *testing.T) {
+	inBothStores(t, func(t *testing.T, store func(*Config)) {
+		for _, idempotent := range []bool{false, true} {
+			for _, together := range []bool{false, true} {
+				r := newRig(t, store, ruled(keyed.Rule{Parts: "json:id"}))
+				for range 2 {
+					opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
+					if !idempotent {
+						opts = append(opts, kgo.DisableIdempotentWrite())
+					}
+					client := r.client(t, opts...)
+					all := []*kgo.Record{kgo.KeyStringRecord("other", `{"id":1}`), {Key: []byte("k")}, kgo.KeyStringRecord("k", `{"id":2}`)}
+					for len(all) > 0 {
+						n := 1
+						if together {
+							n = len(all)
+						}
+						expect(t, "error", client.ProduceSync(t.Context(), all[:n]...).FirstErr(), nil)
+						all = all[n:]
+					}
+					client.Close()
+				}
+				var log []string
+				for _, record := range r.readLog(t, int(r.direct(t).end(0))) {
+					log = append(log, fmt.Sprintf("%s=%s", record.Key, record.Value))
+				}
+				expect(t, fmt.Sprint("log; idempotent ", idempotent, ", one batch ", together), strings.Join(log, " "), `other={"id":1} k= k={"id":2} k= k={"id":2}`)
+				r.logged(t, "a repeat is stored again")
+			}
+		}
+	})
+}
