@@ -218,7 +218,10 @@ func (p *Proxy) RememberPorts(dir string, unused bool) { p.listeners.RememberPor
 
 // SetKeyRules replaces keyed.Config.Rules, which must not have been nil. A client with a producer
 // id keeps to the rule under which it began to write to a partition.
-func (p *Proxy) SetKeyRules(rules []keyed.Rule) { p.keys.SetRules(rules) }
+func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
+	p.keys.SetRules(rules)
+	p.keepCounts(rules)
+}
 
 // Shutdown accepts no more connections, waits until all requests that have arrived are
 // answered, and stops the proxy. It does not wait for requests that wait for other clients, such as
