@@ -231,3 +231,14 @@ func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 		})
 	}
 }
+
+// A topic that is only observed stores its records without their schema, too. They are counted.
+func TestObservedWhileTheRegistryIsDown(t *testing.T) {
+	t.Parallel()
+	registry := newSchemas(t)
+	registry.down.Store("2")
+	r := newRig(t, registry.byAvro(t), func(c *Config) { c.Keys.Rules[0].Observe = true })
+	c := r.dial(t)
+	expect(t, "answer", c.code(valued{words: "2:a 2:a"}), 0)
+	expect(t, "stored, and unchecked", []int64{c.end(0), int64(r.Stats().KeysUnchecked.Load())}, []int64{2, 2})
+}
