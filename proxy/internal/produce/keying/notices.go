@@ -77,7 +77,7 @@ const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names
 func remedyFor(why identity.Why) string {
 	switch why {
 	case identity.Missing:
-		return "send that part in every message, under a name that must match exactly" + orCorrect
+		return "send that part in every message (names must match exactly)" + orCorrect
 	case identity.NoValue, identity.Unreadable:
 		return "send values in the format that the rule names" + orCorrect
 	case identity.Ambiguous:
@@ -107,14 +107,6 @@ func (s *Step) noticeRule(part *wire.ProducePartition, why notices.Notice) {
 func (s *Step) skipKeys(part *wire.ProducePartition, why notices.Notice) {
 	s.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 	s.noticeRule(part, why)
-}
-
-// countMissing counts the n records of a batch that have no key.
-func (s *Step) countMissing(part *wire.ProducePartition, n int) {
-	if n > 0 {
-		s.cfg.Stats.Keyless.Add(uint64(n))
-		s.noticeRule(part, notices.Notice{What: keysMissing.What, Remedy: remedyFor(identity.Missing)})
-	}
 }
 
 // noteLacking is told which records of a batch have no id, before an enforced rule decides on it.
