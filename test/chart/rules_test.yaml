@@ -253,6 +253,27 @@ tests:
               summary: A client of pay/a sends new content under old keys
               description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
 
+  - name: a rule finds no ids
+    interval: 1m
+    input_series:
+      - series: oncegate_rule_suspect{namespace="pay", pod="a", rule="orders json:id", why="no_ids"}
+        values: 0x9 1x20
+      - series: oncegate_rule_suspect{namespace="pay", pod="a", rule="orders json:id", why="conflicts"}
+        values: 0x30
+      - series: oncegate_rule_suspect{namespace="pay", pod="a", rule="clicks header:id", why="no_ids"}
+        values: 0x17 1 1 1 0x10
+    alert_rule_test:
+      - alertname: OncegateRuleSuspect
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: OncegateRuleSuspect
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: a, rule: "orders json:id", why: no_ids}
+            exp_annotations:
+              summary: The rule orders json:id of pay/a is probably wrong (no_ids)
+              description: With no_ids, most of its records have no id, so it does not protect them. With conflicts, many have a known id but other content, so enforce does not store them. The log and the status page say what to do.
+
   - name: an outcome stays unknown
     interval: 1m
     input_series:

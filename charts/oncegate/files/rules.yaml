@@ -125,6 +125,15 @@ groups:
         annotations:
           summary: A client of {{ $labels.namespace }}/{{ $labels.pod }} sends new content under old keys
           description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
+      - alert: OncegateRuleSuspect
+        expr: |
+          max by (namespace, pod, rule, why) (oncegate_rule_suspect) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The rule {{ $labels.rule }} of {{ $labels.namespace }}/{{ $labels.pod }} is probably wrong ({{ $labels.why }})"
+          description: With no_ids, most of its records have no id, so it does not protect them. With conflicts, many have a known id but other content, so enforce does not store them. The log and the status page say what to do.
       - alert: OncegateOutcomeUnknown
         expr: oncegate_doubts_unresolved > 0
         for: 5m
