@@ -32,6 +32,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		inFlight:   c.proxy.InFlight(),
 		idle:       c.proxy.IdleStats(),
 		keys:       c.proxy.KeyStats(),
+		rules:      c.proxy.RuleStates(),
 	}
 	now.batchesInFlight, now.unresolved = c.proxy.BatchesInFlight(), c.proxy.UnresolvedCopies()
 	now.budgetUsed, now.budget = c.proxy.Budget()

@@ -41,6 +41,8 @@ func TestLabelsAreBounded(t *testing.T) {
 		"result": true, "tier": true, "version": true, "how": true,
 		"client_id": true, // METRICS_CLIENT_IDS
 		"code":      true, // Kafka's
+		"rule":      true, // IDEMPOTENCY_KEYS
+		"mode":      true, "conflict": true, "missing": true, "why": true,
 	}
 	for _, m := range metrics {
 		for _, l := range m.labels {
@@ -52,7 +54,7 @@ func TestLabelsAreBounded(t *testing.T) {
 			t.Errorf("%s is incomplete", m.name)
 		}
 	}
-	r := newRig(t)
+	r := newRig(t, withRules(byID))
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(&collector{proxy: r.proxy, cluster: r.server.cluster, version: "1.2.3"})
 	families, err := registry.Gather()

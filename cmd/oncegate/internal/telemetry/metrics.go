@@ -1,11 +1,14 @@
 package telemetry
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
@@ -45,6 +48,7 @@ type reading struct {
 	batchesInFlight    int
 	idle               cold.Stats
 	keys               keyed.Stats
+	rules              []proxy.RuleState
 	budgetUsed, budget int64
 
 	journalBytes, journalPending int64
@@ -60,7 +64,9 @@ func one[N int | int64 | uint64 | float64](read func(*reading) N) func(*reading,
 	return func(r *reading, say say) { say(float64(read(r))) }
 }
 
-var metrics = []metric{
+var metrics = slices.Concat(proxyMetrics, ruleMetrics)
+
+var proxyMetrics = []metric{
 	{
 		name: "batches_total", kind: counter, labels: []string{"result"},
 		help: "Record batches by result. forwarded: sent to Kafka as they came; waited: the same, after waiting for the first batch of their producer; stamped: sent with a producer id of Oncegate's; unprotected: sent without protection, since the client wants no answer (acks=0) or Kafka gave no producer id; duplicate: a retry that Oncegate answered; refused: Oncegate told the client to try again.",
@@ -176,13 +182,14 @@ var metrics = []metric{
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Records of topics in IDEMPOTENCY_KEYS that were not simply stored by their key. left_out: the key was stored already; repeated: the same, but the topic is only observed, so the record was stored again; other_value: stored, since its record key had another value before; no_key: stored without a key, or its key was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic.",
+		help: "Records of topics in IDEMPOTENCY_KEYS that were not simply stored by their key. left_out: the key was stored already; repeated: the same, but the topic is only observed, so the record was stored again; other_value: stored, since its record key had another value before; no_key: stored without a key, or its key was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic; rejected: refused because of conflict=reject or missing=reject.",
 		values: func(r *reading, say say) {
 			say(float64(r.stats.KeysLeftOut.Load()), "left_out")
 			say(float64(r.stats.KeysRepeated.Load()), "repeated")
 			say(float64(r.stats.OtherValues.Load()), "other_value")
 			say(float64(r.stats.Keyless.Load()), "no_key")
 			say(float64(r.stats.KeysUnchecked.Load()), "unchecked")
+			say(float64(r.stats.KeysRejected.Load()), "rejected")
 		},
 	},
 	{
@@ -365,10 +372,5 @@ func byName(codes map[int16]uint64) map[string]uint64 {
 
 // yesOrNo is like one, for a value that is 1 or 0.
 func yesOrNo(is func(*reading) bool) func(*reading, say) {
-	return one(func(r *reading) int {
-		if is(r) {
-			return 1
-		}
-		return 0
-	})
+	return one(func(r *reading) float64 { return oneIf(is(r)) })
 }

@@ -192,6 +192,7 @@ func withKeys(r *rig) {
 		r.produce(c, batch(-1, 0, fmt.Sprint(n)))
 	}
 	r.want("oncegate_keys_dropped_total", 1)
+	r.want(`oncegate_rule_keys_dropped_total{rule="orders content"}`, 1)
 	r.want("oncegate_keys_rules", 1)
 	r.proxy.SetKeyRules([]keyed.Rule{{Topics: topic, By: records.ByHeader, Header: "id"}})
 	for _, value := range []string{"a", "b"} {
@@ -200,6 +201,8 @@ func withKeys(r *rig) {
 		r.produce(c, b)
 	}
 	r.want("oncegate_keys_reused_total", 1)
+	r.produce(c, manyOf("7", 10))
+	r.want(`oncegate_rule_suspect{rule="orders header:id",why="conflicts"}`, 1)
 }
 
 // losesKeys shares a store that is killed, and comes back empty.

@@ -32,7 +32,9 @@ type State struct {
 
 	Stopped []Stopped `json:"stopped"` // the last duplicates, the newest first
 	Brokers []Broker  `json:"brokers"`
-	Keys    *Keys     `json:"keys"` // null if no topic has keys
+	Keys    *Keys     `json:"keys"`     // null if no topic has keys
+	Rules   []Rule    `json:"rules"`    // in their order
+	LeftOut []LeftOut `json:"left_out"` // the last records, the newest first
 	// Notices say where protection is off or weaker than asked for, the oldest first.
 	Notices []Notice `json:"notices"`
 }

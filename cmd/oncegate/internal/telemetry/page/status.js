@@ -76,6 +76,58 @@ function fillDuplicate(now) {
   };
 }
 
+// length is like span, but has two units, so that a window that is a little short does not look whole.
+function length(seconds) {
+  const units = [[86400, 'd'], [3600, 'h'], [60, 'min'], [1, 's']];
+  const first = units.findIndex(([size]) => seconds >= size);
+  if (first < 0) return '0 s';
+  return units.slice(first, first + 2)
+    .map(([size, name], i) => [Math.floor((i ? seconds % units[first][0] : seconds) / size), name])
+    .filter(([n]) => n > 0).map(([n, name]) => `${n} ${name}`).join(' ');
+}
+
+function fillFigure(item, [name, n, isOdd]) {
+  put(item.children[0], name);
+  put(item.children[1], number(n));
+  item.className = isOdd && n > 0 ? 'odd' : '';
+}
+
+function fillRule(item, r) {
+  const [title, figures, keys, doubt] = item.children;
+  const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
+  put(title.children[0], r.rule);
+  put(title.children[1], [r.mode, ...options.map(name => `${name}=reject`)].join(' '));
+  title.children[1].className = `mode ${r.mode}`;
+  list(figures, 'figure', [
+    ['Stored', r.stored],
+    (!observes || r.left_out > 0) && ['Left out', r.left_out],
+    (observes || r.repeated > 0) && [observes ? 'Would be left out' : 'Repeats while observed', r.repeated],
+    ['Conflicts', r.conflicts, true],
+    ['Without id', r.no_id, true],
+    (options.length > 0 || r.rejected > 0) && ['Rejected', r.rejected, true],
+  ].filter(Boolean), fillFigure);
+  put(keys, `Real window: ${length(r.window_seconds)} of ${length(r.configured_window_seconds)}. `
+    + (r.keys === null ? 'Its keys are in the shared store.' : `${plural(r.keys, 'key', 'keys')} in memory.`)
+    + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'key', 'keys')} forgotten early: raise IDEMPOTENCY_BYTES.` : ''));
+  put(doubt, [
+    r.lacks && `Most records have no id: ${r.lacks}.`,
+    r.many_conflict && 'Many records conflict: this is probably not an id.',
+  ].filter(Boolean).join(' '));
+}
+
+function fillRepeat(now) {
+  return (item, r) => {
+    const [head, what, rule] = item.children, [client, topic, time] = head.children;
+    put(client, r.client_id || 'unknown client');
+    put(topic, r.topic);
+    put(time, ago(now, r.at));
+    const place = `partition ${r.original.partition}, offset ${r.original.offset < 0 ? 'unknown' : r.original.offset}`;
+    put(what, `${r.conflict ? 'Conflicts with' : 'Repeats'} ${place}.${r.observed ? ' Stored: only observed.' : ''}`);
+    what.className = r.conflict ? 'odd' : '';
+    put(rule, `Rule: ${r.rule}`);
+  };
+}
+
 const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
 function fillNotice(now) {
@@ -140,6 +192,12 @@ function show(state) {
 
   list(get('notices'), 'weakness', state.notices, fillNotice(now));
   get('weak').hidden = state.notices.length === 0;
+
+  list(get('rules'), 'rule', state.rules, fillRule);
+  list(get('left'), 'repeat', state.left_out, fillRepeat(now));
+  get('by-rule').hidden = state.rules.length === 0;
+  get('left').hidden = state.left_out.length === 0;
+  get('no-left').hidden = state.left_out.length > 0;
 
   list(get('producers'), 'producer', state.producers, fillProducer(now));
   const searched = view.get('q');

@@ -1,0 +1,164 @@
+package telemetry
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/stats"
+)
+
+// ruleMetrics have a value for each rule in IDEMPOTENCY_KEYS.
+var ruleMetrics = []metric{
+	{
+		name: "rule_info", kind: gauge, labels: []string{"rule", "mode", "conflict", "missing"},
+		help: "Always 1; the labels have a rule's mode and options.",
+		values: eachRule(func(r *proxy.RuleState, say say) {
+			mode, conflict, missing := wordsOf(r)
+			say(1, r.Name, mode, conflict, missing)
+		}),
+	},
+	{
+		name: "rule_records_total", kind: counter, labels: []string{"rule", "result"},
+		help: "Records by their rule. stored: with a new id; left_out: the id was known; repeated: the same, but the rule only observes, so the record was stored again; no_id: stored without an id; rejected: refused because of conflict=reject or missing=reject.",
+		values: eachRule(func(r *proxy.RuleState, say say) {
+			say(float64(r.Stored), r.Name, "stored")
+			say(float64(r.LeftOut), r.Name, "left_out")
+			say(float64(r.Repeated), r.Name, "repeated")
+			say(float64(r.NoID), r.Name, "no_id")
+			say(float64(r.Rejected), r.Name, "rejected")
+		}),
+	},
+	{
+		name: "rule_conflicts_total", kind: counter, labels: []string{"rule"},
+		help:   "Records whose id was known with another record key or value. They also count as left_out, repeated or rejected.",
+		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Conflicts), r.Name) }),
+	},
+	{
+		name: "rule_suspect", kind: gauge, labels: []string{"rule", "why"},
+		help: "1 while a rule is probably wrong, else 0. no_ids: most of its newest records have no id; conflicts: many of them conflict.",
+		values: eachRule(func(r *proxy.RuleState, say say) {
+			say(oneIf(r.Doubts.NoIDs != ""), r.Name, "no_ids")
+			say(oneIf(r.Doubts.Conflicts), r.Name, "conflicts")
+		}),
+	},
+	{
+		name: "rule_keys", kind: gauge, labels: []string{"rule"},
+		help: "Keys of a rule in memory. Absent if they are in IDEMPOTENCY_STORE.",
+		values: eachRule(func(r *proxy.RuleState, say say) {
+			if r.Keys >= 0 {
+				say(float64(r.Keys), r.Name)
+			}
+		}),
+	},
+	{
+		name: "rule_keys_dropped_total", kind: counter, labels: []string{"rule"},
+		help:   "Keys of a rule that were forgotten before its window had passed, because IDEMPOTENCY_BYTES was used up.",
+		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Dropped), r.Name) }),
+	},
+	{
+		name: "rule_window_seconds", kind: gauge, labels: []string{"rule"},
+		help:   "A rule's real window: how far back all its keys are known. A record that comes again later than this may be stored twice.",
+		values: eachRule(func(r *proxy.RuleState, say say) { say(r.Whole.Seconds(), r.Name) }),
+	},
+	{
+		name: "rule_configured_window_seconds", kind: gauge, labels: []string{"rule"},
+		help:   "A rule's option window, or else IDEMPOTENCY_WINDOW.",
+		values: eachRule(func(r *proxy.RuleState, say say) { say(r.Window.Seconds(), r.Name) }),
+	},
+}
+
+func eachRule(values func(*proxy.RuleState, say)) func(*reading, say) {
+	return func(r *reading, say say) {
+		for i := range r.rules {
+			values(&r.rules[i], say)
+		}
+	}
+}
+
+func oneIf(is bool) float64 {
+	if is {
+		return 1
+	}
+	return 0
+}
+
+// wordsOf returns a rule's mode and options as a user writes them.
+func wordsOf(r *proxy.RuleState) (mode, conflict, missing string) {
+	mode, conflict, missing = "enforce", "drop", "store"
+	if r.Rule.Observe {
+		mode = "observe"
+	}
+	if r.Rule.RejectConflicts {
+		conflict = "reject"
+	}
+	if r.Rule.RejectMissing {
+		missing = "reject"
+	}
+	return mode, conflict, missing
+}
+
+// Rule is a rule in IDEMPOTENCY_KEYS. Its numbers are those of ruleMetrics.
+type Rule struct {
+	Rule     string `json:"rule"`     // its topics and its identity
+	Mode     string `json:"mode"`     // observe or enforce
+	Conflict string `json:"conflict"` // drop or reject
+	Missing  string `json:"missing"`  // store or reject
+
+	Stored    uint64 `json:"stored"`
+	LeftOut   uint64 `json:"left_out"`
+	Repeated  uint64 `json:"repeated"`
+	NoID      uint64 `json:"no_id"`
+	Rejected  uint64 `json:"rejected"`
+	Conflicts uint64 `json:"conflicts"`
+
+	Keys                    *int    `json:"keys"` // null if they are in a shared store
+	KeysDropped             uint64  `json:"keys_dropped"`
+	WindowSeconds           float64 `json:"window_seconds"`
+	ConfiguredWindowSeconds float64 `json:"configured_window_seconds"`
+
+	Lacks        string `json:"lacks"`         // what lacks, if most of its newest records have no id; otherwise ""
+	ManyConflict bool   `json:"many_conflict"` // many of its newest records conflict
+}
+
+func rulesOf(all []proxy.RuleState) []Rule {
+	list := []Rule{}
+	for i := range all {
+		r := &all[i]
+		one := Rule{
+			Rule: r.Name, Stored: r.Stored, LeftOut: r.LeftOut, Repeated: r.Repeated, NoID: r.NoID, Rejected: r.Rejected, Conflicts: r.Conflicts,
+			KeysDropped: r.Dropped, WindowSeconds: r.Whole.Seconds(), ConfiguredWindowSeconds: r.Window.Seconds(),
+			Lacks: r.Doubts.NoIDs, ManyConflict: r.Doubts.Conflicts,
+		}
+		one.Mode, one.Conflict, one.Missing = wordsOf(r)
+		if r.Keys >= 0 {
+			one.Keys = &r.Keys
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
+// LeftOut is a record that a rule has left out, or would have.
+type LeftOut struct {
+	At       time.Time `json:"at"`
+	ClientID string    `json:"client_id"`
+	Topic    string    `json:"topic"`
+	Rule     string    `json:"rule"`
+	Observed bool      `json:"observed"` // it was stored, since the rule only observes
+	Conflict bool      `json:"conflict"` // the original has another record key or value
+	Original Original  `json:"original"`
+}
+
+// Original is the place of the record that was stored first.
+type Original struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"` // −1 if it is not known
+}
+
+func leftOutOf(all []stats.Repeat) []LeftOut {
+	list := []LeftOut{}
+	for _, r := range all {
+		list = append(list, LeftOut{r.At, r.Client, r.Topic, r.Rule, r.Observed, r.Conflicts, Original{r.Partition, r.Offset}})
+	}
+	return list
+}

@@ -1,0 +1,141 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// withRules starts an Oncegate before an embedded broker with these topics. It returns its address, and
+// that of its page.
+func withRules(t *testing.T, topics []string, rules ...keyed.Rule) (address, page string) {
+	t.Helper()
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, topics...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
+	dialer := upstream.NewDialer(up)
+	cluster := upstream.NewCluster(up, dialer)
+	p, err := proxy.Start(proxy.Config{
+		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers, Listen: "127.0.0.1:0", BrokerBase: kafka.Ports(t, 1), BrokerCount: 1,
+		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: wait.Limit, GiveUp: wait.Limit, Idle: time.Minute, CacheBytes: 1 << 20,
+		Stamp: true, InDoubtTTL: time.Minute, Keys: keyed.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20}, Log: up.Log,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	running.Go(func() { cluster.Run(t.Context()) })
+	t.Cleanup(func() {
+		within, done := context.WithTimeout(context.Background(), wait.Limit)
+		defer done()
+		p.Shutdown(within)
+		running.Wait()
+	})
+	admin := telemetry.NewServer(p, cluster, "v1.2.3")
+	server := httptest.NewServer(admin)
+	t.Cleanup(server.Close)
+	t.Cleanup(admin.ShowStatus(true))
+	return p.Addr().String(), server.URL
+}
+
+// The page shows each rule with its counts, and the records that were left out. Long texts fit a phone.
+func TestRules(t *testing.T) {
+	b := newTab(t)
+	long := "payments." + strings.Repeat("settlement", 12)
+	address, page := withRules(t, []string{"orders", "clicks", long},
+		keyed.Rule{Topics: "orders", By: records.ByParts, Parts: "json:id", Window: 7 * 24 * time.Hour},
+		keyed.Rule{Topics: "clicks", By: records.ByHeader, Header: "<img/src=x>", RejectConflicts: true},
+		keyed.Rule{Topics: long + ",refunds-*,!*-retry*", By: records.ByParts, Parts: "json:customer", Observe: true},
+	)
+	b.do(chromedp.Navigate(page))
+	const rule = `document.querySelectorAll('#rules li')[%d]?.innerText.replace(/\s+/g, ' ').includes(%q) === true`
+	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Stored 0 Left out 0 Conflicts 0 Without id 0 Real window:"))
+	b.until("nothing is left out", `document.getElementById('no-left').checkVisibility()`)
+
+	c, err := raw.Dial(address, wait.Limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	send := func(client, topic, format string, from, to int) {
+		batch := &raw.Batch{Topic: topic, PID: -1, Epoch: -1, First: -1}
+		for n := from; n < to; n++ {
+			batch.Values = append(batch.Values, fmt.Appendf(nil, format, n))
+		}
+		c.ClientID = client
+		if _, err := c.Ask(raw.Request(batch)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	send("web", "clicks", "%d", 0, 12)
+	send(strings.Repeat("billing", 20), long, `{"customer":"secret","n":%d}`, 0, 30)
+	send("shop", "orders", `{"id":"secret%d"}`, 0, 1200)
+	send("<b>shop", "orders", `{"id":"secret%d"}`, 7, 8)
+	for i, texts := range [][]string{
+		{"Stored 1,200 Left out 1 Conflicts 0", "of 7 d. 1,200 keys in memory."},
+		{"clicks header:<img/src=x> enforce conflict=reject", "Without id 12 Rejected 0", "Most records have no id: header:<img/src=x> is missing."},
+		{"observe Stored 1 Would be left out 29 Conflicts 29", "probably not an id"},
+	} {
+		for _, text := range texts {
+			b.until("a rule says "+text, fmt.Sprintf(rule, i, text))
+		}
+	}
+	b.until("the last records are listed", `(all => all.length === 20 && /<b>shop[^]*orders[^]*Repeats partition 0, offset 7\.[^]*orders json:id/.test(all[0].innerText)
+		&& all[1].innerText.includes('Conflicts with partition 0, offset 0. Stored: only observed.'))(document.querySelectorAll('#left li'))`)
+	b.until("it says what to do", `/audit --suggest[^]*\+content/.test(document.getElementById('weak').innerText)`)
+	b.until("no content is shown", `!document.body.innerText.includes('secret')`)
+
+	for _, scheme := range []string{"dark", "light"} {
+		b.scheme(scheme)
+		for _, width := range []int64{360, 800, 1280} {
+			b.do(chromedp.EmulateViewport(width, 900))
+			if !eval[bool](b, `[document.documentElement, document.getElementById('left')].every(e => e.scrollWidth <= e.clientWidth)`) {
+				t.Errorf("%s: the page or the list does not fit a width of %d", scheme, width)
+			}
+			if pale := eval[[]string](b, contrast); len(pale) > 0 {
+				t.Errorf("%s, %d wide: these are hard to read: %s", scheme, width, strings.Join(pale, "; "))
+			}
+			if scheme == "light" {
+				b.keepPicture(width)
+			}
+		}
+	}
+	if all := b.complaints(); len(all) > 0 {
+		t.Errorf("the console says\n%s", strings.Join(all, "\n"))
+	}
+}
+
+// keepPicture saves the top of the page among the test's artifacts, which go test -artifacts keeps.
+func (b *tab) keepPicture(width int64) {
+	b.t.Helper()
+	b.do(chromedp.EmulateViewport(width, 2200))
+	picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
+	if err == nil {
+		err = os.WriteFile(filepath.Join(b.t.ArtifactDir(), fmt.Sprint(width, ".png")), picture, 0o644)
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
