@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -48,9 +48,9 @@ func (b *bubble) newRigBefore(broker *kfake.Cluster, addrs []string, change ...f
 }
 
 // listenBefore is listenBefore in the bubble.
-func (b *bubble) listenBefore(target string, serve relay.Handler) (addr string) {
+func (b *bubble) listenBefore(target string, serve tap.Handler) (addr string) {
 	l, _ := b.listen("127.0.0.1:0")
-	relay.Serve(b.t, l, func() (net.Conn, error) { return b.dial(target) }, serve)
+	tap.Serve(b.t, l, func() (net.Conn, error) { return b.dial(target) }, serve)
 	return l.Addr().String()
 }
 

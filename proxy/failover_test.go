@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // newMovingRig has a bootstrap address that leads to one cluster, and to another one after
@@ -18,7 +18,7 @@ func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
 	ours, other := clusterAt(t, freePort(t), "ours"), clusterAt(t, freePort(t), "other")
 	target := new(atomic.Pointer[kfake.Cluster])
 	target.Store(ours)
-	addr := relay.Listen(t, "127.0.0.1:0", func() string { return target.Load().ListenAddrs()[0] }, relay.Join)
+	addr := tap.Listen(t, "127.0.0.1:0", func() string { return target.Load().ListenAddrs()[0] }, tap.Join)
 	// The second cluster gives out only a producer id that another producer has in the first
 	// one.
 	other.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {

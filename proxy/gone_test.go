@@ -11,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/proxy/internal/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -107,7 +108,7 @@ func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	}
 	defer broker.Close()
 	var down, seen atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if down.Load() {
 			if x.Key == kmsg.Produce {
 				seen.Store(true)
@@ -165,7 +166,7 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	defer broker.Close()
 	var hold atomic.Bool
 	release := make(chan struct{})
-	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		answer := x.Forward()
 		if hold.Load() && x.Key == kmsg.Produce {
 			<-release
@@ -181,7 +182,7 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 			return gated{l, &gate}, err
 		}
 	})
-	r.addr = r.Addr().String() // only the bootstrap address leads through the relay
+	r.addr = r.Addr().String() // only the bootstrap address leads through the tap
 	c := r.dial(t)
 	pid := c.producerID()
 	batch := func(first int32) *kmsg.ProduceRequest {
@@ -271,7 +272,7 @@ func TestUnreadSuccessOutlivesARestart(t *testing.T) {
 func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	wait.Quick(t, "the end of its session", 2*partingFor, func() time.Duration {
+	wait.Quick(t, "the end of its session", 2*relay.PartingFor, func() time.Duration {
 		c := r.dial(t)
 		c.conn.(*net.TCPConn).SetReadBuffer(4096)
 		c.send(r.answerFetches(1 << 20))
@@ -294,7 +295,7 @@ func TestIdleConnectionHoldsLittle(t *testing.T) {
 	}
 	expect(t, "answers", len(c.produce(produceRequest(9, -1, batches...))), len(batches))
 	eventually(t, "the request is let go", func() bool { return r.budget.Used() == 0 })
-	if n := r.sum(func(s *session) int { return s.Counts().Spare }); n > 2*keptPartitions {
+	if n := r.sum(func(s *session) int { return s.Counts().Spare }); n > 2*relay.KeptPartitions {
 		t.Errorf("an idle connection keeps memory for %d batches", n)
 	}
 }

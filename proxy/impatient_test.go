@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of
@@ -28,7 +28,7 @@ func slowBroker(t *testing.T, luck *dice, partitions, refused int, lies bool) (b
 			time.Sleep(time.Duration(luck.roll(80)) * time.Millisecond)
 		}
 	}
-	addr = listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr = listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce {
 			x.Pass()
 			return
@@ -42,7 +42,7 @@ func slowBroker(t *testing.T, luck *dice, partitions, refused int, lies bool) (b
 		answer := x.Forward()
 		late()
 		if answer != nil && lies && luck.roll(12) == 0 {
-			answer = errorInstead(relay.Prefixed(answer), luck.one(6, 7, 20))[4:]
+			answer = errorInstead(tap.Prefixed(answer), luck.one(6, 7, 20))[4:]
 		}
 		x.Answer(answer)
 	}))

@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // If a client speaks another protocol, the log names it, and the connection is closed.
@@ -165,14 +165,14 @@ type cutter struct {
 
 func newCutter(t *testing.T, target string) *cutter {
 	c := &cutter{}
-	c.addr = listenBefore(t, target, relay.EachRequest(c.serve))
+	c.addr = listenBefore(t, target, tap.EachRequest(c.serve))
 	return c
 }
 
 func (c *cutter) nextAnswers(n int32) { c.todo.Store(n) }
 func (c *cutter) count() int32        { return c.done.Load() }
 
-func (c *cutter) serve(x *relay.Exchange) {
+func (c *cutter) serve(x *tap.Exchange) {
 	if x.Key == unknownKey {
 		x.Answer(x.Request[4:])
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // The upstream connection of a session dies at its first request about data (a firewall has forgotten
@@ -25,7 +25,7 @@ func TestFirstMessageOverADeadConnection(t *testing.T) {
 	}
 	defer broker.Close()
 	var killed atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if isFromTest(x.Request) && (x.Key == kmsg.Metadata || x.Key == kmsg.Produce) && !killed.Swap(true) {
 			x.Cut()
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -145,9 +145,9 @@ func (r *rig) awaitSessions(t *testing.T, n int64) {
 // Short names for what most tests use.
 var (
 	eventually   = wait.Until
-	listenBefore = relay.Before
-	readFrame    = relay.ReadFrame
-	writeFrame   = relay.WriteFrame
+	listenBefore = tap.Before
+	readFrame    = tap.ReadFrame
+	writeFrame   = tap.WriteFrame
 )
 
 // testClient sends and receives single frames.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // One partition of a request is a retry of an open copy, and is answered as stored. The broker
@@ -46,8 +46,8 @@ func newHoldingRig(t *testing.T, version *kversion.Versions, change ...func(*Con
 }
 
 // holdAnswers delays the answers to Produce requests until release is closed.
-func holdAnswers(t *testing.T, release <-chan struct{}) relay.Handler {
-	return relay.EachRequest(func(x *relay.Exchange) {
+func holdAnswers(t *testing.T, release <-chan struct{}) tap.Handler {
+	return tap.EachRequest(func(x *tap.Exchange) {
 		answer := x.Forward()
 		if x.Key == kmsg.Produce {
 			select {

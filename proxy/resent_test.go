@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // Two batches are in flight. The broker refuses the first and stores the second, and both answers
@@ -26,7 +26,7 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 			}
 			t.Cleanup(broker.Close)
 			var produces atomic.Int32
-			addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+			addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 				if x.Key != kmsg.Produce {
 					x.Pass()
 					return

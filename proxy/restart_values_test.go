@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // newUnanswered returns a proxy whose bootstrap address leads to a broker that answers no Produce
@@ -18,7 +18,7 @@ func newUnanswered(t *testing.T, stored []bool, change ...func(*Config)) (r *jou
 	t.Helper()
 	broker := newBroker(t)
 	var count atomic.Int32
-	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce {
 			x.Pass()
 			return

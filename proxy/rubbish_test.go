@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -30,14 +30,14 @@ type lie func(request, answer []byte) (instead []byte, end bool)
 
 func (l *liar) tell(f lie) { l.lie.Store(&f) }
 
-func (l *liar) serve(x *relay.Exchange) {
+func (l *liar) serve(x *tap.Exchange) {
 	answer := x.Forward()
 	f := l.lie.Load()
 	if answer == nil || f == nil || x.Key != kmsg.Produce || !isFromTest(x.Request) {
 		x.Answer(answer)
 		return
 	}
-	answer = relay.Prefixed(answer)
+	answer = tap.Prefixed(answer)
 	instead, end := (*f)(x.Request, answer)
 	if instead == nil {
 		instead = answer
@@ -193,7 +193,7 @@ func (l *lyingRig) once() {
 func newLyingRig(t *testing.T, f lie, change ...func(*Config)) (*rig, *lyingRig) {
 	t.Helper()
 	broker, l := newBroker(t), &lyingRig{liar: new(liar), f: f}
-	l.addr = listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(l.serve))
+	l.addr = listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(l.serve))
 	r := newRigBefore(t, broker, []string{l.addr}, change...)
 	r.addr = r.Addr().String()
 	return r, l
@@ -203,7 +203,7 @@ func newLyingRig(t *testing.T, f lie, change ...func(*Config)) (*rig, *lyingRig)
 func (b *bubble) newLyingRig(f lie, change ...func(*Config)) (*rig, *lyingRig) {
 	b.t.Helper()
 	broker, l := b.newBroker(), &lyingRig{liar: new(liar), f: f}
-	l.addr = b.listenBefore(broker.ListenAddrs()[0], relay.EachRequest(l.serve))
+	l.addr = b.listenBefore(broker.ListenAddrs()[0], tap.EachRequest(l.serve))
 	r := b.newRigBefore(broker, []string{l.addr}, change...)
 	r.addr = r.Addr().String()
 	return r, l

@@ -15,8 +15,6 @@ import (
 // session is a session as these tests see it.
 type session = relay.Probe
 
-const partingFor, keptPartitions = relay.PartingFor, relay.KeptPartitions
-
 // probes returns the sessions, oldest first.
 func (r *rig) probes() (all []*session) {
 	for _, s := range r.allSessions() {

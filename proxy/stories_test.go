@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // story is what a client writes for one key, and what the log then holds.
@@ -71,7 +71,7 @@ func (s story) play(t *testing.T, through bool) string {
 	})
 	stores := make(chan bool, ownids.Most)
 	defer close(stores)
-	addr := listenBefore(t, broker.ListenAddrs()[0], relay.EachRequest(func(x *relay.Exchange) {
+	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce || !failing.Load() {
 			x.Pass()
 			return

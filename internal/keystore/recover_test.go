@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // acknowledge records that a broker has stored a batch whose keys are claimed.
@@ -24,7 +24,7 @@ func (s *opened) acknowledge(b *Batch) {
 
 // nameFor returns an address whose new connections lead to the server that is the master then.
 func nameFor(t *testing.T, master *atomic.Pointer[redis.Server]) string {
-	return relay.Listen(t, "127.0.0.1:0", func() string { return master.Load().Addr }, relay.Join)
+	return tap.Listen(t, "127.0.0.1:0", func() string { return master.Load().Addr }, tap.Join)
 }
 
 // The master becomes a replica and keeps its connections. Its name leads to the new master.

@@ -22,8 +22,8 @@ import (
 	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/relay"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -212,7 +212,7 @@ func TestClaimIsSentOnce(t *testing.T) {
 func count(t *testing.T, to string) (addr string, turns *atomic.Int32, lose *atomic.Bool) {
 	t.Helper()
 	turns, lose = new(atomic.Int32), new(atomic.Bool)
-	addr = relay.Before(t, to, func(client, server net.Conn) {
+	addr = tap.Before(t, to, func(client, server net.Conn) {
 		var answered atomic.Bool
 		answered.Store(true)
 		spoken := func() bool {
@@ -221,7 +221,7 @@ func count(t *testing.T, to string) (addr string, turns *atomic.Int32, lose *ato
 			}
 			return true
 		}
-		relay.Join(watched{client, spoken}, watched{server, func() bool { answered.Store(true); return !lose.Swap(false) }})
+		tap.Join(watched{client, spoken}, watched{server, func() bool { answered.Store(true); return !lose.Swap(false) }})
 	})
 	return addr, turns, lose
 }

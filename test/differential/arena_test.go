@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -56,7 +56,7 @@ func newArena(t *testing.T) *arena {
 		}
 	})
 	for _, b := range a.Brokers()[:2] {
-		relay.Listen(t, a.FaultyBootstrap()[b.ID-1], func() string { return b.Addr(kafka.Faulty) }, relay.EachRequest(a.hops.serve))
+		tap.Listen(t, a.FaultyBootstrap()[b.ID-1], func() string { return b.Addr(kafka.Faulty) }, tap.EachRequest(a.hops.serve))
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // refusal is an error that the hops return for one batch. It is for errors that Kafka can't
@@ -100,7 +100,7 @@ func (h *hops) fate(s slot) (refusal, *hold) {
 	return r, back
 }
 
-func (h *hops) serve(x *relay.Exchange) {
+func (h *hops) serve(x *tap.Exchange) {
 	var r refusal
 	var held *hold
 	var produce wire.Produce

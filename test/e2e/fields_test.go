@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -26,7 +26,7 @@ type fieldsRig struct {
 
 func newFieldsRig(t *testing.T) *fieldsRig {
 	r := &fieldsRig{cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1}), hold: make(chan chan struct{}, 1)}
-	upstream := relay.Before(t, r.cluster.Bootstrap()[0], relay.EachRequest(func(x *relay.Exchange) {
+	upstream := tap.Before(t, r.cluster.Bootstrap()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce {
 			x.Pass()
 			return

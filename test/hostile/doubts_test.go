@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -25,7 +25,7 @@ type leaver struct {
 func startLeaver(t *testing.T, env ...string) *leaver {
 	t.Helper()
 	l := &leaver{stored: make(chan struct{}), left: make(chan struct{})}
-	broker := relay.Before(t, startBroker(t), relay.EachRequest(func(x *relay.Exchange) {
+	broker := tap.Before(t, startBroker(t), tap.EachRequest(func(x *tap.Exchange) {
 		answer := x.Forward()
 		if x.Key == kmsg.Produce {
 			select {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/relay"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -45,7 +45,7 @@ func (c *Conn) Send(req kmsg.Request) (int32, error) {
 
 // Receive reads the next answer. It returns an error if that is not the answer to this request.
 func (c *Conn) Receive(req kmsg.Request, correlationID int32) (kmsg.Response, error) {
-	frame, err := relay.ReadFrame(c)
+	frame, err := tap.ReadFrame(c)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
-// Package relay stands between a client and a server, and lets a test decide what passes. For
+// Package tap stands between a client and a server, and lets a test decide what passes. For
 // faults that strike real clients at random, see internal/faults.
-package relay
+package tap
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 // Both are closed when it returns.
 type Handler func(client, server net.Conn)
 
-// Before runs a relay in front of target until the test ends, and returns its address.
+// Before runs a tap in front of target until the test ends, and returns its address.
 func Before(tb testing.TB, target string, serve Handler) (addr string) {
 	tb.Helper()
 	return Listen(tb, "127.0.0.1:0", func() string { return target }, serve)
@@ -31,7 +31,7 @@ func Listen(tb testing.TB, addr string, target func() string, serve Handler) str
 	return l.Addr().String()
 }
 
-// Serve runs a relay on any network. When the test ends, it closes the listener and all
+// Serve runs a tap on any network. When the test ends, it closes the listener and all
 // connections, and waits for their handlers.
 func Serve(tb testing.TB, l net.Listener, dial func() (net.Conn, error), serve Handler) {
 	running, stop := context.WithCancel(context.Background())

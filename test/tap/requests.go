@@ -1,4 +1,4 @@
-package relay
+package tap
 
 import (
 	"encoding/binary"
@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Exchange is one Kafka request in a relay. Frames have no length prefix. Once a connection has
+// Exchange is one Kafka request in a tap. Frames have no length prefix. Once a connection has
 // broken or was cut, the methods do nothing.
 type Exchange struct {
 	Request []byte
