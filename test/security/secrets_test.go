@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/crypto/bcrypt"
 
@@ -149,11 +150,12 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(refusing.Close)
-	open, err := kfake.NewCluster(kfake.NumBrokers(1))
+	open, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(open.Close)
+	at := func(k *kfake.Cluster) string { return strings.Join(k.ListenAddrs(), ",") }
 	// An identity provider whose error messages repeat the whole request.
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.ParseForm()
@@ -162,8 +164,35 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		fmt.Fprintf(w, `{"error":"invalid_client","error_description":%q}`, fmt.Sprint(r.Form, user, password, r.Header, r.URL))
 	}))
 	t.Cleanup(echo.Close)
+	// A Schema Registry that does the same. Each case has a path of its own.
+	var asked sync.Map
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if path, _, ok := strings.Cut(r.URL.Path, "/schemas/"); ok {
+			asked.Store(path, true)
+		}
+		user, password, _ := r.BasicAuth()
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprintf(w, `{"error_code":401,"message":%q}`, fmt.Sprint(user, password, r.Header))
+	}))
+	t.Cleanup(registry.Close)
+	withRegistry := func(path string, env map[string]string) map[string]string {
+		maps.Copy(env, map[string]string{"UPSTREAM_BROKERS": at(open), "IDEMPOTENCY_KEYS": "orders avro:id observe", "SCHEMA_REGISTRY_URL": registry.URL + path})
+		return env
+	}
+	sendAvro := func(t *testing.T, _ *marks, env map[string]string, addr string) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(addr))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte{0, 0, 0, 0, 1, 2}}).FirstErr(); err != nil {
+			t.Error(err)
+		}
+		if _, ok := asked.Load(strings.TrimPrefix(env["SCHEMA_REGISTRY_URL"], registry.URL)); !ok {
+			t.Error("the registry was not asked for a schema")
+		}
+	}
 	store := redis.Start(t, "--requirepass", "another")
-	at := func(k *kfake.Cluster) string { return strings.Join(k.ListenAddrs(), ",") }
 
 	cases := []leakCase{
 		{"PLAIN", false, func(t *testing.T, m *marks) map[string]string {
@@ -231,6 +260,19 @@ func TestSecretsDoNotLeak(t *testing.T) {
 			return map[string]string{"UPSTREAM_BROKERS": at(open), "IDEMPOTENCY_KEYS": "* header:id enforce", "IDEMPOTENCY_STORE": "rediss://" + store.Addr,
 				"IDEMPOTENCY_STORE_PASSWORD_FILE": m.file(t, "password", m.secret()), "IDEMPOTENCY_STORE_TLS_CERT_FILE": cert, "IDEMPOTENCY_STORE_TLS_KEY_FILE": m.keyFile(t, key)}
 		}, nil},
+		{"registry", false, func(t *testing.T, m *marks) map[string]string {
+			return withRegistry("/a", map[string]string{"SCHEMA_REGISTRY_USER": "alice", "SCHEMA_REGISTRY_PASSWORD": m.secret()})
+		}, sendAvro},
+		{"registry, secrets in files", false, func(t *testing.T, m *marks) map[string]string {
+			cert, key := ca.Issue(t, "registry", time.Now().Add(time.Hour), "127.0.0.1")
+			env := withRegistry("", map[string]string{"SCHEMA_REGISTRY_USER": "alice", "SCHEMA_REGISTRY_PASSWORD_FILE": m.file(t, "password", m.secret()),
+				"SCHEMA_REGISTRY_TLS_CERT_FILE": cert, "SCHEMA_REGISTRY_TLS_KEY_FILE": m.keyFile(t, key)})
+			env["SCHEMA_REGISTRY_URL"] = strings.Replace(registry.URL, "http", "https", 1) // the handshake fails
+			return env
+		}, nil},
+		{"registry, token", false, func(t *testing.T, m *marks) map[string]string {
+			return withRegistry("/b", map[string]string{"SCHEMA_REGISTRY_TOKEN_FILE": m.file(t, "token", m.secret())})
+		}, sendAvro},
 		{everything, true, func(t *testing.T, m *marks) map[string]string {
 			env := map[string]string{"UPSTREAM_BROKERS": at(open), "UPSTREAM_SASL_MECHANISM": "PLAIN", "UPSTREAM_SASL_PASWORD": m.secret(), "LISTEN_SASL_FIL": m.secret()}
 			for _, name := range secretSettings(t) {
