@@ -169,6 +169,11 @@ keys: ## programs that are killed 100 times and send again, with keys, while Onc
 defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
 	$(GO) test ./test/defaults -count=1 -v -timeout 60m -full
 
+.PHONY: recipes
+recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the page's table
+	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
+	$(GO) test ./test/recipes -count=1 -v -timeout 60m -full -update
+
 compat: tools ## what the releases offer still works, and what they have stored still opens
 	$(GO) test ./test/compat -count=1
 
