@@ -90,7 +90,7 @@ func (j *judge) doubts(t *trial) []Remark {
 	doubt(t.repeats > t.stopped, "transactions", "duplicates in transactions, to which no rule applies: %d", t.repeats-t.stopped)
 	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.valued-t.valued)
 	tombstones := len(j.rows) - j.valued - (t.covered - t.valued)
-	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and can delete a newer value whose repeat is left out", tombstones)
+	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and so are the repeats behind it", tombstones)
 	doubt(t.distinct < manyMessages, "few", "%d messages are a small sample", t.distinct)
 	return all
 }

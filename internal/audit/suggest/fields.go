@@ -95,7 +95,7 @@ type excuse uint8
 const (
 	noExcuse excuse = iota // they are two messages
 	byTrace                // it says nothing about the message
-	byTime                 // it may be the time of sending
+	byTime                 // by its name, it is the time of sending
 	perhaps                // it may be new for each attempt
 )
 
@@ -105,9 +105,9 @@ func (f *field) excuse(id *field) excuse {
 	switch {
 	case f.role == roleTrace, f.isContainer():
 		return byTrace
-	case f.role == roleTime:
+	case f.role == roleTime && namesSending(f.part):
 		return byTime
-	case f.role == roleAttempt:
+	case f.role == roleAttempt, f.role == roleTime: // another time may be what the message is about
 		return perhaps
 	case f.role == roleCounter, f.kind == identity.KindProtobuf && f.shape == shapeInteger && f.counts():
 		if f.distinct*2 >= f.rows || f.role == roleCounter && id.role.isSure() {

@@ -156,3 +156,11 @@ func roleOfID(last, before string, kind identity.Kind) role {
 	}
 	return roleNamed
 }
+
+// namesSending reports whether the name of a time says that it is the time of sending.
+func namesSending(part string) bool {
+	_, name, _ := strings.Cut(part, ":")
+	all := wordsOf(name[strings.LastIndex(name, ".")+1:])
+	sending := words{"sent", "send", "published", "publish", "produced", "emitted", "dispatched"}
+	return slices.ContainsFunc(all, sending.has) || len(all) > 0 && (all[0] == "ts" || all[0] == "timestamp")
+}

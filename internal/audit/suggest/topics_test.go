@@ -237,6 +237,12 @@ var situations = []struct {
 			return g.json(`{"event_id":%q,"deep":%s1%s}`, g.uuid(), strings.Repeat("[", 5000), strings.Repeat("]", 5000))
 		})
 	}},
+	{"meetings that are moved", "rule=json:event_id sure=false", func(g *generator) {
+		g.messages(300, func(int) func() {
+			id := g.uuid()
+			return func() { g.json(`{"event_id":%q,"starts_at":%d}`, id, g.now()) }
+		})
+	}},
 	{"messages that differ only far down in JSON", "none=no_candidate warning=json:event_id", func(g *generator) {
 		for i := range 300 {
 			g.json(`{"event_id":"E-%d","ts":%d,"items":[1,2,%d]}`, i%280, g.now(), i)
