@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
@@ -15,8 +16,8 @@ import (
 func TestReplayedTombstoneUndoesNoValue(t *testing.T) {
 	inBothStores(t, func(t *testing.T, store func(*Config)) {
 		for _, idempotent := range []bool{false, true} {
-			for _, together := range []bool{false, true} {
-				r := newRig(t, store, ruled(keyed.Rule{Parts: "json:id"}))
+			for way, rule := range []keyed.Rule{{Parts: "json:id"}, {Parts: "json:id"}, {By: records.ByHeader, Header: "id"}} {
+				r, together := newRig(t, store, ruled(rule)), way == 1
 				for range 2 {
 					opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
 					if !idempotent {
@@ -24,6 +25,7 @@ func TestReplayedTombstoneUndoesNoValue(t *testing.T) {
 					}
 					client := r.client(t, opts...)
 					all := []*kgo.Record{kgo.KeyStringRecord("other", `{"id":1}`), {Key: []byte("k")}, kgo.KeyStringRecord("k", `{"id":2}`)}
+					all[0].Headers, all[2].Headers = []kgo.RecordHeader{{Key: "id", Value: []byte("1")}}, []kgo.RecordHeader{{Key: "id", Value: []byte("2")}}
 					for len(all) > 0 {
 						n := 1
 						if together {
@@ -38,7 +40,7 @@ func TestReplayedTombstoneUndoesNoValue(t *testing.T) {
 				for _, record := range r.readLog(t, int(r.direct(t).end(0))) {
 					log = append(log, fmt.Sprintf("%s=%s", record.Key, record.Value))
 				}
-				expect(t, fmt.Sprint("log; idempotent ", idempotent, ", one batch ", together), strings.Join(log, " "), `other={"id":1} k= k={"id":2} k= k={"id":2}`)
+				expect(t, fmt.Sprint("log; idempotent ", idempotent, ", way ", way), strings.Join(log, " "), `other={"id":1} k= k={"id":2} k= k={"id":2}`)
 				r.logged(t, "a repeat is stored again")
 			}
 		}

@@ -2,45 +2,38 @@ package keys
 
 import "cmp"
 
-// A tombstone has no value, so it has no id under a rule that reads the value. It is stored each time
-// that it comes. If a program sends "tombstone, value" again, and the value were left out, the log would
-// end with the tombstone: the value would be lost. So a record is written again if its original may lie
-// before a tombstone of its record key.
+// A tombstone may have no id: it never has one under a rule that reads the value. Then it is stored each
+// time that it comes. If a program sends "tombstone, value" again, and the value were left out, the log
+// would end with the tombstone: the value would be lost. So behind such a tombstone, the known values of its
+// record key are written again. That ends with the first new value, which is newer than all of them.
 
 // Row says what a record does to its record key.
 type Row struct {
-	Key     uint64 // a digest of topic and record key; 0 if the record has none
+	Key     uint64 // a digest of topic and record key; 0 if the record has none, or is a value without an id
 	Deletes bool   // it is a tombstone without an id
 }
 
-// Tombstones remembers the newest tombstones without an id, and the ids that were new behind them.
+// Tombstones remembers the record keys that have had no new value since a tombstone without an id.
 type Tombstones struct {
 	most     int
 	shared   bool
 	count    uint64
-	now, old map[afterTombstone]uint64 // the number of the tombstone; old is forgotten when now is full
+	now, old map[uint64]uint64 // the number of the tombstone, by Row.Key; old is forgotten when now is full
 }
 
-// afterTombstone is a record key and an id. With the zero Key, it stands for the tombstone itself.
-type afterTombstone struct {
-	row uint64
-	id  Key
-}
-
-// NewTombstones returns a memory for at least the newest most entries, and at most twice as many. It numbers
-// the tombstones from start on; no earlier process may have used these numbers. shared says that the
-// tables come from Shared.
+// NewTombstones returns a memory for at least the newest most tombstones, and at most twice as many. It numbers
+// them from start on; no earlier process may have used these numbers. shared says that the tables come from
+// Shared.
 func NewTombstones(most int, start uint64, shared bool) *Tombstones {
 	return &Tombstones{most: most, count: start, shared: shared}
 }
 
-func (ts *Tombstones) find(e afterTombstone) uint64 { return cmp.Or(ts.now[e], ts.old[e]) }
-
-func (ts *Tombstones) add(e afterTombstone, number uint64) {
+func (ts *Tombstones) add(row uint64) {
 	if ts.now == nil || len(ts.now) >= ts.most {
-		ts.now, ts.old = make(map[afterTombstone]uint64), ts.now
+		ts.now, ts.old = make(map[uint64]uint64), ts.now
 	}
-	ts.now[e] = number
+	ts.count++
+	ts.now[row] = ts.count
 }
 
 // Pass is called once for each batch, before it is submitted to t for the slot mine. It changes the keys of
@@ -49,7 +42,7 @@ func (ts *Tombstones) add(e afterTombstone, number uint64) {
 func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot) (again int) {
 	var first map[Key]int // made only if a record needs it
 	for i, row := range rows {
-		r, tombstone := &batch[i], ts.find(afterTombstone{row: row.Key})
+		r, tombstone := &batch[i], cmp.Or(ts.now[row.Key], ts.old[row.Key])
 		if row.Key == 0 || tombstone == 0 && !row.Deletes {
 			continue
 		}
@@ -58,12 +51,11 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot) (aga
 		}
 		switch known := r.Key != (Key{}) && (first[r.Key] < i || t.hasMet(r.Key, mine)); {
 		case row.Deletes && !known: // an idempotent producer's retry is known by its sequence
-			ts.count++
-			ts.add(afterTombstone{row: row.Key}, ts.count)
+			ts.add(row.Key)
 		case row.Deletes, r.Key == Key{}:
 		case !known:
-			ts.add(afterTombstone{row.Key, r.Key}, tombstone)
-		case ts.find(afterTombstone{row.Key, r.Key}) == tombstone:
+			delete(ts.now, row.Key)
+			delete(ts.old, row.Key)
 		case ts.shared: // another key would need another claim
 			r.Key, r.Fine = Key{}, Fine{}
 			again++

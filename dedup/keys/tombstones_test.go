@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A program has sent a history of one record key. Then it sends any part of it again, up to the end, in
-// batches of any size. The log must end as the history does, and without a tombstone nothing is stored twice.
+// A program has sent a history of one record key. Then it sends any part of it again, up to the end, with
+// or without its tombstones, in batches of any size. The log must end as the history does, and without a tombstone nothing is stored twice.
 func TestReplayEndsAsItsHistory(t *testing.T) {
 	const length = 6
 	wrongWithout := 0
@@ -19,9 +19,13 @@ func TestReplayEndsAsItsHistory(t *testing.T) {
 				history = append(history, Record{})
 			}
 		}
-		for from := range length {
+		for way := range 2 * length {
+			from, again := way/2, slices.Clone(history[way/2:])
+			if way%2 == 1 && history[length-1].Mark != 0 {
+				again = slices.DeleteFunc(again, func(r Record) bool { return r.Mark == 0 })
+			}
 			for size := 1; size <= 2*length; size++ {
-				sent := slices.Concat(history, history[from:])
+				sent := slices.Concat(history, again)
 				log, last := logOf(sent, size, NewTombstones(100, 0, size%2 == 0)), history[length-1].Mark
 				if log[len(log)-1] != last || deletes == 0 && len(log) != length {
 					t.Fatalf("tombstones at %06b, again from %d, batches of %d: the log is %v", deletes, from, size, log)

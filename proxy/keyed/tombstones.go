@@ -11,12 +11,12 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 )
 
-// mostTombstones limits the memory for keys.Tombstones to about 6 MiB.
+// mostTombstones limits the memory for keys.Tombstones to about 3 MiB.
 const mostTombstones = 50_000
 
 // ReadRows sets kb.Rows if a tombstone without an id may matter to the batch. got is what it holds.
 func (kb *Batch) ReadRows(k *Keys, got *records.Keyed, decoded *records.Batch) {
-	if kb.Rule.By != records.ByParts || !k.deletes.Load() && !slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
+	if !k.deletes.Load() && !slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
 		return
 	}
 	k.deletes.Store(true)
@@ -29,7 +29,9 @@ func (kb *Batch) ReadRows(k *Keys, got *records.Keyed, decoded *records.Batch) {
 		}
 	}
 	for _, l := range got.Lacking {
-		kb.Rows[l.Record].Deletes = l.Tombstone
+		if kb.Rows[l.Record].Deletes = l.Tombstone; !l.Tombstone {
+			kb.Rows[l.Record].Key = 0
+		}
 	}
 }
 
