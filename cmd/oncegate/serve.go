@@ -128,6 +128,11 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	// A port that accepts connections but never answers causes no error for a
 	// minute, so say it earlier. By then the cluster has looked for the reason.
 	late := time.AfterFunc(cfg.UpstreamDialTimeout+2*time.Second, func() {
+		select {
+		case <-cluster.Ready(): // one has, even if it is down now
+			return
+		default:
+		}
 		if err := cluster.Err(); err != nil {
 			log.Warn("no broker has answered yet, so clients have to wait; check UPSTREAM_BROKERS", zap.Error(err))
 		}

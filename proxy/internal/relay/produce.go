@@ -86,9 +86,15 @@ func (r *requests) routeUnheard(request []byte, cost int64) (err error) {
 			return err
 		}
 		s.mu.Lock()
-		s.serving, s.up.renewal.withoutAcks = true, true
+		s.serving, s.up.renewal.withoutAcks, s.up.standsIn = true, true, true
 		s.mu.Unlock()
 		request, err = s.pipe.StoreUnheard(request, s.out.hasBacklog(s.cfg.Clock.Now()))
+		s.mu.Lock()
+		s.up.standsIn = false
+		s.mu.Unlock()
+		if err != nil && s.parting.Load() {
+			s.client.Log().Warn("the broker's connection has ended; the messages of a client with acks=0 that were not written yet are lost")
+		}
 	}
 	if request != nil {
 		r.forward(nil, request)

@@ -76,14 +76,12 @@ func (a *answers) resume(up net.Conn, cause error) bool {
 
 // resumable reports whether everything unanswered may be sent again, and until when to try.
 //
-// It may not once the client has closed its connection. The client then sends again itself, or
-// has given up, and an old value must not be stored behind a newer one. It may not either if
-// the broker may have refused a batch with acks=0: then only the end of the connection tells
-// the client.
+// It may not if it isAbandoned. It may not either if the broker
+// may have refused a batch with acks=0: then only the end of the connection tells the client.
 func (u *uplink) resumable() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	if u.s.client.OwnLogin.Load() || u.s.inputDone || u.s.client.Gone.Load() || !u.s.awaitsProduce() {
+	if u.s.client.OwnLogin.Load() || u.isAbandoned() || !u.s.awaitsProduce() && !u.standsIn {
 		return time.Time{}, false
 	}
 	oldest := int64(0)
@@ -96,9 +94,26 @@ func (u *uplink) resumable() (deadline time.Time, ok bool) {
 		}
 	}
 	if oldest == 0 { // nothing was written yet
-		oldest = u.s.pending.at(0).Since
+		if oldest = u.s.cfg.Clock.Now(); u.s.pending.size > 0 {
+			oldest = u.s.pending.at(0).Since
+		}
 	}
 	return u.s.cfg.Clock.After(oldest, u.s.cfg.GiveUp), true
+}
+
+// isAbandoned reports whether the client has closed its connection. It then sends again itself, or has
+// given up, and an old value must not be stored behind a newer one. But a client with acks=0 counts on
+// all that it has sent. The session's mu is held.
+func (u *uplink) isAbandoned() bool {
+	if !u.s.inputDone && !u.s.client.Gone.Load() {
+		return false
+	}
+	for i := range u.s.pending.size {
+		if u.s.pending.at(i).reply == replyProduce {
+			return true
+		}
+	}
+	return !u.standsIn
 }
 
 // pause waits before an attempt to connect. There is no wait before the first one. After that
@@ -129,7 +144,7 @@ var errClientGone = errors.New("the client has closed its connection")
 // session uses up; mu is held.
 func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
 	u.s.mu.Lock()
-	if u.s.inputDone || u.s.client.Gone.Load() { // connecting may have taken a while
+	if u.isAbandoned() { // connecting may have taken a while
 		u.s.mu.Unlock()
 		return errClientGone
 	}

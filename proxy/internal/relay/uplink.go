@@ -27,7 +27,9 @@ type uplink struct {
 	// Guarded by the session's mu.
 	unsent  [][]byte // requests that are gathered but not written yet
 	unheard bool     // the last forwarded request gets no answer (acks=0)
-	renewal renewal
+	// standsIn is set while Oncegate writes for a client with acks=0, and does what that client would not.
+	standsIn bool
+	renewal  renewal
 }
 
 // chanMutex may be held while waiting for the network or a timer. It is a channel, so that the clock

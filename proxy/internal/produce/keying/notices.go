@@ -59,7 +59,7 @@ var (
 	conflictsDropped = notices.Notice{
 		What: "many records of a rule have a known id but other content, and are dropped; the rule's id is probably not an id",
 		Remedy: "find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records, " +
-			"or conflict=reject to give their producers an error",
+			"or conflict=reject to give their producers an error; if repeats differ only in a time or their schema, all is well",
 	}
 	conflictsObserved = notices.Notice{
 		What:   "many records of a rule have a known id but other content, and enforce would not store them; the rule's id is probably not an id",
