@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 // A connector deletes a row and inserts it again. After a crash, it sends both once more. The tombstone
@@ -44,5 +46,24 @@ func TestReplayedTombstoneUndoesNoValue(t *testing.T) {
 				r.logged(t, "a repeat is stored again")
 			}
 		}
+	})
+}
+
+// An idempotent producer has missed a success. Its retry comes after somebody has deleted the record key.
+func TestRetryUndoesNoTombstone(t *testing.T) {
+	inBothStores(t, func(t *testing.T, store func(*Config)) {
+		r := newRig(t, store, ruled(keyed.Rule{Parts: "json:id"}))
+		c := r.dial(t)
+		request := func(h kmsg.RecordBatch, value []byte) *kmsg.ProduceRequest {
+			h.FirstTimestamp, h.MaxTimestamp = recent, recent
+			req := produceRequest(9, -1, plain(0, "x", recent))
+			req.Topics[0].Partitions[0].Records = batches.Of(h, kmsg.Record{Key: []byte("k"), Value: value})
+			return req
+		}
+		value := request(kmsg.RecordBatch{ProducerID: c.producerID()}, []byte(`{"id":1}`))
+		expect(t, "value", c.produce(value), []answerOf{{0, 0, 0}})
+		expect(t, "tombstone", r.dial(t).produce(request(batches.Plain(), nil)), []answerOf{{0, 0, 1}})
+		expect(t, "retry", r.dial(t).produce(value), []answerOf{{0, 0, 0}})
+		expect(t, "log end", r.direct(t).end(0), 2)
 	})
 }

@@ -32,6 +32,9 @@ func mixedRecords() (all []kgo.Record) {
 				r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: [][]byte{nil, {}, []byte("1"), []byte("2")}[n]})
 			}
 		}
+		if r.Value == nil && r.Key != nil { // a rule stores the repeats behind a tombstone of their record key again
+			r.Key = append(r.Key, '-')
+		}
 		all = append(all, r)
 	}
 	return all
@@ -76,6 +79,9 @@ func TestAuditCountsWhatEnforceLeavesOut(t *testing.T) {
 		leftOut, found := before.Records-after.Records, before.Found(scan.DuplicateByKey)
 		if leftOut == 0 || found != leftOut || before.Rule.LeftOut != leftOut || after.Found(scan.DuplicateByKey) != 0 || before.Keyless != after.Keyless {
 			t.Errorf("%s: Oncegate has left out %d records. Without it:\n%v\nWith it:\n%v", by, leftOut, &before, &after)
+		}
+		if by == "json:id" && !strings.Contains(before.String(), "so it may leave out fewer") {
+			t.Errorf("no note about the tombstones:\n%v", &before)
 		}
 	}
 }

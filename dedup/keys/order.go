@@ -92,6 +92,12 @@ func (o *Order) Stored(p Producer, epoch int16, last int32) {
 	}
 }
 
+// IsStored reports whether a batch that ends with a sequence is stored already.
+func (o *Order) IsStored(p Producer, epoch int16, last int32) bool {
+	at, known := o.next[p]
+	return known && at.epoch == epoch && ahead(at.next, last)
+}
+
 // Knows reports whether a producer is known.
 func (o *Order) Knows(p Producer) bool {
 	_, known := o.next[p]

@@ -18,7 +18,24 @@ type Tombstones struct {
 	most     int
 	shared   bool
 	count    uint64
-	now, old map[uint64]uint64 // the number of the tombstone, by Row.Key; old is forgotten when now is full
+	now, old map[uint64]tombstone // by Row.Key; old is forgotten when now is full
+}
+
+type tombstone struct {
+	number uint64 // 0 for none
+	by     Stamp
+}
+
+// Stamp is the place of a record in its client's own sequence. ProducerID is −1 if the client has none.
+type Stamp struct {
+	ProducerID int64
+	Epoch      int16
+	Sequence   int32
+}
+
+// isBefore reports whether one producer has sent a before b. Then a is a retry if it comes later.
+func (a Stamp) isBefore(b Stamp) bool {
+	return a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch && ahead(b.Sequence, a.Sequence)
 }
 
 // NewTombstones returns a memory for at least the newest most tombstones, and at most twice as many. It numbers
@@ -28,22 +45,23 @@ func NewTombstones(most int, start uint64, shared bool) *Tombstones {
 	return &Tombstones{most: most, count: start, shared: shared}
 }
 
-func (ts *Tombstones) add(row uint64) {
+func (ts *Tombstones) add(row uint64, by Stamp) {
 	if ts.now == nil || len(ts.now) >= ts.most {
-		ts.now, ts.old = make(map[uint64]uint64), ts.now
+		ts.now, ts.old = make(map[uint64]tombstone), ts.now
 	}
 	ts.count++
-	ts.now[row] = ts.count
+	ts.now[row] = tombstone{ts.count, by}
 }
 
 // Pass is called once for each batch, before it is submitted to t for the slot mine. It changes the keys of
 // the records that must be written although they are known, and returns their number. t may be nil if no
-// record has a key.
-func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot) (again int) {
+// record has a key. by is the stamp of the first record. The retry of a stored batch must not be passed.
+func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by Stamp) (again int) {
 	var first map[Key]int // made only if a record needs it
 	for i, row := range rows {
-		r, tombstone := &batch[i], cmp.Or(ts.now[row.Key], ts.old[row.Key])
-		if row.Key == 0 || tombstone == 0 && !row.Deletes {
+		r, last := &batch[i], cmp.Or(ts.now[row.Key], ts.old[row.Key])
+		at := Stamp{by.ProducerID, by.Epoch, by.Sequence + int32(i)}
+		if row.Key == 0 || last.number == 0 && !row.Deletes || last.number != 0 && at.isBefore(last.by) {
 			continue
 		}
 		if first == nil {
@@ -51,7 +69,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot) (aga
 		}
 		switch known := r.Key != (Key{}) && (first[r.Key] < i || t.hasMet(r.Key, mine)); {
 		case row.Deletes && !known: // an idempotent producer's retry is known by its sequence
-			ts.add(row.Key)
+			ts.add(row.Key, at)
 		case row.Deletes, r.Key == Key{}:
 		case !known:
 			delete(ts.now, row.Key)
@@ -60,7 +78,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot) (aga
 			r.Key, r.Fine = Key{}, Fine{}
 			again++
 		default: // it is stored once behind this tombstone
-			if r.Key[1] += tombstone; !t.hasMet(r.Key, mine) {
+			if r.Key[1] += last.number; !t.hasMet(r.Key, mine) {
 				again++
 			}
 		}

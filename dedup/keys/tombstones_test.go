@@ -51,6 +51,19 @@ func TestRepeatBehindATombstoneIsLeftOut(t *testing.T) {
 	}
 }
 
+// An idempotent producer's batch "value, tombstone" is pending. Its retry must not put the value last.
+func TestRetryIsNotBehindItsOwnTombstone(t *testing.T) {
+	for producer, want := range map[int64]int{7: 0, 8: 1} {
+		table, ts := NewTable(NewWindow(100, 1000)), NewTombstones(100, 0, false)
+		batch, rows := []Record{{Key: Key{1}}, {Key: Key{2}}}, []Row{{Key: 1}, {Key: 1, Deletes: true}}
+		ts.Pass(table, batch, rows, Slot{}, Stamp{ProducerID: 7})
+		table.Submit(batch, Slot{})
+		if again := ts.Pass(table, batch, rows, Slot{First: 2}, Stamp{ProducerID: producer}); again != want {
+			t.Errorf("producer %d writes %d records again, want %d", producer, again, want)
+		}
+	}
+}
+
 // logOf returns the marks of the records that are stored.
 func logOf(sent []Record, size int, ts *Tombstones) (log []uint64) {
 	table := NewTable(NewWindow(100, 1000))
@@ -60,7 +73,7 @@ func logOf(sent []Record, size int, ts *Tombstones) (log []uint64) {
 			rows[i] = Row{Key: 1, Deletes: r.Mark == 0}
 		}
 		if ts != nil {
-			ts.Pass(table, batch, rows, slot)
+			ts.Pass(table, batch, rows, slot, Stamp{ProducerID: -1})
 		}
 		v := table.Submit(batch, slot)
 		if v.Claim != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 )
 
-// mostTombstones limits the memory for keys.Tombstones to about 3 MiB.
+// mostTombstones limits the memory for keys.Tombstones to about 5 MiB.
 const mostTombstones = 50_000
 
 // ReadRows sets kb.Rows if a tombstone without an id may matter to the batch. got is what it holds.
@@ -50,5 +50,12 @@ func (kb *Batch) PassTombstones(k *Keys) (again int) {
 	}
 	rows := kb.Rows
 	kb.Rows = nil // later turns find the batch's own records stored
-	return k.tombstones.Pass(kb.Table, kb.Records, rows, kb.Mine)
+	by := keys.Stamp{ProducerID: -1}
+	if kb.Looked { // otherwise its client has no producer id
+		by = keys.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.First}
+	}
+	if by.ProducerID >= 0 && k.order.IsStored(kb.Producer, kb.Epoch, kb.Last) {
+		return 0
+	}
+	return k.tombstones.Pass(kb.Table, kb.Records, rows, kb.Mine, by)
 }

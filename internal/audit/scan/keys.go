@@ -21,8 +21,9 @@ type Rule struct {
 	// InTransactions are committed records. A rule neither leaves them out nor remembers them.
 	InTransactions int64 `json:"in_transactions"`
 
-	unused bool // the topic is compacted, and the identity is not used there
-	lacks  map[identity.Lack]int64
+	unused  bool  // the topic is compacted, and the identity is not used there
+	deletes int64 // tombstones that have a record key, and no id
+	lacks   map[identity.Lack]int64
 }
 
 // checksKeys reports whether duplicates are looked for by key.
@@ -72,6 +73,7 @@ func (k *keyCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 	for i, r := range got.Records {
 		if len(lacking) > 0 && lacking[0].Record == i {
 			k.lacks[lacking[0].Lack]++
+			k.deletes += count(lacking[0].Tombstone && all[i].Key != nil)
 			lacking = lacking[1:]
 			continue
 		}
@@ -106,6 +108,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	if o.Identity == nil {
 		return
 	}
+	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; behind one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
 	for _, lack := range slices.SortedFunc(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
 		note(true, "records without an id: %d; %s", r.lacks[lack], audit.Printable(lack.String()))
 	}
