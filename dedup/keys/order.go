@@ -48,8 +48,10 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	switch {
 	case known && epoch < at.epoch:
 		return OldEpoch
-	case !known || epoch > at.epoch:
+	case !known:
 		at = position{epoch: epoch, next: first}
+	case epoch > at.epoch: // it begins at 0, as at a broker
+		at = position{epoch: epoch}
 	}
 	at.used = now
 	at.gap = at.gap && ahead(first, at.next)
