@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"reflect"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // shortFetches makes a consumer's last request end soon. AwaitStored waits for it.
@@ -27,6 +29,12 @@ func checkLog(t *testing.T, c *kafka.Cluster, topic string, h *referee.History) 
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+	// A broker confirms the end of a transaction before it has written its marker.
+	wait.Until(t, "no transaction is open", func() bool {
+		stable, _ := c.Admin().ListCommittedOffsets(ctx, topic)
+		ends, err := c.Admin().ListEndOffsets(ctx, topic)
+		return err == nil && ends.Error() == nil && reflect.DeepEqual(stable.KOffsets(), ends.KOffsets())
+	})
 	log, err := audit.OpenTopic(ctx, client, topic, audit.Selection{})
 	if err != nil {
 		t.Fatal(err)

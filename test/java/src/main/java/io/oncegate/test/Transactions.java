@@ -39,6 +39,9 @@ final class Transactions {
                 boolean wanted = abort == 0 || number % abort != 0;
                 if (!wanted) {
                     write(producer, topic, client, partitions, first, last);
+                    if (number / abort % 2 == 1) { // otherwise the records rarely reach the log
+                        producer.flush();
+                    }
                     again(producer::abortTransaction);
                     for (int seq = first; seq <= last; seq++) {
                         events.aborted(client, seq);
