@@ -14,7 +14,9 @@ ARG TARGETARCH
 ARG VERSION=dev
 ARG COMMIT=unknown
 ENV CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH
+# Libraries that no batch passes through are built without inlining, which makes the image smaller.
 RUN go build -trimpath \
+    -gcflags=github.com/twmb/avro/...=-l -gcflags=github.com/twmb/franz-go/pkg/kfake=-l -gcflags=github.com/aws/...=-l \
     -ldflags "-s -w -X main.version=$VERSION -X main.commit=$COMMIT" \
     -o /oncegate ./cmd/oncegate
 
