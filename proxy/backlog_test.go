@@ -76,6 +76,9 @@ func TestRetryBehindABacklog(t *testing.T) {
 			for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
 				t.Run(fmt.Sprintf("%s, first %s, %s", machine, first, way), func(t *testing.T) {
 					r, c, release := newBacklog(t, way == "oncegate", where)
+					// Close alone does nothing while a child process, which another test starts, holds the socket.
+					c.conn.(*net.TCPConn).CloseWrite()
+					c.conn.(*net.TCPConn).CloseRead()
 					c.conn.Close()
 					if first == "the answers" {
 						close(release)
