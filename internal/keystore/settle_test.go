@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	testredis "github.com/oncegate/oncegate/test/redis"
 )
 
 // unconnected returns a Store with room for 16 keys in its near cache. It can't send anything.
@@ -127,4 +128,36 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 			t.Errorf("it still counts %d keys", n)
 		}
 	})
+}
+
+// A claim does not wait for many news of keys that the near cache has. They follow it at once.
+func TestWhichNewsComeBehindAClaim(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		keys    int
+		foreign bool
+		behind  bool
+	}{
+		"few":                          {keys: fewNews - 1},
+		"many":                         {keys: fewNews, behind: true},
+		"those of somebody else":       {keys: fewNews, foreign: true},
+		"more than the near cache has": {keys: 1<<20/nearBytes + 1},
+	} {
+		s := open(t, nil, testredis.Start(t).Addr)
+		s.stop() // so that nothing else is sent
+		<-s.ended
+		letters := make([]rune, c.keys)
+		for i := range letters {
+			letters[i] = rune(1000 + i)
+		}
+		settleAs(s.Store, s.insist(t, 1, string(letters)), !c.foreign)
+		s.insist(t, 2, "a")
+		isStored := func() bool { return s.client.Get(t.Context(), nameOf(keys.Key{1000, 1})).Val()[0] == kindStored }
+		if behind := !isStored(); behind != c.behind || behind != (len(s.wake) > 0) {
+			t.Errorf("%s: behind the claim: %t; %d calls for them", name, behind, len(s.wake))
+		}
+		if s.catchUp(t.Context()); !isStored() {
+			t.Errorf("%s: the key stays pending", name)
+		}
+	}
 }

@@ -2,7 +2,7 @@
 // Valkey or Kvrocks. dedup/keys has the rules.
 //
 // The store holds one string for each key (see value.go). Claims take one round trip. What has
-// become of them is told with the next claims, or within a second.
+// become of them is told with or behind the next claims, or within a second.
 package keystore
 
 import (
@@ -52,7 +52,8 @@ type Store struct {
 	near   *nearCache
 
 	mu     sync.Mutex
-	unsent []*news // what the store is yet to be told
+	unsent []*news       // what the store is yet to be told
+	wake   chan struct{} // see tellSoon
 
 	process string        // in the names of its marks
 	shards  []*shard      // for the goroutine that runs tend. Without a cluster, the list never changes
@@ -76,7 +77,7 @@ const patience = 2 * time.Second
 
 // Open returns a Store, and begins to connect to it.
 func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, process: rand.Text(), ended: make(chan struct{})}
+	s := &Store{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	var err error
 	if s.near, err = newNear(cfg.Bytes); err != nil {
 		return nil, err
@@ -177,16 +178,21 @@ func (s *Store) meet(ctx context.Context, conn *redis.Conn) error {
 	return s.restore(ctx, sh, conn, life)
 }
 
-// run looks after the store once a second.
+// run looks after the store once a second, and tells it the news that have come behind a claim.
 func (s *Store) run(ctx context.Context) {
 	defer close(s.ended)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	for s.tend(ctx); ; s.tend(ctx) {
+	for s.tend(ctx); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+			s.tend(ctx)
+		case <-s.wake:
+			if s.down.Load() == nil {
+				s.catchUp(ctx) // after an error, the news wait for tend
+			}
 		}
 	}
 }

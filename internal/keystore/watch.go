@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"go.uber.org/zap"
 )
 
 // A store loses keys if it restarts, if a replica takes over, or if somebody empties it. It always
@@ -262,5 +263,35 @@ func (s *Store) leave() {
 			sh.conn.Del(ctx, sh.mark) // if that fails, it expires
 		}
 		sh.hangUp()
+	}
+}
+
+// sinceName is the name under which the store notes since when it has lost no keys.
+const sinceName = prefix + "since"
+
+// look tells the store what it does not know yet, and finds out whether it answers. If the store
+// was restarted without its keys, it gets them back now (see meet).
+func (s *Store) look(ctx context.Context) {
+	now, lost := time.Now().UnixMilli(), s.lost.Load()
+	var since *redis.StringCmd
+	// A write comes first. The library leaves a master that has become a replica only if that
+	// refuses the first command.
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		if lost {
+			pipe.Set(ctx, sinceName, now, 0)
+		} else {
+			pipe.SetNX(ctx, sinceName, now, 0)
+		}
+		since = pipe.Get(ctx, sinceName)
+	})
+	if err != nil || s.catchUp(ctx) != nil {
+		return
+	}
+	if lost {
+		s.lost.Store(false)
+	}
+	at, _ := since.Int64()
+	if wasNew, wasDown := s.since.Swap(at) == 0, s.down.Swap(nil) != nil; wasNew || wasDown {
+		s.cfg.Log.Info("the shared store of keys answers", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses))
 	}
 }
