@@ -166,7 +166,7 @@ type Verdict struct {
 	// batch, and other content.
 	Changed int
 
-	places []place // of each record in the batch
+	places []place // of each record in the batch; nil if all are written, in their order
 }
 
 // place is where a record is stored, or will be.
@@ -193,7 +193,7 @@ func (t *Table) submit(batch []Record, fresh Slot) Verdict {
 			return t.fill(c, batch)
 		}
 	}
-	v := Verdict{places: make([]place, len(batch)), Write: make([]int, 0, len(batch)), Sure: true, Last: true}
+	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
 	var sums map[Key]uint16 // made only if a key comes twice
@@ -202,19 +202,21 @@ func (t *Table) submit(batch []Record, fresh Slot) Verdict {
 		r := &batch[i]
 		if r.Key != (Key{}) {
 			if at, ok := t.original(r); ok {
-				v.known(i, r, at)
+				v.known(batch, i, at)
 				continue
 			}
 			if !t.pending.set(r.Key, mine) { // the key comes twice in this batch
 				if sums == nil {
 					sums = firstSums(batch)
 				}
-				v.known(i, r, Place{Partition: fresh.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
+				v.known(batch, i, Place{Partition: fresh.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
 				continue
 			}
 			mine.records = append(mine.records, *r)
 		}
-		v.places[i].rank = int32(len(v.Write))
+		if v.places != nil {
+			v.places[i].rank = int32(len(v.Write))
+		}
 		v.Write = append(v.Write, i)
 	}
 	if len(v.Write) > 0 {
@@ -233,8 +235,14 @@ func firstSums(batch []Record) map[Key]uint16 {
 }
 
 // known records that record i is stored already.
-func (v *Verdict) known(i int, r *Record, at Place) {
-	conflicts := r.Differs(at)
+func (v *Verdict) known(batch []Record, i int, at Place) {
+	if v.places == nil {
+		v.places = make([]place, len(batch))
+		for rank := range i {
+			v.places[rank].rank = int32(rank)
+		}
+	}
+	conflicts := batch[i].Differs(at)
 	if v.places[i] = (place{at, before, true, conflicts}); conflicts {
 		v.Changed++
 	}
@@ -255,7 +263,7 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		// A pending key may be stored, too: a restart with a longer window brings back old keys.
 		if r.Key != (Key{}) && t.pending.get(r.Key) != c {
 			if at, ok := t.original(r); ok {
-				v.known(i, r, at)
+				v.known(batch, i, at)
 				continue
 			}
 		}
@@ -272,7 +280,7 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		marks[r.Mark] = true
 		rank, twice := written[r.Key]
 		if twice {
-			v.known(i, r, batch[v.Write[rank]].At(c.Slot.Partition, -1))
+			v.known(batch, i, batch[v.Write[rank]].At(c.Slot.Partition, -1))
 		} else {
 			rank = int32(len(v.Write))
 			written[r.Key] = rank
@@ -391,6 +399,9 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 func (v *Verdict) Offset(partition int32, offset int64) int64 {
 	if v.Claim != nil && v.Claim.mixed {
 		return -1
+	}
+	if v.places == nil && v.Claim != nil && v.Claim.Slot.Partition == partition {
+		return behind(offset, 0)
 	}
 	base := int64(-1)
 	for i, at := range v.places {

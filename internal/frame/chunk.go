@@ -59,8 +59,8 @@ func chunkClass(size int) (class, length int) {
 	return b*4 + n - 1, half + n*quarter
 }
 
-// newChunk returns a chunk of at least size bytes with one reference.
-func newChunk(size int) *Chunk {
+// NewChunk returns a chunk of at least size bytes with one reference.
+func NewChunk(size int) *Chunk {
 	class, length := chunkClass(size)
 	c, _ := chunks[class].Get().(*Chunk)
 	if c == nil {

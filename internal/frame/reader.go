@@ -257,7 +257,7 @@ func (f *Reader) newChunk(size int) *Chunk {
 			return c
 		}
 	}
-	return newChunk(size)
+	return NewChunk(size)
 }
 
 func (f *Reader) read() error {

@@ -17,18 +17,15 @@ var errNotJoined = errors.New("the batches can't be joined")
 
 // Join returns one batch with the records of several, each with its own timestamp. The batches must be
 // BatchOK, and have the same codec. The result has the stamp of the first. Join fails if a broker might refuse
-// the framing of one of them: it could not see that in the result.
-func Join(batches [][]byte) ([]byte, error) {
+// the framing of one of them: it could not see that in the result. The result lies in room, if it fits.
+func Join(room []byte, batches [][]byte) ([]byte, error) {
 	first, _ := wire.PeekBatch(batches[0])
-	codec, size := kgo.CompressionCodecType(first.Attributes&7), 0
-	for _, b := range batches {
-		size += len(b)
-	}
+	codec := kgo.CompressionCodecType(first.Attributes & 7)
 	joined := kmsg.RecordBatch{
 		PartitionLeaderEpoch: first.LeaderEpoch, Magic: 2, Attributes: first.Attributes, FirstTimestamp: first.BaseTimestamp, MaxTimestamp: first.MaxTimestamp,
 		ProducerID: first.ProducerID, ProducerEpoch: first.ProducerEpoch, FirstSequence: first.BaseSequence,
 	}
-	out := make([]byte, wire.BatchHeaderLen, size+size/8)
+	out := append(room[:0], make([]byte, wire.BatchHeaderLen)...)
 	for _, b := range batches {
 		h, _ := wire.PeekBatch(b)
 		if wire.SumBatch(b) != h.CRC || h.BaseOffset != 0 {
@@ -67,17 +64,17 @@ func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset
 	}
 	var head [1 + 2*binary.MaxVarintLen64]byte
 	for i := range int64(h.RecordCount) {
-		length, n := binary.Varint(raw)
+		length, n := varint(raw)
 		if n <= 0 || length < minRecord-1 || length > int64(len(raw)-n) {
 			return nil, errNotJoined
 		}
 		r := raw[n : n+int(length)]
 		raw = raw[n+int(length):]
-		delta, n := binary.Varint(r[1:])
+		delta, n := varint(r[1:])
 		if n <= 0 {
 			return nil, errNotJoined
 		}
-		index, m := binary.Varint(r[1+n:])
+		index, m := varint(r[1+n:])
 		if m <= 0 || index != i {
 			return nil, errNotJoined
 		}

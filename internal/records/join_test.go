@@ -25,7 +25,7 @@ func TestJoin(t *testing.T) {
 		return kmsg.Record{Value: []byte(value), TimestampDelta64: delta, Headers: []kmsg.Header{{Key: "id", Value: []byte(value)}}}
 	}
 	const now = 1_800_000_000_000
-	got, err := Join([][]byte{batchAt(now, record("a", 0), record("b", 5)), batchAt(-1, record("c", 0)), batchAt(now+900, record("d", 0))})
+	got, err := Join(nil, [][]byte{batchAt(now, record("a", 0), record("b", 5)), batchAt(-1, record("c", 0)), batchAt(now+900, record("d", 0))})
 	if want := batchAt(now, record("a", 0), record("b", 5), record("c", -1-now), record("d", 900)); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %x and %v, want %x", got, err, want)
 	}
@@ -47,7 +47,7 @@ func TestJoinRefusesDamage(t *testing.T) {
 		if _, problem := wire.PeekBatch(bad); problem != wire.BatchOK {
 			t.Fatalf("%s: the header is %v", name, problem)
 		}
-		if _, err := Join([][]byte{batchAt(0, kmsg.Record{}), bad}); err == nil {
+		if _, err := Join(nil, [][]byte{batchAt(0, kmsg.Record{}), bad}); err == nil {
 			t.Errorf("%s is joined", name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/minio/highwayhash"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -81,8 +82,9 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 			return nil, fmt.Errorf("the records can't be decompressed: %w", err)
 		}
 	}
+	batch := released.Get().(*Batch)
 	// A false count must not cost memory.
-	batch := &Batch{header: h, records: make([]record, 0, min(int(h.RecordCount), len(raw)/minRecord))}
+	*batch = Batch{header: h, records: slices.Grow(batch.records, max(0, min(int(h.RecordCount), len(raw)/minRecord)))}
 	for range h.RecordCount {
 		length, n := varint(raw)
 		if n <= 0 || length < 0 || length > int64(len(raw)-n) {
@@ -95,6 +97,20 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 		raw = raw[n+int(length):]
 	}
 	return batch, nil
+}
+
+var released = sync.Pool{New: func() any { return new(Batch) }}
+
+// mostReleased is the largest number of records whose memory is used again.
+const mostReleased = 1 << 13
+
+// Release lets another batch have the memory of b, which may be nil. Calling it is optional.
+func (b *Batch) Release() {
+	if b != nil && cap(b.records) <= mostReleased {
+		clear(b.records)
+		b.records = b.records[:0]
+		released.Put(b)
+	}
 }
 
 // parse splits a record, and reports whether it can be read. b doesn't include the record's length field.

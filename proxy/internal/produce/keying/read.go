@@ -52,6 +52,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	if err != nil && !errors.Is(err, keyed.ErrUnreadable) {
 		return nil, err
 	}
+	defer got.Batch.Release()
 	if p.Group != nil && !s.Groups().admits(p, kb, &got) {
 		return nil, nil
 	}

@@ -58,6 +58,7 @@ type Gatherer struct {
 	tooLarge map[topic]int // bytes of the last joined batch that was too large
 	decision time.Duration // how long the last request took until it went upstream
 	trip     time.Duration // how long the broker took for the last group
+	spare    time.Duration // what is left of trip, less the decisions since; so one slow answer doesn't count for ever
 	answered time.Time     // when the client last got answers for which it has had to wait
 	rests    int
 }
@@ -70,7 +71,7 @@ func (g *Gatherer) Gather(first Request, view *wire.Produce) error {
 	case g.rests > 0:
 		g.rests--
 		return g.alone(first)
-	case !idempotent && first.WantsAnswer && g.decision < g.trip/8:
+	case !idempotent && first.WantsAnswer && g.decision < g.spare/8:
 		return g.alone(first) // it is quicker to have several in flight
 	}
 	waited, err := g.Pipe.AwaitTurn()
@@ -115,6 +116,7 @@ func (g *Gatherer) alone(r Request) error {
 	began := time.Now()
 	err := g.Route(r)
 	g.decision = time.Since(began)
+	g.spare -= g.decision
 	return err
 }
 

@@ -134,11 +134,13 @@ func (w *waiting) routeFirst() error {
 // routeGroup routes one request for a group, and waits for its answer.
 func (w *waiting) routeGroup(g grouping.Group) error {
 	began := time.Now()
-	request, sent := w.join(g)
+	request, chunk, sent := w.join(g)
 	if request == nil {
 		return nil // the next group is smaller
 	}
-	r := Request{Header: w.requests[w.done].Header, Frame: request, Cost: int64(len(request)), WantsAnswer: w.requests[0].WantsAnswer, Group: new(step.Group)}
+	defer chunk.Release()
+	defer w.Client.Conn.Flush()
+	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsAnswer: w.requests[0].WantsAnswer, Group: new(step.Group)}
 	if !w.Memory.TakeIfPlenty(r.Cost) {
 		return w.routeFirst()
 	}
@@ -183,30 +185,34 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 	}
 	w.answered = time.Now()
 	w.trip = w.answered.Sub(decided)
+	w.spare = w.trip
 	return nil
 }
 
-// join returns a request for a group, and the parts of each of its batches. It returns nil if some batches
-// can't be joined.
-func (w *waiting) join(g grouping.Group) (request []byte, sent grouping.Group) {
+// join returns a request for a group, the chunk in which it lies, and the parts of each of its batches. It
+// returns nil if some batches can't be joined.
+func (w *waiting) join(g grouping.Group) (request []byte, chunk *frame.Chunk, sent grouping.Group) {
 	first := w.requests[w.done]
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = first.Header.Version, first.view.Acks, first.view.TimeoutMillis
 	var byTopic []grouping.Group
 	size := first.Header.Len + 64
 	for _, parts := range g {
-		raw := make([][]byte, len(parts))
+		raw, bytes := make([][]byte, len(parts)), 0
 		var part *wire.ProducePartition
 		for n, batch := range parts {
 			m, i := w.of(batch)
 			raw[n], part = m.view.Records(m.Frame[frame.LengthPrefix:], i), &m.view.Partitions[i]
+			bytes += len(raw[n])
 		}
 		joined := raw[0]
 		if len(raw) > 1 {
+			room := frame.NewChunk(bytes + bytes/8)
+			defer room.Release()
 			var err error
-			if joined, err = records.Join(raw); err != nil {
+			if joined, err = records.Join(room.Bytes(), raw); err != nil {
 				grouping.Smaller.Apply(w.batches, parts)
-				return nil, nil
+				return nil, nil, nil
 			}
 		}
 		t := slices.IndexFunc(req.Topics, func(t kmsg.ProduceRequestTopic) bool {
@@ -219,9 +225,10 @@ func (w *waiting) join(g grouping.Group) (request []byte, sent grouping.Group) {
 		req.Topics[t].Partitions = append(req.Topics[t].Partitions, kmsg.ProduceRequestTopicPartition{Partition: part.Index, Records: joined})
 		byTopic[t], size = append(byTopic[t], parts), size+len(joined)+len(part.Topic)+32
 	}
-	request = req.AppendTo(append(make([]byte, 0, size), first.Frame[:frame.LengthPrefix+first.Header.Len]...))
+	chunk = frame.NewChunk(size)
+	request = req.AppendTo(append(chunk.Bytes()[:0], first.Frame[:frame.LengthPrefix+first.Header.Len]...))
 	frame.SetLength(request)
-	return request, slices.Concat(byTopic...)
+	return request, chunk, slices.Concat(byTopic...)
 }
 
 // letGo gives the memory back.
