@@ -54,13 +54,32 @@ func TestUnknownRowIsRefused(t *testing.T) {
 	}
 }
 
-func TestDelayPassesEverythingLater(t *testing.T) {
+func TestDistancePassesEverythingLater(t *testing.T) {
 	t.Parallel()
 	const by = 20 * time.Millisecond
-	far, server := net.Pipe()
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	way, err := distance("127.0.0.1:0", server.Addr().String(), by)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer way.Close()
+	client, err := net.Dial("tcp", way.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
 	start := time.Now()
-	go delay(far, iotest.OneByteReader(strings.NewReader("in order")), by)
-	if got, _ := io.ReadAll(server); string(got) != "in order" || time.Since(start) < by {
+	io.Copy(client, iotest.OneByteReader(strings.NewReader("in order")))
+	client.Close()
+	far, err := server.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	if got, _ := io.ReadAll(far); string(got) != "in order" || time.Since(start) < by {
 		t.Errorf("got %q after %v", got, time.Since(start))
 	}
 }

@@ -16,7 +16,12 @@ type Piece struct {
 // Relay passes connections on to a server, until the listener is closed. It calls watch before it
 // passes a piece on. Until watch returns, later pieces in the same direction wait.
 func Relay(server string, watch func(Piece)) (net.Listener, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return RelayAt("127.0.0.1:0", server, watch)
+}
+
+// RelayAt is Relay for a given address.
+func RelayAt(addr, server string, watch func(Piece)) (net.Listener, error) {
+	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
