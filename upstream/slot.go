@@ -37,19 +37,19 @@ func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch [
 type Appended struct {
 	Code   int16
 	Offset int64
+	Sent   bool                                // it went out, so it may be stored even if Append has failed
 	Resent bool                                // an earlier copy got no answer, so an error does not prove that the batch is not stored
 	Whole  *kmsg.ProduceResponseTopicPartition // with all other fields
 }
 
 // Append does the same as Cluster.Append.
 func (e Errand) Append(ctx context.Context, batch []byte) (a Appended, err error) {
-	sent := false
 	err = e.run(ctx, func(log *leaderLog) error {
 		version, err := log.produceVersion(ctx)
 		if err != nil {
 			return err
 		}
-		a.Resent, sent = sent, true
+		a.Resent, a.Sent = a.Sent, true
 		return log.append(ctx, version, batch, &a)
 	})
 	if err != nil {

@@ -21,6 +21,8 @@ type Joined struct {
 	// Then is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
 	Then grouping.Then
 	Code int16 // the refusal of a batch with acks=0
+	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
+	Forwarded bool
 	// After a success, these say where each part is stored, and whether nothing of it had to be written.
 	// Known is nil if all was written.
 	Offsets []int64

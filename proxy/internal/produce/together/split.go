@@ -100,6 +100,7 @@ func (w *waiting) answerPart(batch int, a wire.PartitionAnswer, b *step.Batch, j
 	}
 	m.answer(i, a)
 	switch {
+	case j.Forwarded:
 	case b.Fate == step.Local || known:
 		w.Client.CountOwn(&step.Batch{Answer: a, Written: !known}, part)
 	case a.ErrorCode != wire.None:
