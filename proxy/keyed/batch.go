@@ -32,6 +32,7 @@ type Batch struct {
 	// Borrows says that Mine is the client's own stamp (see keys.Table.Borrow).
 	Borrows bool
 	Link    uint64      // the client's connection
+	Joined  []byte      // the batch itself, if it borrows and has several Parts
 	Made    *keys.Claim // the last new claim of its verdicts
 	Lacks   keys.Lack   // what was missing for the last verdict
 	// The client's own stamp. Producer.ID is −1 if it has none.
