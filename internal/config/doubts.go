@@ -42,7 +42,7 @@ func prefixFaults(values map[string]string) (faults Faults) {
 func (c *Config) doubts() (warnings []string) {
 	_, notSwitch := input.Switch(c.StateDir)
 	_, notWord := input.Word(c.StateDir, "none", "memory", "null")
-	if clean, err := input.CleanPath(c.StateDir); err == nil && clean != c.StateDir {
+	if clean, err := input.CleanPath(c.StateDir); err == nil && clean != c.StateDir && find("STATE_DIR").literalDoubt(c.StateDir) == "" {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR: a folder with the exact name %q exists, so Oncegate uses it; to use %q, stop Oncegate and move the folder there", c.StateDir, clean))
 	} else if notSwitch == nil || notWord == nil {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR=%s is a folder of that name, not a switch: write a path, or remove the setting to keep nothing on disk", c.StateDir))

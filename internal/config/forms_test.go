@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -97,7 +98,9 @@ func TestEverySettingInEveryForm(t *testing.T) {
 		}
 		last := forms[len(forms)-1]
 		forms = append(forms[1:], `"`+forms[0]+`"`, " '"+last+"'\r", "\ufeff"+forms[0]+" \r", last+"\n")
-		if !strings.HasSuffix(s.name, "_COMMAND") {
+		if s.isFreeText() {
+			forms = append(forms, `"`+last+`" # a comment`)
+		} else if !strings.HasSuffix(s.name, "_COMMAND") {
 			forms = append(forms, last+" # a comment")
 		}
 		for _, form := range forms {
@@ -141,7 +144,7 @@ func TestDoubtfulValuesNameTheCause(t *testing.T) {
 		"STATE_DIR=~you/state": "no shell has replaced", "STATE_DIR=off": "not a switch", "LISTEN_SASL_FILE=/": "it is a folder", "LISTEN_ADMIN_REQUESTS=Fly": `"Fly" is not a request`,
 		"ADMIN_ADDRESS=https://:9191": "plain HTTP", "LISTEN_ADDRESS=SSL://localhost:1": "set LISTEN_TLS_CERT_FILE", "LISTEN_ADDRESS=SASL_PLAINTEXT://localhost:1": "set LISTEN_SASL_FILE",
 		"UPSTREAM_BROKERS=https://a": "not Kafka's protocol", "UPSTREAM_BROKERS=me:s3cr3t@a:1": "can't be used", "IDEMPOTENCY_STORE_PASSWORD_FILE=$s3cr3t": "no shell has replaced",
-		"IDEMPOTENCY_STORE=redis": "write redis://redis", "IDEMPOTENCY_STORE=redis://r?cluster=maybe": "on or off", "IDEMPOTENCY_STORE=redis+sentinel://r/my": "?master=NAME",
+		"IDEMPOTENCY_STORE=redis": "write redis://redis", "IDEMPOTENCY_STORE=redis://r?cluster=maybe": "neither on nor off", "IDEMPOTENCY_STORE=redis+sentinel://r/my": "?master=NAME",
 		"IDEMPOTENCY_STORE=rediss://r?tls=off": "asks for TLS", "IDEMPOTENCY_STORE=redis://a:1,rediss://b:1": "different schemes",
 		"IDEMPOTENCY_STORE=redis://:s3cr3t@r": "IDEMPOTENCY_STORE_PASSWORD", "IDEMPOTENCY_STORE=r:6380,password=s3cr3t": "IDEMPOTENCY_STORE_PASSWORD",
 		"SCHEMA_REGISTRY_URL=r:8081": "write https://r:8081 or",
@@ -151,6 +154,42 @@ func TestDoubtfulValuesNameTheCause(t *testing.T) {
 		if said := fmt.Sprint(warnings, err); !strings.Contains(said, want) || strings.Contains(said+c.Values(environ), "s3cr3t") {
 			t.Errorf("%s: %s; want %s", set, said, want)
 		}
+	}
+}
+
+// What can work as it is stays as it is, and gets a warning.
+func TestDoubtfulValuesThatCanWork(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][3]string{
+		{"STATE_DIR=/s # 1", "", "a part of the value"},
+		{"STATE_DIR= # later", "STATE_DIR=# later", "a part of the value"},
+		{"STATE_DIR=/s/$(POD)\r", "STATE_DIR=/s/$(POD)", "no shell has replaced"},
+		{"IDEMPOTENCY_STORE_USER=team # 1", "", "a part of the value"},
+		{"IDEMPOTENCY_STORE=redis://r:1?cluster=maybe", "IDEMPOTENCY_STORE=redis://r:1", "neither on nor off"},
+		{"IDEMPOTENCY_STORE=redis://r:1/2?cluster=true", "IDEMPOTENCY_STORE=redis://r:1/2", "only database 0"},
+	} {
+		environ := []string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_STORE=redis://r:1", c[0]}
+		got, warnings, err := Load(environ)
+		if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], c[2]) || !strings.Contains(got.Env(environ), "\n"+cmp.Or(c[1], c[0])+"\n") {
+			t.Errorf("%q: %q, %v", c[0], warnings, err)
+		}
+	}
+}
+
+// A misplaced quote in a JAAS line makes the password a part of the user.
+func TestPasswordInTheUserIsNotShown(t *testing.T) {
+	t.Parallel()
+	environ := []string{"UPSTREAM_BROKERS=a:1", "UPSTREAM_SASL_USER=me password=s3cr3t"}
+	if c, _, err := Load(environ); strings.Contains(fmt.Sprint(err, c.Values(environ)), "s3cr3t") {
+		t.Error("the password is shown")
+	}
+}
+
+// An empty value would not win over a file of properties.
+func TestNoLoginElsewhere(t *testing.T) {
+	t.Parallel()
+	if got := CleanElsewhere(saslMechanism, "OFF"); got != "none" {
+		t.Errorf("%q", got)
 	}
 }
 

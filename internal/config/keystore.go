@@ -30,8 +30,11 @@ type KeyStore struct {
 var storeScheme = regexp.MustCompile(`^(?:redis|valkey|tcp)(s|\+tls|\+ssl)?(?:[+-](cluster|sentinel))?$`)
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (k *KeyStore) UnmarshalText(b []byte) error {
-	text := input.Clean(string(b))
+func (k *KeyStore) UnmarshalText(b []byte) error { return k.read(string(b), func(string) {}) }
+
+// read reads the setting. If its option cluster does not count, ignored gets the reason.
+func (k *KeyStore) read(given string, ignored func(why string)) error {
+	text := input.Clean(given)
 	if strings.EqualFold(text, "memory") {
 		return nil
 	}
@@ -56,7 +59,7 @@ func (k *KeyStore) UnmarshalText(b []byte) error {
 		return input.Doubtf("its servers have different schemes")
 	}
 	hosts, database, _ := strings.Cut(rest, "/")
-	database, err := k.readOptions(query, strings.TrimRight(database, "/,"))
+	database, err := k.readOptions(query, strings.TrimRight(database, "/,"), ignored)
 	if err != nil {
 		return err
 	}
@@ -69,12 +72,16 @@ func (k *KeyStore) UnmarshalText(b []byte) error {
 	if k.Addresses, _, err = input.Servers(hosts, usualPort); err != nil {
 		return err
 	}
-	k.Cluster = k.Master == "" && (k.Cluster || len(k.Addresses) > 1)
 	if database != "" {
 		if k.Database, err = strconv.Atoi(database); err != nil || k.Database < 0 {
 			return input.Doubtf("%q is not the number of a database", database)
 		}
 	}
+	if k.Cluster && k.Database != 0 && kind[2] != "cluster" && k.Master == "" && len(k.Addresses) == 1 {
+		k.Cluster = false
+		ignored("a cluster has only database 0: remove the option or the database")
+	}
+	k.Cluster = k.Master == "" && (k.Cluster || len(k.Addresses) > 1)
 	if k.Cluster && k.Database != 0 {
 		return input.Doubtf("a cluster has only database 0")
 	}
@@ -82,7 +89,7 @@ func (k *KeyStore) UnmarshalText(b []byte) error {
 }
 
 // readOptions reads what follows the ?. It returns the database, which the path or an option names.
-func (k *KeyStore) readOptions(query, database string) (string, error) {
+func (k *KeyStore) readOptions(query, database string, ignored func(string)) (string, error) {
 	options, err := url.ParseQuery(query)
 	if err != nil {
 		return "", err
@@ -101,7 +108,7 @@ func (k *KeyStore) readOptions(query, database string) (string, error) {
 		case "cluster":
 			on, err := input.Switch(value)
 			if err != nil && value != "" {
-				return "", input.Doubtf("%s must be on or off", given)
+				ignored("it is neither on nor off")
 			}
 			k.Cluster = k.Cluster || on
 		case "tls", "ssl":

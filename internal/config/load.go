@@ -32,7 +32,7 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 	faults = append(faults, saslFaults(&c, values)...)
 	faults = append(faults, c.readKeyRules(values)...)
 	faults = append(faults, c.storeFaults(values)...)
-	warnings = slices.Concat(unknown(values), added.warnings, added.traced(warnings))
+	warnings = slices.Concat(unknown(values), added.warnings, added.traced(warnings), literalDoubts(asGiven(environ)))
 	// Other programs have variables of these names, too. They stop Oncegate only if it needs them.
 	if unusable := c.readRegistry(values); c.IdempotencyKeys.NeedRegistry() {
 		faults = append(faults, unusable...)

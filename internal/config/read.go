@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"maps"
+	"os"
 	"reflect"
 	"strconv"
 	"strings"
@@ -51,6 +52,11 @@ func (s *setting) clean(given string) (string, error) {
 	switch _, secret := kind.(Secret); {
 	case given == "":
 		return "", nil
+	case s.literalDoubt(given) != "":
+		if _, err := os.Lstat(given); err == nil && s.isPath() {
+			return given, nil
+		}
+		return input.Trim(given), nil
 	case s.isPath():
 		path, err := input.Path(given)
 		if err == nil && path == "" && isComment {
@@ -117,7 +123,7 @@ func (s *setting) clean(given string) (string, error) {
 			names[i] = kmsg.NameForKey(key)
 		}
 		return strings.Join(names, ","), err
-	case match.Deliveries: // a header's name may begin with #
+	case match.Deliveries, Words: // a name may begin with #, or have a semicolon
 		if strings.HasPrefix(text, "[") || strings.HasPrefix(text, "- ") || strings.ContainsAny(text, `"'`) {
 			text = strings.Join(input.List(text), ",")
 		}
@@ -209,6 +215,9 @@ func CleanElsewhere(name, value string) string {
 	if err != nil {
 		return value
 	}
+	if name == saslMechanism && find(name).meansUnset(input.Clean(value)) {
+		return "none" // it wins over a file of properties
+	}
 	if find(name).field.Type == reflect.TypeFor[Address]() {
 		return strings.TrimPrefix(text, "PLAINTEXT://")
 	}
@@ -229,5 +238,5 @@ func RuleFaults(given map[string]string) (Faults, []string) {
 			faults = append(faults, s.parse(new(Config), values)...)
 		}
 	}
-	return faults, rules.Warnings()
+	return faults, append(rules.Warnings(), literalDoubts(given)...)
 }

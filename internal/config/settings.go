@@ -109,6 +109,9 @@ var hasLogin = regexp.MustCompile(`(?i)@|(pass\w*|pwd|auth|token|key|secret)\s*=
 // loginLine matches a JAAS line, or a piece of one with its secret.
 var loginLine = regexp.MustCompile(`(?i)LoginModule\s+\w|(password|secret)\s*=\s*\\?["']`)
 
+// passwordInside matches a password that a misplaced quote has joined to another value.
+var passwordInside = regexp.MustCompile(`(?i)\s\w*(password|secret)\s*=`)
+
 // mayBeSecret reports whether a value must not be printed. It may be the content of a file,
 // where the file's path is wanted, or have a password, where none is allowed.
 func (s *setting) mayBeSecret(value string) bool {
@@ -120,7 +123,7 @@ func (s *setting) mayBeSecret(value string) bool {
 	case reflect.TypeFor[URLs]():
 		return strings.ContainsAny(value, "@?#")
 	}
-	return loginLine.MatchString(value) || s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && fileFault(value) != nil
+	return loginLine.MatchString(value) || passwordInside.MatchString(value) || s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && fileFault(value) != nil
 }
 
 // fault says that value can't be used, and what is accepted. It adds the cause if that is an input.Doubt.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 
 	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -92,7 +93,7 @@ type Words []string
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (w *Words) UnmarshalText(b []byte) error {
-	*w = input.List(string(b))
+	*w = strings.FieldsFunc(string(b), func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
 	return nil
 }
 

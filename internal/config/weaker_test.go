@@ -71,7 +71,7 @@ func TestValuesThatMayAskForMore(t *testing.T) {
 	for _, prefix := range []string{"kafka+tls", "kafkas", "SASL_TLS", "SASL", "CLIENT_SECURE", "mtls"} {
 		cases["UPSTREAM_BROKERS="+prefix+"://a:1"] = "may ask for TLS or a login"
 	}
-	for _, name := range []string{"LISTEN_SASL_FILE", "LISTEN_TLS_CLIENT_CA_FILE", "UPSTREAM_TLS", "UPSTREAM_SASL_MECHANISM", "UPSTREAM_PROPERTIES_FILE", "IDEMPOTENCY_STORE", "STATE_DIR"} {
+	for _, name := range []string{"LISTEN_SASL_FILE", "LISTEN_TLS_CLIENT_CA_FILE", "UPSTREAM_TLS", "UPSTREAM_SASL_MECHANISM", "UPSTREAM_PROPERTIES_FILE", "IDEMPOTENCY_STORE"} {
 		cases[name+"= # later"] = "only a comment"
 	}
 	for _, name := range []string{"UPSTREAM_SASL_USER", "UPSTREAM_SASL_MECHANISM", "UPSTREAM_SASL_CLIENT_ID", "UPSTREAM_TLS"} {

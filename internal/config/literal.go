@@ -1,0 +1,51 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/input"
+)
+
+// This file has the values that look like a mistake, but can work as they are. They are used as
+// given, with a warning.
+
+// notLiteral matches a value that asks to be read: it has quotes, or is in the home folder, or is a URL.
+var notLiteral = regexp.MustCompile(`^(["'“‘]|(~|\$HOME|\$\{HOME\})(/|$|\s)|(?i:file):/)`)
+
+// isFreeText reports whether each text is a possible value of the setting.
+func (s *setting) isFreeText() bool {
+	return s.field.Tag.Get("is") == "directory" || s.field.Type == reflect.TypeFor[Pairs]() ||
+		strings.HasSuffix(s.name, "_USER") || strings.HasSuffix(s.name, "_CLIENT_ID")
+}
+
+// literalDoubt returns why a value of free text may not be meant as given, or "".
+func (s *setting) literalDoubt(given string) string {
+	text := input.Trim(given)
+	if !s.isFreeText() || notLiteral.MatchString(text) || loginLine.MatchString(text) {
+		return ""
+	}
+	if input.Clean(text) != text {
+		return "the # and what follows it are a part of the value: move a comment to a line of its own"
+	}
+	if _, err := input.CleanPath(text); err != nil && s.isPath() {
+		return err.Error()
+	}
+	return ""
+}
+
+// literalDoubts returns the warnings for the variables as they were given.
+func literalDoubts(given map[string]string) (warnings []string) {
+	for i := range settings {
+		s := &settings[i]
+		if doubt := s.literalDoubt(given[s.name]); doubt != "" {
+			warnings = append(warnings, fmt.Sprintf("%s is used as given, but %s", s.name, doubt))
+		}
+	}
+	_ = new(KeyStore).read(given["IDEMPOTENCY_STORE"], func(why string) { // the setting reports its own fault
+		warnings = append(warnings, "the option cluster in IDEMPOTENCY_STORE is ignored, since "+why)
+	})
+	return warnings
+}
