@@ -12,7 +12,7 @@ import (
 
 func TestCommentsAreNoAccounts(t *testing.T) {
 	t.Parallel()
-	for _, line := range []string{"#old:gone", "  #old:gone", "\t# old:gone", "\ufeff#old:gone", "\u00a0\u200e#old:gone", "// old:gone", ";old:gone"} {
+	for _, line := range []string{"#old:gone", "  #old:gone", "\t# old:gone", "\ufeff#old:gone", "\u00a0\u200e#old:gone", "// old", ";old"} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
 			text := line + end + "alice:pw" + end + line
 			wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
@@ -26,14 +26,22 @@ func TestCommentsAreNoAccounts(t *testing.T) {
 	}
 }
 
-func TestLinesThatAreRefused(t *testing.T) {
+// A doubtful line does not stop the other users. The warning names it, and says whether it counts.
+func TestDoubtfulLines(t *testing.T) {
 	t.Parallel()
-	for _, line := range []string{
-		"!old:s3cr3t", "-- old:s3cr3t", "REM old:s3cr3t", "/* old:s3cr3t */", "- old: s3cr3t", `"old:s3cr3t"`, "old # was:s3cr3t", "new: ", "new: # s3cr3t comes later", `new:""`,
-		"new:s3cr3t\rold:gone", "new: $apr1$s3cr3t", "new:$$2y$$10$$s3cr3t", "new:SCRAM-SHA-256=salt=s3cr3t",
+	for says, lines := range map[string][]string{
+		"is no account":   {"; old:s3cr3t", "  // old:s3cr3t", "-- old:s3cr3t", "REM old:s3cr3t", "/* old:s3cr3t */", "- old: s3cr3t"},
+		"it is ignored":   {"new: ", `new:""`, "new: $apr1$s3cr3t", "new:$$2y$$10$$s3cr3t", "new:SCRAM-SHA-256=salt=s3cr3t", " alice:s3cr3t"},
+		"working account": {";old:s3cr3t", "//old:s3cr3t", "!old:s3cr3t", `"old:s3cr3t"`, "old # was:s3cr3t"},
+		"of the password": {"new: # s3cr3t comes later", "new:# s3cr3t", "new:s3cr3t\rold:gone"},
 	} {
-		if _, _, err := parse([]byte("alice:pw\n" + line)); err == nil || !strings.HasPrefix(err.Error(), "line 2") || strings.Contains(err.Error(), "s3cr3t") {
-			t.Errorf("%q: %v", line, err)
+		for _, line := range lines {
+			users, doubts, err := parse([]byte("alice:pw\n" + line))
+			counts := says == "working account" || says == "of the password"
+			if said := fmt.Sprint(doubts); err != nil || (len(users) == 2) != counts || users["alice"].password(0) != "pw" ||
+				!strings.HasPrefix(said, "[line 2") || !strings.Contains(said, says) || strings.Contains(said, "s3cr3t") {
+				t.Errorf("%q: %d users, %q, %v", line, len(users), doubts, err)
+			}
 		}
 	}
 }

@@ -43,54 +43,110 @@ type user struct {
 const mostForms = 2
 
 var (
-	comment = regexp.MustCompile(`^(#|＃|;|//)`)
-	// notAName matches how comments, lists and quoted texts begin in other kinds of files.
-	notAName = regexp.MustCompile(`^([!%"'“‘<]|--|[-*] |/\*|(?i:rem) )`)
+	comment = regexp.MustCompile(`^(#|＃)`)
+	// otherComment matches how comments and lists begin in other kinds of files.
+	otherComment = regexp.MustCompile(`^(;+|//+|!|%|--?|/?\*+|<!--|(?i:rem))\s`)
+	// oddName matches a name that may be a part of a comment, or be in quotes.
+	oddName = regexp.MustCompile(`^([;!%"'“‘<]|//|--|/\*)|\s#`)
 )
+
+// line is a line that may be an account.
+type line struct {
+	n    int
+	text string
+}
 
 // parse reads a file of users. doubts are about lines that may mean two things. They and the errors
 // name the line, and contain no secret.
 func parse(raw []byte) (users map[string]*user, doubts []string, err error) {
-	text, err := input.Text(raw)
+	lines, err := linesOf(raw)
 	if err != nil {
 		return nil, nil, err
 	}
 	users = make(map[string]*user)
-	lines := bufio.NewScanner(bytes.NewReader(text))
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimRight(lines.Text(), "\r")
-		if start := input.Trim(line); start == "" || comment.MatchString(start) {
-			continue
-		}
-		name, secret, _ := strings.Cut(line, ":")
-		switch name = input.Trim(name); {
-		case notAName.MatchString(name):
-			return nil, nil, fmt.Errorf("line %d does not begin with a user's name: write user:secret without quotes, or begin a comment with #", n)
-		case name == "" || input.Clean(secret) == "" || strings.Contains(name, " #") || strings.Contains(name, "\t#"):
-			return nil, nil, fmt.Errorf("line %d is not user:secret", n)
-		case strings.Contains(line, "\r"):
-			return nil, nil, fmt.Errorf("line %d has a carriage return in it: give all lines the same ending", n)
-		case users[name] == nil:
-			users[name] = &user{scram: make(map[string]scram.StoredCredentials)}
-		}
-		doubt, err := users[name].add(secret)
-		if err != nil {
-			return nil, nil, fmt.Errorf("line %d: %w", n, err)
+	for _, l := range lines {
+		doubt, err := addLine(users, l.text)
+		if err != nil && isExact(l.text) {
+			if err == errForm {
+				return nil, nil, fmt.Errorf("line %d is not user:secret", l.n)
+			}
+			return nil, nil, fmt.Errorf("line %d: %w", l.n, err)
+		} else if err != nil {
+			doubt = "it is ignored: " + err.Error()
 		}
 		if doubt != "" {
-			doubts = append(doubts, fmt.Sprintf("line %d: %s", n, doubt))
+			doubts = append(doubts, fmt.Sprintf("line %d: %s", l.n, doubt))
 		}
 	}
-	if err := lines.Err(); err != nil {
-		return nil, nil, errors.New("a line is too long")
-	}
 	if len(users) == 0 {
-		return nil, nil, errors.New("it names no user")
+		return nil, nil, errors.New(strings.Join(append(doubts, "it names no user"), "; "))
 	}
 	return users, doubts, nil
 }
 
+// linesOf returns the lines without comments. Those with spaces around the name come last, so that
+// they never take the place of an exact one.
+func linesOf(raw []byte) ([]line, error) {
+	text, err := input.Text(raw)
+	if err != nil {
+		return nil, err
+	}
+	var exact, spaced []line
+	lines := bufio.NewScanner(bytes.NewReader(text))
+	for n := 1; lines.Scan(); n++ {
+		l := line{n, strings.TrimRight(lines.Text(), "\r")}
+		name, _, hasColon := strings.Cut(l.text, ":")
+		switch start := input.Trim(l.text); {
+		case start == "", comment.MatchString(start):
+		case !hasColon && (strings.HasPrefix(start, ";") || strings.HasPrefix(start, "//")):
+		case input.Trim(name) == name:
+			exact = append(exact, l)
+		default:
+			spaced = append(spaced, l)
+		}
+	}
+	if lines.Err() != nil {
+		return nil, errors.New("a line is too long")
+	}
+	return append(exact, spaced...), nil
+}
+
+// addLine adds the secret in a line to its user. After an error, users is unchanged.
+func addLine(users map[string]*user, text string) (doubt string, err error) {
+	name, secret, _ := strings.Cut(text, ":")
+	switch name = input.Trim(name); {
+	case otherComment.MatchString(name) && secret != "":
+		return "it is taken for a comment, and is no account; begin a comment with #", nil
+	case name == "" || input.Unquote(secret) == "":
+		return "", errForm
+	}
+	u := users[name]
+	if u == nil {
+		u = &user{scram: make(map[string]scram.StoredCredentials)}
+	}
+	if doubt, err = u.add(secret); err != nil {
+		return "", err
+	}
+	if users[name] = u; oddName.MatchString(name) {
+		doubt = "it is a working account, and all before the colon is its name; begin a comment with #, and write a name without quotes"
+	}
+	return doubt, nil
+}
+
+// isExact reports whether a line can be read in one way only. A fault in such a line stops Oncegate.
+// Others have spaces, quotes or a changed hash, and could be an odd name with a plain password.
+func isExact(text string) bool {
+	name, secret, _ := strings.Cut(text, ":")
+	if name == "" || secret == "" || exactHash.MatchString(secret) {
+		return true
+	}
+	return input.Trim(name) == name && input.Clean(secret) == secret && !otherHash.MatchString(secret)
+}
+
+var exactHash = regexp.MustCompile(`^(\$[0-9a-zA-Z-]+\$|\{[A-Z0-9]+\}|SCRAM-.*=\[.*\]$)`)
+
 var (
+	errForm   = errors.New("it is not user:secret")
 	errTwice  = errors.New("the user has another secret of this kind already")
 	errScheme = errors.New("the password is hashed in a way that is not supported: use bcrypt (htpasswd -B), Kafka's SCRAM-SHA-256=[…] or SCRAM-SHA-512=[…], or the password itself")
 )
@@ -120,7 +176,9 @@ func (u *user) add(secret string) (doubt string, err error) {
 	}
 	u.passwords = forms(secret)
 	switch {
-	case trailingComment.MatchString(secret):
+	case strings.Contains(secret, "\r"):
+		return "a carriage return and what follows it are a part of the password; give all lines the same ending", nil
+	case trailingComment.MatchString(secret), input.Clean(secret) == "":
 		return "the # and what follows it are a part of the password; move a comment to a line of its own, or hash the password", nil
 	case input.Clean(secret) != secret:
 		return "spaces or quotes around the password are a part of it; remove them, or hash the password", nil
