@@ -2,9 +2,11 @@ package main
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,12 +55,15 @@ func judgeCertificate(cfg *config.Config, warn func(string)) error {
 	if server == nil {
 		return nil
 	}
-	pair, err := certs.Pair("LISTEN_TLS", server.CertFile, server.KeyFile, server.Passwords)
-	if err != nil || pair.Leaf == nil { // clientNetwork reports the error
+	pairs, err := certs.Pairs("LISTEN_TLS", server.CertFile, server.KeyFile, server.Passwords)
+	if err != nil || pairs[0].Leaf == nil { // clientNetwork reports the error
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(string(cfg.ListenAddress))
-	if host = cmp.Or(cfg.AdvertisedHost, host); pair.Leaf.VerifyHostname(host) != nil {
+	host = cmp.Or(cfg.AdvertisedHost, host)
+	fits := slices.IndexFunc(pairs, func(p tls.Certificate) bool { return p.Leaf.VerifyHostname(host) == nil })
+	pair := pairs[max(fits, 0)]
+	if fits < 0 {
 		warn(fmt.Sprintf("the certificate in LISTEN_TLS_CERT_FILE is not for %s, so clients that check its name can't connect: set ADVERTISED_HOST to a name that it has, or issue one with this name", host))
 	}
 	switch now := time.Now(); {

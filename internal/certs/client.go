@@ -28,7 +28,7 @@ type Client struct {
 
 	mu     sync.Mutex
 	roots  Cached[*x509.CertPool]
-	pair   Cached[tls.Certificate]
+	pair   Cached[[]tls.Certificate]
 	warned string
 }
 
@@ -52,8 +52,8 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 		cfg.RootCAs = c.roots.Value
 	}
 	if f.CertFile != "" || f.KeyFile != "" {
-		stale = append(stale, c.pair.Refresh(func() (tls.Certificate, error) { return Pair(c.prefix, f.CertFile, f.KeyFile, f.Passwords) }, f.Passwords.with(f.CertFile, f.KeyFile)...))
-		cfg.Certificates = []tls.Certificate{c.pair.Value}
+		stale = append(stale, c.pair.Refresh(func() ([]tls.Certificate, error) { return Pairs(c.prefix, f.CertFile, f.KeyFile, f.Passwords) }, f.Passwords.with(f.CertFile, f.KeyFile)...))
+		cfg.Certificates = c.pair.Value
 	}
 	if f.AnyName {
 		// crypto/tls can leave out the name only together with the chain, so the chain is checked here.

@@ -6,7 +6,6 @@ import (
 	"crypto/sha1"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"unicode/utf16"
 
@@ -59,18 +58,15 @@ func trustedInJKS(raw []byte, password Password) (trusted [][]byte, _ error) {
 	return trusted, nil
 }
 
-// keyInJKS returns the one key of a store, if it has any, and its chain.
-func keyInJKS(raw []byte, p Passwords) (s store, _ error) {
+// keysInJKS returns the keys of a store that the password opens.
+func keysInJKS(raw []byte, p Passwords) (s store, _ error) {
 	entries, err := loadJKS(raw, p.Store)
 	if err != nil {
 		return s, err
 	}
-	keys := slices.DeleteFunc(entries.Aliases(), entries.IsTrustedCertificateEntry)
-	if len(keys) == 0 {
+	aliases := slices.DeleteFunc(entries.Aliases(), entries.IsTrustedCertificateEntry)
+	if len(aliases) == 0 {
 		return s, nil
-	}
-	if len(keys) > 1 {
-		return s, fmt.Errorf("it has the keys %q: %s", keys, takeOneKey)
 	}
 	var latin1 []byte // the library takes each byte for a character
 	for _, c := range cmp.Or(p.Key, p.Store) {
@@ -79,15 +75,17 @@ func keyInJKS(raw []byte, p Passwords) (s store, _ error) {
 		}
 		latin1 = append(latin1, byte(c))
 	}
-	entry, err := entries.GetPrivateKeyEntry(keys[0], latin1)
-	if err != nil {
-		return s, errPassword
+	for _, alias := range aliases {
+		if found, err := entries.GetPrivateKeyEntry(alias, latin1); err == nil {
+			e := entry{key: found.PrivateKey}
+			for _, c := range found.CertificateChain {
+				e.chain = append(e.chain, c.Content)
+			}
+			s.keys = append(s.keys, e)
+		}
 	}
-	s.key = entry.PrivateKey
-	for _, c := range entry.CertificateChain {
-		s.chain = append(s.chain, c.Content)
+	if s.keys == nil {
+		return s, errPassword
 	}
 	return s, nil
 }
-
-const takeOneKey = "copy the right one to a store of its own with keytool -importkeystore -srcalias"

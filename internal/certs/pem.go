@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/youmark/pkcs8"
@@ -71,13 +72,44 @@ func isKey(der []byte) bool {
 	return notPKCS8 == nil || notRSA == nil || notEC == nil
 }
 
-func certificates(blocks []*pem.Block) (all [][]byte) {
+func certificates(blocks []*pem.Block) (all [][]byte) { return trustedFor(nil, blocks) }
+
+// The purposes in OpenSSL's trust settings.
+var (
+	forServers = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
+	forClients = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
+	forAll     = asn1.ObjectIdentifier{2, 5, 29, 37, 0}
+)
+
+// trustedFor returns the certificates, except those whose trust settings forbid purpose. With a nil
+// purpose, it returns all.
+func trustedFor(purpose asn1.ObjectIdentifier, blocks []*pem.Block) (all [][]byte) {
 	for _, b := range blocks {
-		if b.Type == certificateType {
+		switch b.Type {
+		case certificateType:
 			all = append(all, b.Bytes)
+		case "TRUSTED CERTIFICATE": // the settings follow the certificate
+			var cert asn1.RawValue
+			if settings, err := asn1.Unmarshal(b.Bytes, &cert); err == nil && (purpose == nil || allows(settings, purpose)) {
+				all = append(all, cert.FullBytes)
+			}
 		}
 	}
 	return all
+}
+
+// allows reads trust settings as OpenSSL does. A rejection wins. If some purposes are trusted, no
+// others are. Bundles of Linux distributions mark distrusted CAs in this way.
+func allows(settings []byte, purpose asn1.ObjectIdentifier) bool {
+	var s struct {
+		Trust  []asn1.ObjectIdentifier `asn1:"optional"`
+		Reject []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
+	}
+	if _, err := asn1.Unmarshal(settings, &s); err != nil {
+		return len(settings) == 0
+	}
+	names := func(one asn1.ObjectIdentifier) bool { return one.Equal(purpose) || one.Equal(forAll) }
+	return !slices.ContainsFunc(s.Reject, names) && (s.Trust == nil || slices.ContainsFunc(s.Trust, names))
 }
 
 // privateKey returns the first key, or nil.

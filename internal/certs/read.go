@@ -5,11 +5,14 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/properties"
@@ -89,8 +92,13 @@ const convertStore = "convert it with keytool -importkeystore -deststoretype PKC
 // A store is what JKS and PKCS12 hold. All is DER.
 type store struct {
 	trusted [][]byte
-	chain   [][]byte // the key's certificate comes first
-	key     []byte   // PKCS #8
+	keys    []entry
+}
+
+// entry is a key in a store.
+type entry struct {
+	key   []byte   // PKCS #8
+	chain [][]byte // the key's certificate comes first
 }
 
 var errPassword = errors.New("the password is wrong")
@@ -122,7 +130,12 @@ func (f *file) lacks(what string) error {
 }
 
 // Pool reads trusted certificates. Errors name the settings prefix_FILE and prefix_PASSWORD.
-func Pool(prefix, path string, password Password) (_ *x509.CertPool, err error) {
+func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
+	return poolFor(forServers, prefix, path, password)
+}
+
+// poolFor is Pool for the certificates of servers, or for those of clients.
+func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Password) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("%s_FILE: %w", prefix, err)
@@ -132,7 +145,7 @@ func Pool(prefix, path string, password Password) (_ *x509.CertPool, err error) 
 	if err != nil {
 		return nil, err
 	}
-	s := store{trusted: certificates(f.blocks)}
+	s := store{trusted: trustedFor(purpose, f.blocks)}
 	switch f.format {
 	case formatJKS:
 		s.trusted, err = trustedInJKS(f.raw, password)
@@ -150,93 +163,138 @@ func Pool(prefix, path string, password Password) (_ *x509.CertPool, err error) 
 			empty = false
 		}
 	}
+	if empty && s.trusted == nil && certificates(f.blocks) != nil {
+		return nil, fmt.Errorf("%s has only certificates whose trust settings forbid this use: see openssl x509 -addtrust", path)
+	}
 	if empty {
 		return nil, f.lacks("certificate")
 	}
 	return pool, nil
 }
 
-// Pair reads a certificate with its chain, and its key. Both may be in the same file. Errors name
-// the settings prefix_CERT_FILE, prefix_KEY_FILE and prefix_KEY_PASSWORD.
-func Pair(prefix, cert, key string, p Passwords) (pair tls.Certificate, err error) {
+// Pairs reads a certificate with its chain, and its key. Both may be in the same file. A store may
+// have several pairs. As in Java, each handshake then takes one that suits the peer. Those that are
+// valid now come first. Errors name the settings prefix_CERT_FILE, prefix_KEY_FILE and prefix_KEY_PASSWORD.
+func Pairs(prefix, cert, key string, p Passwords) (pairs []tls.Certificate, err error) {
 	if cert == "" || key == "" {
 		err = errors.New("one is set without the other")
 	} else {
-		pair, err = ReadPair(cert, key, p, prefix+"_KEY_PASSWORD")
+		pairs, err = readPairs(cert, key, p, prefix+"_KEY_PASSWORD")
 	}
 	if err != nil {
-		return pair, fmt.Errorf("%s_CERT_FILE, %[1]s_KEY_FILE: %w", prefix, err)
+		return nil, fmt.Errorf("%s_CERT_FILE, %[1]s_KEY_FILE: %w", prefix, err)
 	}
-	return pair, nil
+	return pairs, nil
 }
 
-// ReadPair is Pair for files that no setting names. Errors say that the password belongs in variable.
-func ReadPair(cert, key string, p Passwords, variable string) (none tls.Certificate, _ error) {
+// ReadPair returns the first of Pairs, for files that no setting names. Errors say that the password
+// belongs in variable.
+func ReadPair(cert, key string, p Passwords, variable string) (tls.Certificate, error) {
+	pairs, err := readPairs(cert, key, p, variable)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return pairs[0], nil
+}
+
+func readPairs(cert, key string, p Passwords, variable string) ([]tls.Certificate, error) {
 	if p.KeyFile != "" {
 		text, err := secrets.Read(p.KeyFile)
 		if err != nil {
-			return none, fmt.Errorf("the password can't be read: %w", err)
+			return nil, fmt.Errorf("the password can't be read: %w", err)
 		}
 		p.Key = Password(text)
 	}
 	certFile, err := open(cert, properties.InlineChain)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
-	if err := certFile.unpack(p, variable); err != nil {
-		return none, err
+	chains, err := certFile.entries(p, variable)
+	if err != nil {
+		return nil, err
 	}
-	keyFile := certFile
+	keyFile, keys := certFile, chains
 	if key != cert || certFile.format == formatPEM {
 		if keyFile, err = open(key, properties.InlineKey); err != nil {
-			return none, err
+			return nil, err
 		}
-		if err := keyFile.unpack(p, variable); err != nil {
-			return none, err
+		if keys, err = keyFile.entries(p, variable); err != nil {
+			return nil, err
 		}
 	}
-	chain, block := certificates(certFile.blocks), privateKey(keyFile.blocks)
-	if len(chain) == 0 {
-		return none, certFile.lacks("certificate")
+	if len(chains[0].chain) == 0 {
+		return nil, certFile.lacks("certificate")
 	}
-	if block == nil {
-		return none, keyFile.lacks("private key")
+	if keys[0].key == nil {
+		block, password := privateKey(keyFile.blocks), cmp.Or(p.Key, p.Store)
+		if block == nil {
+			return nil, keyFile.lacks("private key")
+		}
+		if block, err = decrypted(block, password, chains[0].chain[0]); err != nil {
+			return nil, keyFile.explain(err, "an encrypted "+keyFile.format+" key", variable, password)
+		}
+		keys = []entry{{key: block.Bytes}}
 	}
-	password := cmp.Or(p.Key, p.Store)
-	if block, err = decrypted(block, password, chain[0]); err != nil {
-		return none, keyFile.explain(err, "an encrypted "+keyFile.format+" key", variable, password)
+	return matching(chains, keys)
+}
+
+// matching returns each chain that has its key among keys.
+func matching(chains, keys []entry) (_ []tls.Certificate, err error) {
+	var valid, others []tls.Certificate
+	for _, c := range chains {
+		var pair tls.Certificate
+		found := slices.ContainsFunc(keys, func(k entry) bool {
+			pair, err = pairOf(c.chain, k.key)
+			if err != nil && c.key == nil { // a file may begin with the CAs
+				reversed := slices.Clone(c.chain)
+				slices.Reverse(reversed)
+				pair, err = pairOf(reversed, k.key)
+			}
+			return err == nil
+		})
+		switch now := time.Now(); {
+		case !found:
+		case pair.Leaf != nil && (now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter)):
+			others = append(others, pair)
+		default:
+			valid = append(valid, pair)
+		}
 	}
+	if len(valid)+len(others) == 0 {
+		return nil, err
+	}
+	return append(valid, others...), nil
+}
+
+func pairOf(chain [][]byte, key []byte) (tls.Certificate, error) {
 	var text []byte
 	for _, der := range chain {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certificateType, Bytes: der})...)
 	}
-	return tls.X509KeyPair(text, pem.EncodeToMemory(block))
+	return tls.X509KeyPair(text, pem.EncodeToMemory(&pem.Block{Type: keyType, Bytes: key}))
 }
 
-// unpack makes blocks of the key and the chain in a store.
-func (f *file) unpack(p Passwords, variable string) (err error) {
+// entries returns the keys of a store with their chains. For other files, it returns one entry with
+// the certificates and no key.
+func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 	var s store
 	switch f.format {
 	case formatJKS:
-		s, err = keyInJKS(f.raw, p)
+		s, err = keysInJKS(f.raw, p)
 	case formatPKCS12:
 		if s, err = readPKCS12(f.raw, cmp.Or(p.Store, p.Key)); errors.Is(err, errPassword) && p.Store != "" && p.Key != "" {
 			s, err = readPKCS12(f.raw, p.Key)
 		}
 	default:
-		return nil
+		return []entry{{chain: certificates(f.blocks)}}, nil
 	}
 	if err != nil {
-		return f.explain(err, f.format, variable, cmp.Or(p.Key, p.Store))
+		return nil, f.explain(err, f.format, variable, cmp.Or(p.Key, p.Store))
 	}
-	if s.key == nil {
-		return f.lacks("private key: it is a trust store")
+	if s.keys == nil {
+		return nil, f.lacks("private key: it is a trust store")
 	}
-	f.blocks = []*pem.Block{{Type: keyType, Bytes: s.key}}
-	for _, der := range s.chain {
-		f.blocks = append(f.blocks, &pem.Block{Type: certificateType, Bytes: der})
-	}
-	return nil
+	return s.keys, nil
 }
 
 // HoldsPair reports whether a file is meant to hold both a certificate and its key: it is a

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -38,6 +39,14 @@ func write(t testing.TB, text string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+func firstPair(prefix, cert, key string, p Passwords) (first tls.Certificate, _ error) {
+	pairs, err := Pairs(prefix, cert, key, p)
+	if err == nil {
+		first = pairs[0]
+	}
+	return first, err
 }
 
 // trusts reports whether the CA in a PEM file is in pool.
@@ -79,6 +88,12 @@ func TestTrustStores(t *testing.T) {
 		{"open.p12", "not needed", "its key's certificate", ""},
 		{"both.jks", password, "other.pem", ""}, // and not the CA of its key
 		{"both.p12", password, "other.pem", ""},
+		{"trust-nomac.p12", password, "root.pem", ""},
+		{"two-keys.p12", password, "other.pem", ""}, // the certificate of its second key
+		{"trusted.pem", "", "root.pem", ""},
+		{"distrusted.pem", "", "other.pem", ""},
+		{"for-clients.pem", "", "", "trust settings forbid this use"},
+		{"trust-nomac.p12", "mistaken", "", "is a PKCS12 store, and its password"},
 		{"trust.jks", "mistaken", "", "is a JKS store, and its password (X_CA_PASSWORD) does not open it"},
 		{"trust.jks", password + "\n", "", "the password ends with a newline"},
 		{"trust.p12", "", "", "is a PKCS12 store, and needs its password: set X_CA_PASSWORD"},
@@ -109,14 +124,14 @@ func TestKeyStores(t *testing.T) {
 	}
 	works := func(cert, key string, p Passwords) {
 		t.Helper()
-		got, err := Pair("X", at(cert), at(key), p)
+		got, err := firstPair("X", at(cert), at(key), p)
 		if err != nil || len(got.Certificate) < 2 || !bytes.Equal(got.Certificate[0], want.Certificate[0]) || !bytes.Equal(got.Certificate[1], want.Certificate[1]) {
 			t.Errorf("%s: a chain of %d, %v", key, len(got.Certificate), err)
 		}
 	}
 	fails := func(cert, key string, p Passwords, want string) {
 		t.Helper()
-		_, err := Pair("X", at(cert), at(key), p)
+		_, err := firstPair("X", at(cert), at(key), p)
 		mustFail(t, key, err, want)
 	}
 	for key, format := range map[string]string{
@@ -125,6 +140,7 @@ func TestKeyStores(t *testing.T) {
 		"aes.der": "an encrypted DER key", "bundle.pem": "an encrypted PEM key",
 		"keys.jks": "a JKS store", "both.jks": "a JKS store",
 		"openssl.p12": "a PKCS12 store", "legacy.p12": "a PKCS12 store", "both.p12": "a PKCS12 store",
+		"nomac.p12": "a PKCS12 store", "java-nomac.p12": "a PKCS12 store",
 	} {
 		cert, whole := "chain.pem", strings.HasSuffix(format, "store") || key == "bundle.pem"
 		if whole {
@@ -140,12 +156,18 @@ func TestKeyStores(t *testing.T) {
 	}
 	works("chain.pem", "leaf.key", Passwords{Key: "not needed"})
 	works("chain.pem", "openssl.p12", Passwords{KeyFile: write(t, "\ufeff"+password+"\r\n")})
+	leaf, middle, _ := strings.Cut(content(t, "chain.pem"), "-----END CERTIFICATE-----\n")
+	if got, err := firstPair("X", write(t, middle+leaf+"-----END CERTIFICATE-----\n"), at("leaf.key"), Passwords{}); err != nil || !slices.EqualFunc(got.Certificate, want.Certificate, bytes.Equal) {
+		t.Errorf("a chain that begins with its CA: %v", err)
+	}
 	works("open.p12", "open.p12", Passwords{})
 	works("umlaut.jks", "umlaut.jks", Passwords{Store: "geändert"})
 	works("two-passwords.jks", "two-passwords.jks", Passwords{Key: "for-the-key", Store: password})
 	works("two-passwords.jks", "two-passwords.jks", Passwords{Key: "for-the-key"})
 	fails("two-passwords.jks", "two-passwords.jks", Passwords{Store: password}, "does not open it")
-	fails("two-keys.jks", "two-keys.jks", Passwords{Key: password}, `it has the keys ["leaf" "second"]`)
+	works("chain.pem", "two-keys.jks", Passwords{Key: password})
+	works("chain.pem", "two-keys.p12", Passwords{Key: password})
+	works("plain-nomac.p12", "plain-nomac.p12", Passwords{})
 	fails("trust.jks", "trust.jks", Passwords{Key: password}, "it is a trust store")
 	fails("trust.p12", "trust.p12", Passwords{Key: password}, "it is a trust store")
 	fails("chain.pem", "md5.key", Passwords{Key: password}, "convert it with openssl pkcs8")
@@ -175,7 +197,7 @@ func TestFormsOfPEM(t *testing.T) {
 			t.Errorf("%s: a CA is missing (%v)", name, err)
 		}
 		for _, key := range []string{"leaf.key", "traditional.key"} {
-			pair, err := Pair("X", write(t, form(content(t, "chain.pem"))), write(t, form(content(t, key))), Passwords{Key: password})
+			pair, err := firstPair("X", write(t, form(content(t, "chain.pem"))), write(t, form(content(t, key))), Passwords{Key: password})
 			if err != nil || len(pair.Certificate) != 2 {
 				t.Errorf("%s, %s: a chain of %d, %v", name, key, len(pair.Certificate), err)
 			}
@@ -204,7 +226,7 @@ func TestPEMInProperties(t *testing.T) {
 		if pool, err := Pool("X_CA", path, ""); err != nil || !trusts(t, pool, "other.pem") || trusts(t, pool, "chain.pem") {
 			t.Errorf("%q: the wrong CAs (%v)", lineEnd, err)
 		}
-		if pair, err := Pair("X", path, path, Passwords{Key: password}); err != nil || len(pair.Certificate) != 2 {
+		if pair, err := firstPair("X", path, path, Passwords{Key: password}); err != nil || len(pair.Certificate) != 2 {
 			t.Errorf("%q: a chain of %d, %v", lineEnd, len(pair.Certificate), err)
 		}
 	}
@@ -264,6 +286,23 @@ func TestHandshakeWithStores(t *testing.T) {
 	}
 }
 
+// As in Java, a client takes the key whose CA the server names. A server takes the one for its name.
+func TestSeveralKeys(t *testing.T) {
+	t.Parallel()
+	p := Passwords{Key: password}
+	for _, keys := range []string{at("two-keys.jks"), at("two-keys.p12")} {
+		for _, ca := range []string{"for-clients.pem", "other.pem"} {
+			server, err := (&Server{CertFile: keys, KeyFile: keys, ClientCAFile: at(ca), Passwords: p, Log: zap.NewNop()}).Config()
+			if err == nil {
+				err = handshake(t, server, NewClient("X", Files{CAFile: at("root.pem"), CertFile: keys, KeyFile: keys, Passwords: p}, zap.NewNop()), "kafka.test")
+			}
+			if err != nil {
+				t.Errorf("%s, for %s: %v", keys, ca, err)
+			}
+		}
+	}
+}
+
 // A store that is cut short, as while it is copied, gives an error that still names its format.
 func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
@@ -271,7 +310,7 @@ func TestDamagedFiles(t *testing.T) {
 		whole := content(t, name)
 		for n := 8; n < len(whole); n += 53 {
 			path := write(t, whole[:n])
-			_, err := Pair("X", path, path, Passwords{Key: password})
+			_, err := firstPair("X", path, path, Passwords{Key: password})
 			mustFail(t, name, err, want)
 		}
 	}
@@ -281,6 +320,6 @@ func TestDamagedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	key.Data = key.Data[1:] // no longer whole blocks of the cipher
-	_, err := Pair("X", at("chain.pem"), write(t, string(marshal(key))), Passwords{Key: password})
+	_, err := firstPair("X", at("chain.pem"), write(t, string(marshal(key))), Passwords{Key: password})
 	mustFail(t, "aes.key", err, "it is damaged")
 }

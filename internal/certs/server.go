@@ -18,7 +18,7 @@ type Server struct {
 	Log               *zap.Logger
 
 	mu      sync.Mutex
-	pair    Cached[tls.Certificate]
+	pair    Cached[[]tls.Certificate]
 	clients Cached[*x509.CertPool]
 	warned  string
 }
@@ -36,9 +36,11 @@ func (s *Server) Config() (*tls.Config, error) {
 func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.pair.Refresh(func() (tls.Certificate, error) { return Pair("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords) }, s.Passwords.with(s.CertFile, s.KeyFile)...)
+	err := s.pair.Refresh(func() ([]tls.Certificate, error) { return Pairs("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords) }, s.Passwords.with(s.CertFile, s.KeyFile)...)
 	if s.ClientCAFile != "" {
-		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) { return Pool("LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA) }, s.ClientCAFile))
+		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
+			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA)
+		}, s.ClientCAFile))
 	}
 	if err != nil {
 		if !s.pair.Loaded() || s.ClientCAFile != "" && !s.clients.Loaded() {
@@ -51,7 +53,7 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	} else {
 		s.warned = ""
 	}
-	cfg := &tls.Config{Certificates: []tls.Certificate{s.pair.Value}, MinVersion: max(s.MinVersion, tls.VersionTLS12)}
+	cfg := &tls.Config{Certificates: s.pair.Value, MinVersion: max(s.MinVersion, tls.VersionTLS12)}
 	if s.ClientCAFile != "" {
 		cfg.ClientCAs, cfg.ClientAuth = s.clients.Value, tls.RequireAndVerifyClientCert
 	}

@@ -56,4 +56,14 @@ trust both.p12 PKCS12 other
 import openssl.p12 both.p12 PKCS12 -deststorepass "$pw"
 cp keys.jks both.jks
 trust both.jks JKS other
+import two-keys.jks two-keys.p12 PKCS12 -deststorepass "$pw"
+# Stores without a checksum.
+pack nomac.p12 -passout "pass:$pw" -nomac -certpbe aes-256-cbc
+pack plain-nomac.p12 -passout pass: -nomac -keypbe NONE -certpbe NONE
+openssl pkcs12 -export -nokeys -in root.pem -passout "pass:$pw" -nomac -certpbe aes-256-cbc -out trust-nomac.p12
+import openssl.p12 java-nomac.p12 PKCS12 -deststorepass "$pw" -J-Dkeystore.pkcs12.macAlgorithm=NONE -J-Dkeystore.pkcs12.certProtectionAlgorithm=NONE
+# Certificates with OpenSSL's trust settings.
+openssl x509 -in root.pem -addtrust serverAuth -setalias root -out trusted.pem
+openssl x509 -in root.pem -addtrust clientAuth -out for-clients.pem
+{ openssl x509 -in root.pem -addreject serverAuth; openssl x509 -in other.pem -trustout; } >distrusted.pem
 chmod 644 ./*.{pem,key,der,jks,p12,jceks,p7b}
