@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -26,6 +28,7 @@ func (f *auditFlags) readConnection(stderr io.Writer) error {
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate audit:", w)
 	}
+	f.up = upstreamConfig(&cfg, zap.NewNop())
 	var faults config.Faults
 	if errors.As(err, &faults) {
 		for i, fault := range faults {
@@ -33,10 +36,26 @@ func (f *auditFlags) readConnection(stderr io.Writer) error {
 				faults[i] = "--brokers is missing: the cluster's bootstrap addresses, host:port"
 			}
 		}
-		return errors.New(strings.Join(faults, "\n"))
+		err = errors.New(strings.Join(faults, "\n"))
+	} else {
+		err = f.up.Check()
 	}
-	f.up = upstreamConfig(&cfg, zap.NewNop())
-	return f.up.Check()
+	if f.namesOtherBrokers() {
+		f.unusable = err
+		return nil
+	}
+	return err
+}
+
+// namesOtherBrokers reports whether --brokers names other addresses than the environment, and no
+// flag asks for TLS or a login. The environment's settings may then be for another listener.
+func (f *auditFlags) namesOtherBrokers() bool {
+	named, protocol, err := input.Brokers(f.cluster.brokers)
+	if err != nil || f.cluster.brokersBy != "brokers" || f.cluster.properties != "" || protocol != "" && protocol != "PLAINTEXT" {
+		return false
+	}
+	own, _, _ := config.Load(slices.DeleteFunc(os.Environ(), func(variable string) bool { return !isForConnections(variable) }))
+	return !slices.ContainsFunc(named, func(addr string) bool { return slices.Contains(own.UpstreamBrokers, addr) })
 }
 
 // isForConnections reports whether NAME=value says how to reach the brokers.
@@ -51,20 +70,48 @@ func isForConnections(variable string) bool {
 	}
 }
 
-// auditClient returns a client that a broker has answered.
-func auditClient(ctx context.Context, f *auditFlags, stderr io.Writer) (*kgo.Client, error) {
-	client, err := connect(ctx, f.up)
-	if err != nil && f.readsThroughOncegate(ctx) {
-		fmt.Fprintln(stderr, "oncegate audit: an Oncegate listens there, so the settings for TLS and the login to Kafka are not used")
-		return connect(ctx, withoutSecurity(f.up))
+// auditClient returns a client that a broker has answered. Brokers that the settings may not be meant
+// for are first asked without them. So an open listener gets no secret.
+func auditClient(ctx context.Context, f *auditFlags, stderr io.Writer) (client *kgo.Client, err error) {
+	open := (f.unusable != nil || f.isSecured()) && f.namesOtherBrokers() && isOpen(ctx, withoutSecurity(f.up))
+	if err = f.unusable; err == nil && !open {
+		if client, err = connect(ctx, f.up); err == nil {
+			return client, nil
+		}
 	}
-	return client, err
+	switch {
+	case f.readsThroughOncegate(ctx):
+		fmt.Fprintln(stderr, "oncegate audit: an Oncegate listens there, so the settings for TLS and the login to Kafka are not used")
+	case open:
+		fmt.Fprintln(stderr, "oncegate audit: --brokers names an open listener, so the environment's settings for TLS and the login are not used; to insist on them, write --bootstrap-server")
+	default:
+		return nil, err
+	}
+	return connect(ctx, withoutSecurity(f.up))
 }
+
+func (f *auditFlags) isSecured() bool { return f.up.TLS != nil || f.up.SASL.Mechanism != "" }
+
+// isOpen reports whether one of the brokers answers a request that needs a login, if it has any.
+func isOpen(ctx context.Context, plain upstream.Config) bool {
+	plain.ClientID, plain.Idempotence = auditClientID, upstream.ByBrokers
+	dialer := upstream.NewDialer(plain)
+	return slices.ContainsFunc(plain.Brokers, func(addr string) bool {
+		conn, err := dialer.Dial(ctx, addr)
+		if err == nil {
+			defer conn.Close()
+			_, err = dialer.ClusterID(ctx, conn)
+		}
+		return err == nil
+	})
+}
+
+const auditClientID = "oncegate-audit"
 
 // readsThroughOncegate reports whether --brokers names an Oncegate, while the environment has that
 // Oncegate's own settings for Kafka. That is so in its container.
 func (f *auditFlags) readsThroughOncegate(ctx context.Context) bool {
-	if f.cluster.brokers == "" || f.cluster.properties != "" || f.up.TLS == nil && f.up.SASL.Mechanism == "" {
+	if f.cluster.brokers == "" || f.cluster.properties != "" || !f.isSecured() {
 		return false
 	}
 	plain := withoutSecurity(f.up)
@@ -81,7 +128,7 @@ func withoutSecurity(up upstream.Config) upstream.Config {
 // connect returns a client whose connections are opened by the proxy's dialer. If a login ends
 // (KIP-368), the broker closes the connection, and the request is sent again on a new one.
 func connect(ctx context.Context, up upstream.Config) (*kgo.Client, error) {
-	up.ClientID, up.Idempotence = "oncegate-audit", upstream.ByBrokers // nothing is written
+	up.ClientID, up.Idempotence = auditClientID, upstream.ByBrokers // nothing is written
 	dialer := upstream.NewDialer(up)
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(up.Brokers...),

@@ -44,6 +44,7 @@ Avro needs SCHEMA_REGISTRY_URL. No content of a record is printed.
 type auditFlags struct {
 	cluster   clusterFlags
 	up        upstream.Config
+	unusable  error // the faults of up, if the brokers may not need it
 	topic     string
 	topics    []string // all values of --topic, for --suggest
 	selection audit.Selection

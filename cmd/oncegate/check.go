@@ -143,8 +143,16 @@ func checkKafka(ctx context.Context, environ []string) *check.Report {
 		report.Kafka(ctx, up, plan)
 	}
 	checkStore(ctx, &cfg, report)
-	report.Machine(ctx, machineOf(&cfg))
+	machine := machineOf(&cfg)
+	machine.DefaultPorts = !slices.ContainsFunc(environ, namesPorts)
+	report.Machine(ctx, machine)
 	return report
+}
+
+// namesPorts reports whether NAME=value says where Oncegate listens.
+func namesPorts(variable string) bool {
+	name, value, _ := strings.Cut(variable, "=")
+	return input.Clean(value) != "" && slices.Contains([]string{"LISTEN_ADDRESS", "ADMIN_ADDRESS", "QUIT_ADDRESS", "BROKER_LISTEN_BASE"}, name)
 }
 
 // checkStore tries IDEMPOTENCY_STORE. That it fails is a problem if there may be rules.

@@ -22,48 +22,55 @@ type Machine struct {
 	Listen, Admin, Quit     string // host:port; Quit may be empty
 	TLS, Redirected         bool   // of Listen
 	BrokerBase, BrokerCount int
+	// DefaultPorts means that no setting names an address. The caller may only ask about Kafka, which
+	// often has these ports itself. So a port that is taken gets a warning.
+	DefaultPorts bool
 
 	StateDir      string
 	Batches, Keys journal.Config // the parts of StateDir. One that is not used has no Dir
 }
 
 // Machine adds what would keep Oncegate from starting on this machine. If Kafka was called before,
-// that includes the brokers' ports. An Oncegate that runs with these addresses is taken for the one
-// that is meant, so what it holds is no fault. It is not disturbed.
+// that includes the brokers' ports. An Oncegate that runs at LISTEN_ADDRESS or ADMIN_ADDRESS is taken
+// for the one that is meant, so what it holds is no fault. It is not disturbed.
 func (r *Report) Machine(ctx context.Context, m Machine) {
-	running, held := m.isRunning(ctx)
-	if running {
-		r.Note("an Oncegate runs with this LISTEN_ADDRESS and ADMIN_ADDRESS, so the check takes ports and a STATE_DIR that are in use for its own",
+	held := m.heldByOncegate(ctx)
+	if held != nil {
+		r.Note("an Oncegate runs with this LISTEN_ADDRESS or ADMIN_ADDRESS, so the check takes ports and a STATE_DIR that are in use for its own",
 			"stop it before you start another, or give the other its own")
 	}
 	taken := func(addr string) error {
-		if err := tryPort(ctx, addr); !running || !held.hasPort(addr) || !errors.Is(err, syscall.EADDRINUSE) {
+		if err := tryPort(ctx, addr); !held.hasPort(addr) || !errors.Is(err, syscall.EADDRINUSE) {
 			return err
 		}
 		return nil
+	}
+	fault := r.Problem
+	if m.DefaultPorts {
+		fault = r.Note
 	}
 	for _, s := range [][2]string{{"LISTEN_ADDRESS", m.Listen}, {"ADMIN_ADDRESS", m.Admin}, {"QUIT_ADDRESS", m.Quit}} {
 		if s[1] == "" {
 			continue
 		}
 		if err := taken(s[1]); err != nil {
-			r.Problem(fmt.Sprintf("Oncegate can't listen on %s=%s on this machine: %v", s[0], s[1], err), remedy(s[0], err))
+			fault(fmt.Sprintf("Oncegate can't listen on %s=%s on this machine: %v", s[0], s[1], err), remedy(s[0], err))
 		}
 	}
 	host, port, _ := net.SplitHostPort(m.Listen)
 	if m.Redirected {
 		if err := taken(net.JoinHostPort("::1", port)); errors.Is(err, syscall.EADDRINUSE) { // a machine may lack IPv6
-			r.Problem(fmt.Sprintf("Oncegate can't listen for redirected IPv6 connections on [::1]:%s: %v", port, err), remedy("LISTEN_ADDRESS", err))
+			fault(fmt.Sprintf("Oncegate can't listen for redirected IPv6 connections on [::1]:%s: %v", port, err), remedy("LISTEN_ADDRESS", err))
 		}
 	}
 	for _, b := range r.ports(m.BrokerCount) {
 		addr := net.JoinHostPort(host, strconv.Itoa(m.BrokerBase+b.offset))
 		// A host that can't be used is reported above.
 		if err := taken(addr); errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
-			r.Problem(fmt.Sprintf("Oncegate can't listen on %s, so clients could not reach broker %d: %v", addr, b.id, err), "free the port, or set BROKER_LISTEN_BASE to a free range")
+			fault(fmt.Sprintf("Oncegate can't listen on %s, so clients could not reach broker %d: %v", addr, b.id, err), "free the port, or set BROKER_LISTEN_BASE to a free range")
 		}
 	}
-	r.judgeState(&m, running && held.hasState(m.StateDir))
+	r.judgeState(&m, held.hasState(m.StateDir))
 }
 
 func remedy(setting string, err error) string {
@@ -95,24 +102,32 @@ func (r *Report) judgeState(m *Machine, ownState bool) {
 	}
 }
 
-// isRunning reports whether an Oncegate has both LISTEN_ADDRESS and ADMIN_ADDRESS, and what it holds.
-func (m *Machine) isRunning(ctx context.Context) (bool, *holdings) {
+// heldByOncegate returns what an Oncegate holds that runs at ADMIN_ADDRESS or LISTEN_ADDRESS, or nil.
+func (m *Machine) heldByOncegate(ctx context.Context) *holdings {
 	inUse := func(addr string) bool { return errors.Is(tryPort(ctx, addr), syscall.EADDRINUSE) }
-	if !inUse(m.Admin) || !inUse(m.Listen) {
-		return false, nil
+	var told *holdings
+	answers := false
+	if inUse(m.Admin) {
+		answer, text, err := askReady(ctx, m.Admin)
+		if answers = err == nil && strings.HasPrefix(strings.TrimPrefix(text, "not "), "ready"); answers {
+			told = holdingsIn(answer.Header)
+		}
 	}
-	answer, text, err := askReady(ctx, m.Admin)
-	if err != nil || !strings.HasPrefix(strings.TrimPrefix(text, "not "), "ready") {
-		return false, nil
+	if told.hasPort(m.Listen) || !inUse(m.Listen) {
+		return told
 	}
-	if held := holdingsIn(answer.Header); held != nil {
-		return held.hasPort(m.Listen), held
+	if !m.TLS || !answers || told != nil { // with TLS, it may want a client's certificate
+		_, err := upstream.NewDialer(upstream.Config{ClientID: wire.Checker, DialTimeout: patience}).Greet(ctx, m.Listen)
+		if !errors.Is(err, upstream.ErrOncegate) {
+			return told
+		}
 	}
-	if m.TLS { // it may want a client's certificate
-		return true, nil
+	// It has another ADMIN_ADDRESS, or is of a release that does not tell what it holds.
+	assumed := *m
+	if !answers {
+		assumed.Admin = ""
 	}
-	_, err = upstream.NewDialer(upstream.Config{ClientID: wire.Checker, DialTimeout: patience}).Greet(ctx, m.Listen)
-	return errors.Is(err, upstream.ErrOncegate), nil
+	return assumed.holdings()
 }
 
 // patience is how long a running Oncegate may take to answer.
