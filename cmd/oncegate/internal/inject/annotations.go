@@ -55,6 +55,7 @@ type wishes struct {
 	startAtOnce bool   // the application does not wait until Kafka answers
 	redirect    string // ports, separated by commas; empty: none
 	resources   map[resource]string
+	ignored     []string // warnings about annotations whose prefix is in another case
 }
 
 var (
@@ -73,7 +74,9 @@ func readWishes(annotations map[string]string) (*wishes, error) {
 			continue
 		}
 		value := annotations[name]
-		if err := w.read(name, value); err != nil {
+		if err := w.read(name, value); err != nil && !strings.HasPrefix(name, prefix) {
+			w.ignored = append(w.ignored, fmt.Sprintf("annotation %s has no effect: write %s in lower case", name, prefix))
+		} else if err != nil {
 			return nil, fmt.Errorf("annotation %s: %q %w", name, value, err)
 		}
 	}

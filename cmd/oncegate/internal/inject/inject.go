@@ -91,10 +91,6 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 	if settings[upstreamBrokersVar] == "" && settings[propertiesVar] == "" && len(w.configMaps)+len(w.secrets) == 0 {
 		return nil, fmt.Errorf("no Kafka cluster is set: set the annotation %s, or upstream.brokers in the chart", annotationBrokers)
 	}
-	propertiesWarnings, err := s.propertiesWarnings(w)
-	if err != nil {
-		return nil, err
-	}
 	host, admin, err := addressOf("ADMIN_ADDRESS", settings)
 	if err != nil {
 		return nil, err
@@ -144,7 +140,7 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 	}
 	a.patch = append(a.patch, setLabel(p.Metadata.Labels, labelInjected, "true")...)
 	a.warnings = named(slices.Concat(podWarnings(p, settings, admin), annotationWarnings(w), keyWarnings(w, settings),
-		propertiesWarnings, meshWarnings, resourceWarnings, memoryWarnings(w, settings, resources["memory"].limit)))
+		s.propertiesWarnings(w), meshWarnings, resourceWarnings, memoryWarnings(w, settings, resources["memory"].limit)))
 	return a, nil
 }
 

@@ -31,14 +31,19 @@ func podWarnings(p *pod, settings map[string]string, admin int) (all []string) {
 			}
 		}
 	}
-	drain, err := input.Duration(settings["DRAIN_TIMEOUT"])
-	if grace := p.Spec.TerminationGracePeriodSeconds; err == nil && grace != nil && time.Duration(*grace)*time.Second < drain {
-		all = append(all, fmt.Sprintf("terminationGracePeriodSeconds=%d is less than DRAIN_TIMEOUT=%s: the sidecar may be killed before requests in flight are answered", *grace, drain))
+	c := load(settings, "DRAIN_DELAY", "DRAIN_TIMEOUT")
+	needs := fmt.Sprintf("DRAIN_TIMEOUT=%s", c.DrainTimeout)
+	if c.DrainDelay > 0 {
+		needs = fmt.Sprintf("DRAIN_DELAY=%s and %s together", c.DrainDelay, needs)
+	}
+	isSet := settings["DRAIN_TIMEOUT"] != "" || c.DrainDelay > 0
+	if grace := p.Spec.TerminationGracePeriodSeconds; isSet && grace != nil && time.Duration(*grace)*time.Second < c.DrainDelay+c.DrainTimeout {
+		all = append(all, fmt.Sprintf("terminationGracePeriodSeconds=%d is less than %s: the sidecar may be killed before requests in flight are answered", *grace, needs))
 	}
 	return all
 }
 
-// The chart refuses such names and values. A password may be inside a URL, or a JAAS line.
+// The chart looks for the same names and values. A password may be inside a URL, or a JAAS line.
 var (
 	secretName   = regexp.MustCompile(`(PASSWORD|PASSWD|PASSPHRASE|SECRET|SECRET_(ACCESS_)?KEY|API_KEY|PRIVATE_KEY|TOKEN)$`)
 	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
@@ -55,6 +60,7 @@ func annotationWarnings(w *wishes) (all []string) {
 			all = append(all, fmt.Sprintf("%s holds a password, which everyone can read who can read the pod: put the password's own setting into a Secret, and name that in %s", name, annotationSecret))
 		}
 	}
+	all = append(all, w.ignored...)
 	all = append(all, config.Misspelt(environ)...)
 	faults, doubts := config.RuleFaults(w.settings)
 	for _, fault := range faults {
@@ -79,17 +85,16 @@ func (s *template) overruled(w *wishes) (names []string) {
 	return names
 }
 
-// propertiesWarnings warns if the chart's settings win over a pod's own file of properties. It
-// refuses the chart's brokers, which may be another cluster's than the file's login is for.
-func (s *template) propertiesWarnings(w *wishes) ([]string, error) {
+// propertiesWarnings warns if the chart's settings win over a pod's own file of properties.
+func (s *template) propertiesWarnings(w *wishes) (all []string) {
 	names := s.overruled(w)
-	switch {
-	case slices.Contains(names, upstreamBrokersVar):
-		return nil, fmt.Errorf("the pod has its own %s, but the chart's brokers would win over those in that file, and get its login: name the brokers that are meant in the annotation %s", propertiesVar, annotationBrokers)
-	case names != nil:
-		return []string{fmt.Sprintf("these settings of the chart win over the pod's %s: %s; to change one, set it in the annotation %sNAME", propertiesVar, strings.Join(names, ", "), settingPrefix)}, nil
+	if slices.Contains(names, upstreamBrokersVar) {
+		all = append(all, fmt.Sprintf("the chart's brokers win over those in the pod's %s, and get that file's login: name the brokers that are meant in the annotation %s", propertiesVar, annotationBrokers))
 	}
-	return nil, nil
+	if names = slices.DeleteFunc(names, func(name string) bool { return name == upstreamBrokersVar }); len(names) > 0 {
+		all = append(all, fmt.Sprintf("these settings of the chart win over the pod's %s: %s; to change one, set it in the annotation %sNAME", propertiesVar, strings.Join(names, ", "), settingPrefix))
+	}
+	return all
 }
 
 // load reads some of the settings. The others have their defaults. Those with faults are zero.
