@@ -54,6 +54,23 @@ for values in released/*.yaml; do
   "$out/accepts" "$out/reused.all"
 done
 
+# Each setting and size that the newest release renders from these values is still rendered.
+echo "== values that a release takes"
+newest=$(basename -s .yaml released/*.yaml | git rev-list --no-walk --stdin | sed -n 1p)
+git -C ../.. archive "$newest" charts/oncegate | tar -x -C "$out"
+facts() {
+  "$tools/helm" template release "$1" "${kube[@]}" -f "$2" >"$out/kept"
+  { sed -n '/- name: [A-Z_]*$/{N;s/\n *value:/:/p}' "$out/kept"; grep -E '"?([A-Z_]{4,}|memory|cpu|ephemeral-storage|sizeLimit)"?: ' "$out/kept"; } |
+    sed 's/^ *//; s/[",]//g' | sort -u
+}
+for values in kept/*.yaml; do
+  facts "$out/charts/oncegate" "$values" >"$out/before"
+  facts "$chart" "$values" >"$out/now"
+  grep -q UPSTREAM_BROKERS "$out/before" || fail "the release renders no settings from $values"
+  ! grep -vxFf "$out/now" "$out/before" || fail "$values no longer gives these"
+  echo "$(basename "$values" .yaml): $(wc -l <"$out/before") values are the same"
+done
+
 echo "== kubeconform finds misspelt fields"
 sed 's/ replicas:/ replica:/' "$out/gateway.yaml" >"$out/typo.yaml"
 valid "$out/typo.yaml" >/dev/null && fail "a misspelt field passes"

@@ -1,19 +1,24 @@
-{{- /*
-A size as Kubernetes writes it. As in Oncegate's settings, 256MiB and 256MB are 256Mi. Call
-with name (for errors) and value.
-*/ -}}
+{{- /* A size as Kubernetes writes it. As in Oncegate's settings, 256MiB and 256MB are 256Mi. */ -}}
 {{- define "oncegate.size" -}}
-{{- $text := toString .value | replace " " "" }}
+{{- $text := toString . | replace " " "" }}
 {{- $number := regexFind `^[0-9.]+` $text }}
 {{- $unit := trimPrefix $number $text }}
-{{- if eq $unit "m" }}
-{{- fail (printf "%s is %s, but for Kubernetes m is a thousandth of a byte: write %sMi" .name $text $number) }}
-{{- else if and (eq $unit "") (gt (float64 $number) 0.0) (lt (float64 $number) 65536.0) }}
-{{- fail (printf "%s is %s, but a number alone counts bytes: add a unit, such as Mi or Gi" .name $text) }}
-{{- else if regexMatch `(?i)^[kmgt](i|ib|b)$` $unit }}
+{{- if regexMatch `(?i)^[kmgt](i|ib|b)$` $unit }}
 {{- printf "%s%si" $number (upper (substr 0 1 $unit)) }}
 {{- else }}
 {{- $text }}
+{{- end }}
+{{- end }}
+
+{{- /* Says what to write if a size has lost its unit, or has m for Mi. Call with name and value. */ -}}
+{{- define "oncegate.tinySize" -}}
+{{- $text := toString .value | replace " " "" }}
+{{- if and (regexMatch `^[0-9.]+m?$` $text) (gt (include "oncegate.number" $text | float64) 0.0) (lt (include "oncegate.number" $text | float64) 65536.0) }}
+{{- if hasSuffix "m" $text }}
+{{- printf "%s is %s, but for Kubernetes m is a thousandth of a byte: write %sMi" .name $text (trimSuffix "m" $text) }}
+{{- else }}
+{{- printf "%s is %s, but a number alone counts bytes: add a unit, such as Mi or Gi" .name $text }}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -31,13 +36,11 @@ with name (for errors) and value.
 {{- range $kind := list "requests" "limits" }}
 {{- $of := dict }}
 {{- range $resource, $amount := get ($.value | default dict) $kind | default dict }}
-{{- if kindIs "string" $amount }}
-{{- $amount = replace " " "" $amount }}
-{{- if has $resource (list "memory" "ephemeral-storage") }}
-{{- $amount = include "oncegate.size" (dict "name" (printf "%s.%s.%s" $.name $kind $resource) "value" $amount) }}
-{{- end }}
-{{- else if and $amount (has $resource (list "memory" "ephemeral-storage")) }}
-{{- $_ := include "oncegate.size" (dict "name" (printf "%s.%s.%s" $.name $kind $resource) "value" $amount) }}
+{{- $isSize := has $resource (list "memory" "ephemeral-storage") }}
+{{- if kindIs "string" $amount }}{{ $amount = ternary (include "oncegate.size" $amount) (replace " " "" $amount) $isSize }}{{ end }}
+{{- /* No container runs with such a limit. Such a request only gets a warning in the notes. */}}
+{{- if and $isSize (eq $kind "limits") }}
+{{- with include "oncegate.tinySize" (dict "name" (printf "%s.limits.%s" $.name $resource) "value" $amount) }}{{ fail . }}{{ end }}
 {{- end }}
 {{- if not (kindIs "invalid" $amount) }}{{ $_ := set $of $resource $amount }}{{ end }}
 {{- end }}
@@ -65,5 +68,5 @@ GOMEMLIMIT: Oncegate gives its garbage collector what the volume leaves.
 {{- define "oncegate.stateInMemory" -}}
 emptyDir:
   medium: Memory
-  sizeLimit: {{ include "oncegate.size" (dict "name" "container.state.sizeLimit" "value" .Values.container.state.sizeLimit) | quote }}
+  sizeLimit: {{ include "oncegate.size" .Values.container.state.sizeLimit | quote }}
 {{- end }}

@@ -16,7 +16,7 @@ as true, and Helm reads a number as a float.
 {{- fail (printf "settings.%s can't be set: the chart sets it itself, so that it fits the pod; some of these can be changed by other values, such as sidecar.listenPort" $name) }}
 {{- end }}
 {{- if kindIs "bool" $value }}{{ $value = ternary "on" "off" $value }}{{ end }}
-{{- if and (kindIs "float64" $value) (or (ge $value 9e15) (le $value -9e15)) }}
+{{- if and (kindIs "float64" $value) (or (ge $value 9.2e18) (le $value -9.2e18)) }}
 {{- fail (printf "settings.%s has too many digits for a number in YAML: put it in quotes" $name) }}
 {{- end }}
 {{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
@@ -27,18 +27,33 @@ as true, and Helm reads a number as a float.
 {{- toYaml $all }}
 {{- end }}
 
-{{- /* Fails if a setting is a password, or has one inside. Call with name and text. */ -}}
+{{- /*
+Fails if a setting is a password, or has one where Oncegate takes none. Call with name and text.
+Other secrets can work, and only get a warning in the notes.
+*/ -}}
 {{- define "oncegate.refuseSecret" -}}
-{{- $where := "name that Secret in gateway.settingsFrom.secrets or sidecar.settingsFrom.secrets, or in the pods' annotation oncegate.io/secret" }}
-{{- if regexMatch "(PASSWORD|PASSWD|PASSPHRASE|SECRET|SECRET_(ACCESS_)?KEY|API_KEY|PRIVATE_KEY|TOKEN)$" .name }}
-{{- fail (printf "settings.%s would be readable in a ConfigMap and in pods: put it into a Secret with the key %[1]s, and %s" .name $where) }}
+{{- if regexMatch "(PASSWORD|SECRET)$" .name }}
+{{- fail (printf "settings.%s would be readable in a ConfigMap and in pods: put it into a Secret with the key %[1]s, and %s" .name (include "oncegate.nameSecret" .)) }}
 {{- end }}
-{{- $login := `(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=` }}
-{{- if has .name (list "UPSTREAM_BROKERS" "IDEMPOTENCY_STORE" "SCHEMA_REGISTRY_URL") }}{{ $login = print $login `|@|(pass\w*|key)\s*=|\s(-a|--pass\w*)\s` }}{{ end }}
-{{- if and (ne .name "IDEMPOTENCY_KEYS") (regexMatch $login .text) }}
+{{- $login := `(?i)LoginModule\s+\w.*(password|secret)\s*=` }}
+{{- if has .name (list "UPSTREAM_BROKERS" "IDEMPOTENCY_STORE" "SCHEMA_REGISTRY_URL") }}
+{{- $login = print (include "oncegate.loginPattern" .) `|@|(pass\w*|key)\s*=|\s(-a|--pass\w*)\s` }}
+{{- else if eq .name "UPSTREAM_SASL_TOKEN_URL" }}
+{{- $login = `://[^\s/?]*@|://[^\s/:\[]*:[0-9]*[^0-9/?\s]\S*@` }}
+{{- end }}
+{{- if regexMatch $login .text }}
 {{- $own := dict "SCHEMA_REGISTRY_URL" "SCHEMA_REGISTRY_PASSWORD" "IDEMPOTENCY_STORE" "IDEMPOTENCY_STORE_PASSWORD" "UPSTREAM_BROKERS" "UPSTREAM_SASL_PASSWORD" "UPSTREAM_SASL_TOKEN_URL" "UPSTREAM_SASL_CLIENT_SECRET" }}
-{{- fail (printf "settings.%s has a login, which would be readable in a ConfigMap and in pods: put %s into a Secret, and %s" .name (get $own .name | default .name) $where) }}
+{{- fail (printf "settings.%s has a login, which would be readable in a ConfigMap and in pods: put %s into a Secret, and %s" .name (get $own .name | default .name) (include "oncegate.nameSecret" .)) }}
 {{- end }}
+{{- end }}
+
+{{- define "oncegate.nameSecret" -}}
+name that Secret in gateway.settingsFrom.secrets or sidecar.settingsFrom.secrets, or in the pods' annotation oncegate.io/secret
+{{- end }}
+
+{{- /* Matches a text with a password inside. */ -}}
+{{- define "oncegate.loginPattern" -}}
+(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s-])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=
 {{- end }}
 
 {{- /* A setting as Oncegate reads it, for comparing: in lower case, without spaces, quotes and a comment. */ -}}

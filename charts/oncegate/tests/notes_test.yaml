@@ -63,3 +63,35 @@ tests:
     asserts:
       - matchRegexRaw:
           pattern: has no ipBlock
+  - it: warns of values that can work, but are hardly meant
+    set:
+      gateway.enabled: true
+      upstream.brokers: ["kafka:9092"]
+      settings: {AWS_SESSION_TOKEN: s3cr3t, HTTPS_PROXY: "http://me:s3cr3t@proxy", DRAIN_DELAY: 9s, UPSTREAM_SASL_CLIENT_ID: 1.0e+17}
+      gateway.settings.IDEMPOTENCY_KEYS_FILE: /etc/oncegate/rules
+      sidecar.resources.requests.memory: 64m
+      container.state.sizeLimit: "400"
+    asserts:
+      - matchRegexRaw:
+          pattern: settings.AWS_SESSION_TOKEN seems to hold a secret
+      - matchRegexRaw:
+          pattern: settings.HTTPS_PROXY seems to hold a secret
+      - matchRegexRaw:
+          pattern: settings.UPSTREAM_SASL_CLIENT_ID has too many digits
+      - matchRegexRaw:
+          pattern: can't look into IDEMPOTENCY_KEYS_FILE
+      - matchRegexRaw:
+          pattern: set gateway.drainDelaySeconds
+      - matchRegexRaw:
+          pattern: "sidecar.resources.requests.memory is 64m, .* write 64Mi"
+      - matchRegexRaw:
+          pattern: container.state.sizeLimit is 400, but a number alone counts bytes
+      - notMatchRegexRaw:
+          pattern: s3cr3t
+  - it: has no warning for the defaults
+    set:
+      gateway.enabled: true
+      upstream.brokers: ["kafka:9092"]
+    asserts:
+      - notMatchRegexRaw:
+          pattern: Warning

@@ -2,9 +2,10 @@
 {{- $name := include "oncegate.gateway" . }}
 {{- $labels := dict "root" . "component" "gateway" }}
 {{- $gateway := .Values.gateway }}
-{{- $taken := list "LISTEN_ADDRESS" "BROKER_LISTEN_BASE" "BROKER_LISTEN_COUNT" "ADVERTISED_HOST" "ADMIN_ADDRESS" "STATE_DIR" "DRAIN_DELAY" "DRAIN_TIMEOUT" }}
+{{- $taken := list "LISTEN_ADDRESS" "BROKER_LISTEN_BASE" "BROKER_LISTEN_COUNT" "ADVERTISED_HOST" "ADMIN_ADDRESS" "STATE_DIR" "DRAIN_TIMEOUT" }}
 {{- if $gateway.idempotencyKeys }}{{ $taken = append $taken "IDEMPOTENCY_KEYS_FILE" }}{{ end }}
 {{- $settings := include "oncegate.settings" (dict "root" . "own" $gateway.settings "taken" $taken) | fromYaml }}
+{{- $_ := unset $settings "DRAIN_DELAY" }}
 {{- $several := or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1) }}
 {{- if not (or $settings.UPSTREAM_BROKERS $settings.UPSTREAM_PROPERTIES_FILE $gateway.settingsFrom.configMaps $gateway.settingsFrom.secrets) }}
 {{- fail "gateway.enabled needs a Kafka cluster: set upstream.brokers, such as [kafka-1:9092, kafka-2:9092]" }}
@@ -13,6 +14,9 @@
 {{- fail "with UPSTREAM_IDEMPOTENCE=none, a producer must always reach the same Oncegate: set gateway.replicas to 1 and gateway.autoscaling.enabled to false, or use sidecars" }}
 {{- end }}
 {{- $host := include "oncegate.clean" $gateway.advertisedHost }}
+{{- if regexMatch `^[^:]+:[0-9]+$|://` $host }}
+{{- fail "gateway.advertisedHost has more than the host: leave out the prefix and the port; clients are told the gateway's own ports" }}
+{{- end }}
 {{- if and (eq $gateway.service.type "LoadBalancer") (regexMatch `^(|localhost|127\.[0-9.]+|0\.0\.0\.0|\[?::1?\]?|.*\.svc|.*\.svc\.cluster\.local)\.?$` $host) }}
 {{- fail "a gateway of type LoadBalancer needs gateway.advertisedHost: a name or address of the load balancer that its clients can reach, such as kafka.example.com; a name from inside the cluster would fail them after their first request" }}
 {{- end }}
@@ -20,9 +24,6 @@
 {{- $unseen := or $gateway.settingsFrom.configMaps $gateway.settingsFrom.secrets }}
 {{- if and $rules $unseen (not $settings.IDEMPOTENCY_STORE) }}
 {{- fail "the chart has to know where idempotency keys are kept, and can't look into gateway.settingsFrom: set gateway.settings.IDEMPOTENCY_STORE to memory, or to the shared store" }}
-{{- end }}
-{{- if and $settings.IDEMPOTENCY_KEYS_FILE $several (not $settings.IDEMPOTENCY_STORE) }}
-{{- fail "each replica would have idempotency keys of its own, and the chart can't look into IDEMPOTENCY_KEYS_FILE: name a shared store in gateway.settings.IDEMPOTENCY_STORE, set that to memory if no rule has enforce, or set gateway.replicas to 1 and gateway.autoscaling.enabled to false" }}
 {{- end }}
 {{- range $rule := splitList ";" (ternary "" $rules (not (not $unseen))) }}
 {{- if and (regexMatch `^\s*\S+\s+content\s+(observe|enforce)` $rule) (not (regexMatch `[\s,]window\s*=` $rule)) (not $settings.IDEMPOTENCY_WINDOW) }}

@@ -14,5 +14,6 @@ spec:
   {{- end }}
   resources:
     requests:
-      storage: {{ include "oncegate.size" (dict "name" "gateway.persistence.size" "value" ($volume.size | default "2Gi")) | quote }}
+      {{- with include "oncegate.tinySize" (dict "name" "gateway.persistence.size" "value" $volume.size) }}{{ fail . }}{{ end }}
+      storage: {{ include "oncegate.size" ($volume.size | default "2Gi") | quote }}
 {{- end }}

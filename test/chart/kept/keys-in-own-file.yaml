@@ -1,4 +1,4 @@
-# says: can't look into IDEMPOTENCY_KEYS_FILE
+# The file may only have rules with observe.
 upstream:
   brokers: [kafka:9092]
 gateway:
