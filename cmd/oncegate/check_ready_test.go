@@ -161,7 +161,7 @@ func TestCheckBesideARunningOncegate(t *testing.T) {
 	})
 	t.Run("only its ADMIN_ADDRESS", func(t *testing.T) {
 		checkWith(t, "STATE_DIR=", "ADMIN_ADDRESS="+admin)
-		if r := checkJSON(t); len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "ADMIN_ADDRESS") || starts() {
+		if r := checkJSON(t); !r.Ready || !strings.Contains(faultsOf(r), "stop it before you start another") || starts() {
 			t.Errorf("%s", &r)
 		}
 	})

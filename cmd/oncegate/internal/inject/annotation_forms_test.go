@@ -42,7 +42,7 @@ func TestDoubtfulAnnotationsNameTheCause(t *testing.T) {
 	t.Parallel()
 	for annotation, want := range map[string]string{
 		"oncegate.io/memory-limit=1g":     "write 1Gi",
-		"oncegate.io/upstream-broker=a:1": "did you mean oncegate.io/upstream-brokers?", "Oncegate.io/Secret=a": "did you mean oncegate.io/secret?",
+		"oncegate.io/upstream-broker=a:1": "did you mean oncegate.io/upstream-brokers?", "oncegate.io/Secret=a": "did you mean oncegate.io/secret?",
 		"oncegate.io/bootstrap-env=KAFKA SERVERS": "has a space in it", "oncegate.io/log-level=debug": "did you mean oncegate.io/env.LOG_LEVEL?",
 	} {
 		name, value, _ := strings.Cut(annotation, "=")
