@@ -30,7 +30,7 @@ const pendingFor = 24 * time.Hour
 
 // Claim claims the keys of some batches, in one round trip. If it fails, Batch.Unsure says
 // whether keys may be pending in a batch's slot.
-func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
+func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	type question struct {
 		batch  *Batch
 		i      int
@@ -155,7 +155,7 @@ func (f firstMarks) meet(i int) int {
 func milliseconds(d time.Duration) string { return strconv.FormatInt(max(1, d.Milliseconds()), 10) }
 
 // window returns the window of a rule. It is given as in Batch.
-func (s *Store) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
+func (s *backend) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
 
 // once is a command that the client library must not send again after a lost answer. In between,
 // somebody else may have filled the slot with one of the keys, and set another one free. The

@@ -47,9 +47,9 @@ func (l *link) SyscallConn() (syscall.RawConn, error) {
 
 // retire makes sure that no open connection gets another command. If one has failed, the others may
 // be dead without a sign, or lead to a former master. Each would cost a failure of its own.
-func (s *Store) retire() { s.era.Add(1) }
+func (s *backend) retire() { s.era.Add(1) }
 
-func (s *Store) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if s.cfg.Network != nil {
 		return s.cfg.Network(ctx, addr)
 	}

@@ -68,7 +68,7 @@ func (c *nearCache) answer(b *Batch) {
 
 // nearLen returns how many keys the near cache has. A key whose time is over counts until that of all
 // older ones is over, too.
-func (s *Store) nearLen() int {
+func (s *backend) nearLen() int {
 	c := s.near
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *Store) nearLen() int {
 }
 
 // nearKeys returns the keys of the near cache whose time is not over, oldest first.
-func (s *Store) nearKeys() []nearKey {
+func (s *backend) nearKeys() []nearKey {
 	c := s.near
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,7 +99,7 @@ func (s *Store) nearKeys() []nearKey {
 const most = 1000
 
 // remind gives a server the keys that it lacks, of those that this process has stored.
-func (s *Store) remind(ctx context.Context, conn *redis.Conn) error {
+func (s *backend) remind(ctx context.Context, conn *redis.Conn) error {
 	all := s.nearKeys()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*patience) // there may be many
 	defer cancel()

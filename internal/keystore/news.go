@@ -33,7 +33,7 @@ const mostUnsent = 10_000
 // much as a plain SET. So the owner of a young claim uses SET. Nobody else can have set its keys free,
 // since they are stored. If the store has lost one, or somebody could not read the slot, the key may have a
 // newer claim. Replacing that is safe: the record is stored, and its window has only begun.
-func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
+func (s *backend) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
 	window = s.window(window)
 	size, now, claimed := len(c.Records()), time.Now(), time.UnixMilli(c.At)
 	n := news{
@@ -60,7 +60,7 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Dura
 }
 
 // Free sets the keys free that are pending in the slot of a batch. The slot must be closed, and empty.
-func (s *Store) Free(b *Batch) {
+func (s *backend) Free(b *Batch) {
 	n := news{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
 		if r.Key != (keys.Key{}) {
@@ -74,7 +74,7 @@ func hasExact(all []keys.Record) bool {
 	return slices.ContainsFunc(all, func(r keys.Record) bool { return r.IsExact() })
 }
 
-func (s *Store) addNews(all news) {
+func (s *backend) addNews(all news) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// News are sent whole, so they must be short enough to be sent in time.
@@ -106,7 +106,7 @@ end
 return 0`
 
 // tell adds the news to a pipeline. A command for a cluster can only have keys of the same node.
-func (s *Store) tell(ctx context.Context, pipe redis.Pipeliner, n *news) {
+func (s *backend) tell(ctx context.Context, pipe redis.Pipeliner, n *news) {
 	var left any = milliseconds(time.Until(n.until))
 	if time.Now().Before(n.fresh) {
 		n.fresh = time.Time{} // if it is sent again, the store may be another one
@@ -140,7 +140,7 @@ const fewNews, manyNews = 128, 32 << 10
 
 // newsCanWait reports whether the news should come behind a claim, while its batches are on their way to
 // the broker. The claim doesn't need those of keys that the near cache has.
-func (s *Store) newsCanWait() bool {
+func (s *backend) newsCanWait() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	size := 0
@@ -153,7 +153,7 @@ func (s *Store) newsCanWait() bool {
 }
 
 // tellSoon makes run call catchUp.
-func (s *Store) tellSoon() {
+func (s *backend) tellSoon() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -161,7 +161,7 @@ func (s *Store) tellSoon() {
 }
 
 // takeNews takes the oldest news that the store does not know yet, until they have enough keys.
-func (s *Store) takeNews(enough int) (some []*news) {
+func (s *backend) takeNews(enough int) (some []*news) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
@@ -174,7 +174,7 @@ func (s *Store) takeNews(enough int) (some []*news) {
 
 // catchUp tells the store what it does not know yet. All at once might take longer than an answer
 // may, at every attempt.
-func (s *Store) catchUp(ctx context.Context) error {
+func (s *backend) catchUp(ctx context.Context) error {
 	s.mu.Lock()
 	left := len(s.unsent) // later news can wait
 	s.mu.Unlock()
@@ -192,7 +192,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 }
 
 // send tells the store some news, and then asks more. If it fails, the news wait again.
-func (s *Store) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
+func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
 	pipe := s.client.Pipeline()
 	for _, n := range unsent {
 		s.tell(ctx, pipe, n)

@@ -14,7 +14,7 @@ import (
 // Probe returns why Oncegate could not use the store. It claims a few random keys, and sets them
 // free again. Unlike Open, it does not note since when the store has lost no keys.
 func Probe(ctx context.Context, cfg Config) (err error) {
-	s := &Store{cfg: cfg}
+	s := &backend{cfg: cfg}
 	if s.near, err = newNear(0); err != nil {
 		return err
 	}

@@ -16,16 +16,16 @@ import (
 )
 
 // unconnected returns a Store with room for 16 keys in its near cache. It can't send anything.
-func unconnected(t *testing.T) *Store {
+func unconnected(t *testing.T) *backend {
 	near, err := newNear(0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Store{cfg: Config{Window: time.Hour}, near: near}
+	return &backend{cfg: Config{Window: time.Hour}, near: near}
 }
 
 // settleAs records that a broker has stored the records of a batch that was claimed at Batch.At.
-func settleAs(s *Store, b *Batch, mine bool) {
+func settleAs(s *backend, b *Batch, mine bool) {
 	table, _ := keys.Shared(b.Records, slices.Repeat([]keys.Held{{Slot: b.Slot}}, len(b.Records)), b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
@@ -150,7 +150,7 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 		for i := range letters {
 			letters[i] = rune(1000 + i)
 		}
-		settleAs(s.Store, s.insist(t, 1, string(letters)), !c.foreign)
+		settleAs(s.backend, s.insist(t, 1, string(letters)), !c.foreign)
 		s.insist(t, 2, "a")
 		isStored := func() bool { return s.client.Get(t.Context(), nameOf(keys.Key{1000, 1})).Val()[0] == kindStored }
 		if behind := !isStored(); behind != c.behind || behind != (len(s.wake) > 0) {

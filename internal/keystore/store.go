@@ -45,8 +45,8 @@ type Config struct {
 	Pause time.Duration
 }
 
-// Store is a connection to the store. Its methods may be called by many goroutines.
-type Store struct {
+// backend is what a Store holds.
+type backend struct {
 	cfg    Config
 	client redis.UniversalClient
 	near   *nearCache
@@ -75,9 +75,9 @@ type Store struct {
 // patience is how long an answer of the store may take.
 const patience = 2 * time.Second
 
-// Open returns a Store, and begins to connect to it.
-func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
+// openBackend returns a backend, and begins to connect to it.
+func openBackend(cfg Config) (*backend, error) {
+	s := &backend{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	var err error
 	if s.near, err = newNear(cfg.Bytes); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func Open(cfg Config) (*Store, error) {
 }
 
 // newClient returns a client that calls meet for each new connection.
-func (s *Store) newClient(meet func(context.Context, *redis.Conn) error) redis.UniversalClient {
+func (s *backend) newClient(meet func(context.Context, *redis.Conn) error) redis.UniversalClient {
 	cfg := &s.cfg
 	redis.SetLogger(quiet{cfg.Log})
 	return redis.NewUniversalClient(&redis.UniversalOptions{
@@ -106,7 +106,7 @@ func (s *Store) newClient(meet func(context.Context, *redis.Conn) error) redis.U
 }
 
 // Close tells the store what it does not know yet, and closes the connections.
-func (s *Store) Close() {
+func (s *backend) Close() {
 	s.stop()
 	<-s.ended
 	s.look(context.Background())
@@ -114,7 +114,7 @@ func (s *Store) Close() {
 	s.client.Close()
 }
 
-func (s *Store) credentials(context.Context) (user, password string, err error) {
+func (s *backend) credentials(context.Context) (user, password string, err error) {
 	if s.cfg.Password == nil {
 		return "", "", nil
 	}
@@ -123,7 +123,7 @@ func (s *Store) credentials(context.Context) (user, password string, err error) 
 }
 
 // examine refuses a server that is no place for keys. It returns its INFO, or nil for a Sentinel.
-func (s *Store) examine(ctx context.Context, conn *redis.Conn) (map[string]string, error) {
+func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]string, error) {
 	text, err := conn.Info(ctx).Result()
 	if err != nil && s.cfg.Master != "" && strings.HasPrefix(err.Error(), "NOAUTH") {
 		// A Sentinel. The library logs in only to the servers that it names.
@@ -157,7 +157,7 @@ func (s *Store) examine(ctx context.Context, conn *redis.Conn) (map[string]strin
 // meet is called for each new connection. It refuses a server that is no place for keys. A master
 // that has restarted, or was a replica, gets the keys of the near cache before the first claim. If
 // that can't be told here, watch finds it out within a second.
-func (s *Store) meet(ctx context.Context, conn *redis.Conn) error {
+func (s *backend) meet(ctx context.Context, conn *redis.Conn) error {
 	info, err := s.examine(ctx, conn)
 	if info == nil {
 		return err
@@ -179,7 +179,7 @@ func (s *Store) meet(ctx context.Context, conn *redis.Conn) error {
 }
 
 // run looks after the store once a second, and tells it the news that have come behind a claim.
-func (s *Store) run(ctx context.Context) {
+func (s *backend) run(ctx context.Context) {
 	defer close(s.ended)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -198,7 +198,7 @@ func (s *Store) run(ctx context.Context) {
 }
 
 // failed records that the store can't be used. Until it answers again, nobody waits for it.
-func (s *Store) failed(err error) error {
+func (s *backend) failed(err error) error {
 	s.errors.Add(1)
 	down := fmt.Errorf("the shared store of keys can't be used: %w", err)
 	if s.down.Swap(&down) == nil {
@@ -220,7 +220,7 @@ type Stats struct {
 }
 
 // Stats returns how the store is.
-func (s *Store) Stats() Stats {
+func (s *backend) Stats() Stats {
 	stats := Stats{Near: s.nearLen(), Errors: s.errors.Load(), Down: s.down.Load() != nil, Lost: s.restored.Load(), Losses: s.losses.Load()}
 	if since := s.since.Load(); since > 0 {
 		stats.Since = since

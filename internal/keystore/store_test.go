@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 
 // opened is a Store and its log.
 type opened struct {
-	*Store
+	*backend
 	logs *observer.ObservedLogs
 }
 
@@ -45,7 +45,7 @@ func open(t *testing.T, change func(*Config), addrs ...string) *opened {
 	if change != nil {
 		change(&cfg)
 	}
-	s, err := Open(cfg)
+	s, err := openBackend(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -362,7 +362,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	table.Acknowledged(&v, b.Records, 0)
-	var s Store
+	var s backend
 	s.Settle(table, v.Claim, false, 0)
 	for _, want := range []int{most, most, 1} {
 		if some := s.takeNews(most); len(some) != 1 || len(some[0].names) != want {
@@ -440,7 +440,7 @@ func TestLogin(t *testing.T) {
 // BenchmarkClaim claims new keys, and tells the store what became of those before.
 func BenchmarkClaim(b *testing.B) {
 	server := redis.Start(b)
-	s, err := Open(Config{Addresses: []string{server.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
+	s, err := openBackend(Config{Addresses: []string{server.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func parseInfo(text string) map[string]string {
 }
 
 // tend looks after the store. It counts as down until each of its masters takes writes.
-func (s *Store) tend(ctx context.Context) {
+func (s *backend) tend(ctx context.Context) {
 	err := s.watch(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -64,7 +64,7 @@ func (s *Store) tend(ctx context.Context) {
 }
 
 // watch checks all masters at the same time.
-func (s *Store) watch(ctx context.Context) error {
+func (s *backend) watch(ctx context.Context) error {
 	if err := s.findMasters(ctx); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *Store) watch(ctx context.Context) error {
 }
 
 // markName returns the name of one of this process's marks.
-func (s *Store) markName(n int) string { return fmt.Sprintf("%smark:%s:%d", prefix, s.process, n) }
+func (s *backend) markName(n int) string { return fmt.Sprintf("%smark:%s:%d", prefix, s.process, n) }
 
 // namesPerMaster is how many names are tried to find a mark for each master. One that gets none has
 // next to no keys.
@@ -86,7 +86,7 @@ const namesPerMaster = 256
 
 // findMasters asks a cluster who has which keys now. The client library would ask only once a minute,
 // unless a node redirects it. A dead node redirects nobody.
-func (s *Store) findMasters(ctx context.Context) error {
+func (s *backend) findMasters(ctx context.Context) error {
 	cluster, ok := s.client.(*redis.ClusterClient)
 	if !ok {
 		return nil
@@ -145,7 +145,7 @@ func (sh *shard) hangUp() {
 
 // check gives a master the keys that it may have lost. If its old connection is broken, it tries a
 // new one at once.
-func (s *Store) check(ctx context.Context, sh *shard) error {
+func (s *backend) check(ctx context.Context, sh *shard) error {
 	for {
 		old := sh.conn != nil
 		err := s.countUp(ctx, sh)
@@ -177,7 +177,7 @@ func isRedirection(err error) bool {
 }
 
 // countUp is check on one connection.
-func (s *Store) countUp(ctx context.Context, sh *shard) error {
+func (s *backend) countUp(ctx context.Context, sh *shard) error {
 	within, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if sh.conn == nil {
@@ -222,7 +222,7 @@ func unless(err error, harmless bool) error {
 }
 
 // noteLoss records that a master lacks writes that it has confirmed.
-func (s *Store) noteLoss(sh *shard) {
+func (s *backend) noteLoss(sh *shard) {
 	sh.mu.Lock()
 	sh.life = ""
 	sh.mu.Unlock()
@@ -240,7 +240,7 @@ func (sh *shard) has(life string) bool {
 
 // restore gives a master the keys of the near cache, unless it has got them in this life. The master
 // must take writes.
-func (s *Store) restore(ctx context.Context, sh *shard, conn *redis.Conn, life string) error {
+func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life string) error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if sh.life == life {
@@ -255,7 +255,7 @@ func (s *Store) restore(ctx context.Context, sh *shard, conn *redis.Conn, life s
 }
 
 // leave removes the marks, and gives the connections back. It waits for no store that is down.
-func (s *Store) leave() {
+func (s *backend) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for _, sh := range s.shards {
@@ -271,7 +271,7 @@ const sinceName = prefix + "since"
 
 // look tells the store what it does not know yet, and finds out whether it answers. If the store
 // was restarted without its keys, it gets them back now (see meet).
-func (s *Store) look(ctx context.Context) {
+func (s *backend) look(ctx context.Context) {
 	now, lost := time.Now().UnixMilli(), s.lost.Load()
 	var since *redis.StringCmd
 	// A write comes first. The library leaves a master that has become a replica only if that

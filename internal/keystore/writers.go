@@ -25,7 +25,7 @@ return was`
 
 // CountWriters changes the writers of a slot in one step, and returns the result. If it fails, they
 // are changed once or not at all. window is as in Batch.
-func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
+func (s *backend) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
 	for expected := keys.OnlyOwner; ; {
 		if err := s.down.Load(); err != nil {
 			return 0, *err

@@ -1,0 +1,63 @@
+package keystore
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// Store is a connection to the store. Its methods may be called by many goroutines.
+//
+// It hides the types of go-redis from the compiler. In each package that can reach them, through
+// fields or inlined methods, the compiler generates thousands of functions, and takes seconds.
+type Store struct {
+	hidden any // a *backend
+}
+
+// Open returns a Store, and begins to connect to it.
+//
+//go:noinline
+func Open(cfg Config) (*Store, error) {
+	s, err := openBackend(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Store{s}, nil
+}
+
+// Claim claims the keys of some batches; see backend.Claim.
+//
+//go:noinline
+func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
+	return s.hidden.(*backend).Claim(ctx, batches)
+}
+
+// Settle tells the store what has become of a claim; see backend.Settle.
+//
+//go:noinline
+func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
+	s.hidden.(*backend).Settle(t, c, mine, window)
+}
+
+// Free sets the keys free that are pending in the slot of a batch; see backend.Free.
+//
+//go:noinline
+func (s *Store) Free(b *Batch) { s.hidden.(*backend).Free(b) }
+
+// CountWriters changes the writers of a slot; see backend.CountWriters.
+//
+//go:noinline
+func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
+	return s.hidden.(*backend).CountWriters(ctx, slot, window, change)
+}
+
+// Stats returns how the store is.
+//
+//go:noinline
+func (s *Store) Stats() Stats { return s.hidden.(*backend).Stats() }
+
+// Close tells the store what it does not know yet, and closes the connections.
+//
+//go:noinline
+func (s *Store) Close() { s.hidden.(*backend).Close() }
