@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/oncegate/oncegate/internal/input"
 )
@@ -83,53 +84,78 @@ func wordsOf(name string) (words []string) {
 	return words
 }
 
+// settingWords has the words of each setting.
+var settingWords = sync.OnceValue(func() (all [][]string) {
+	for i := range settings {
+		all = append(all, wordsOf(settings[i].name))
+	}
+	return all
+})
+
+// isWithin reports whether at most so many edits make b of a. Most names differ too much in their
+// length or their letters, which is quicker to see.
+func isWithin(edits int, a, b string) bool {
+	if max(len(a)-len(b), len(b)-len(a)) > edits {
+		return false
+	}
+	var letters [256]int32
+	for i := range len(a) {
+		letters[a[i]]++
+	}
+	added := 0
+	for i := range len(b) {
+		if letters[b[i]]--; letters[b[i]] < 0 {
+			added++
+		}
+	}
+	return added <= edits && input.Edits(a, b) <= edits
+}
+
 // Nearest returns the setting that was probably meant, or "". The surest signs come first.
 func Nearest(name string) string {
 	if isSetting(name) {
 		return name
 	}
 	words, ours := wordsOf(name), ourFamily.MatchString(name)
-	// compare counts the words that a setting shares with the name, and those that only it has.
-	compare := func(setting string) (shared, more int) {
-		for _, word := range wordsOf(setting) {
+	// For each setting: the words that it shares with the name, and those that only it has.
+	shared, more := make([]int, len(settings)), make([]int, len(settings))
+	for i, theirs := range settingWords() {
+		for _, word := range theirs {
 			if slices.Contains(words, word) {
-				shared++
+				shared[i]++
 			} else {
-				more++
+				more[i]++
 			}
 		}
-		return shared, more
 	}
-	// Each sign returns how far a setting is from the name, and whether that is near enough.
-	for _, sign := range []func(setting string) (int, bool){
-		func(setting string) (int, bool) { // the same words
-			shared, more := compare(setting)
-			return input.Edits(name, setting), shared == len(words) && more == 0
-		},
-		func(setting string) (int, bool) { // one slip
-			return 0, len(name) >= 6 && input.Edits(name, setting) == 1
-		},
-		func(setting string) (int, bool) { // cut short
-			return 0, len(name) >= 8 && strings.Contains(name, "_") && strings.HasPrefix(setting, name)
-		},
-		func(setting string) (int, bool) { // a word is missing
-			shared, more := compare(setting)
-			near := shared == len(words) && more == 1 && (shared > 2 || ours && shared > 1)
-			return input.Edits(name, setting), near && wordsOf(setting)[0] == words[0]
-		},
-		func(setting string) (int, bool) { // several slips
-			n := input.Edits(name, setting)
-			return n, n <= len(name)/6
-		},
-		func(setting string) (int, bool) { // most words agree
-			shared, more := compare(setting)
-			other := more + len(words) - shared
-			return 100*(other-shared) + input.Edits(name, setting), ours && shared > 1 && shared >= other
-		},
+	edits := func(i int) int { return input.Edits(name, settings[i].name) }
+	same := func(int) int { return 0 }
+	other := func(i int) int { return more[i] + len(words) - shared[i] }
+	// Each sign says whether a setting is near enough, and how far it is from the name. Every variable
+	// of the environment comes here, so edits are counted only where they matter.
+	for _, sign := range []struct {
+		near func(i int) bool
+		far  func(i int) int
+	}{
+		{func(i int) bool { return other(i) == 0 }, edits},                                        // the same words
+		{func(i int) bool { return len(name) >= 6 && isWithin(1, name, settings[i].name) }, same}, // one slip
+		{func(i int) bool { // cut short
+			return len(name) >= 8 && strings.Contains(name, "_") && strings.HasPrefix(settings[i].name, name)
+		}, same},
+		{func(i int) bool { // a word is missing
+			return shared[i] == len(words) && more[i] == 1 && (shared[i] > 2 || ours && shared[i] > 1) && settingWords()[i][0] == words[0]
+		}, edits},
+		{func(i int) bool { return isWithin(len(name)/6, name, settings[i].name) }, edits}, // several slips
+		{func(i int) bool { // most words agree
+			return ours && shared[i] > 1 && shared[i] >= other(i)
+		}, func(i int) int { return 100*(other(i)-shared[i]) + edits(i) }},
 	} {
 		best, least := "", 0
 		for i := range settings {
-			if far, near := sign(settings[i].name); near && (best == "" || far < least) {
+			if !sign.near(i) {
+				continue
+			}
+			if far := sign.far(i); best == "" || far < least {
 				best, least = settings[i].name, far
 			}
 		}
