@@ -94,9 +94,10 @@ func (s *Pipeline) noticePassing(how roster.How) {
 // Look adds the client to the status page. It holds the connection's lock for a moment only.
 func (s *Pipeline) Look(v *roster.View) {
 	owner := s.client.Owner()
-	v.Connected[owner] = true
+	connected := !s.client.Gone.Load() // a session outlasts its client while a broker owes an answer
+	v.Connected[owner] = v.Connected[owner] || connected
 	if id := s.tracking.ProducerID(); id >= 0 {
-		v.Owners[id], v.InUse[id] = owner, true
+		v.Owners[id], v.InUse[id] = owner, v.InUse[id] || connected
 	}
 	if how := roster.How(s.passes.Load()); how != 0 {
 		v.Lines[roster.Anywhere(owner, how)] = roster.Entry{}

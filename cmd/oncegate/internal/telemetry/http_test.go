@@ -66,6 +66,7 @@ func TestAdminOnlyTells(t *testing.T) {
 // Callers that never read their answers can't keep out Kubernetes' probes: only a few of them
 // are connected at a time.
 func TestSlowReaders(t *testing.T) {
+	t.Parallel()
 	var answering, most atomic.Int32
 	mux := http.NewServeMux()
 	mux.HandleFunc("/long", func(w http.ResponseWriter, _ *http.Request) {

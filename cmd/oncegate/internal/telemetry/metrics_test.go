@@ -272,6 +272,7 @@ func manyProducers(r *rig) {
 
 // Each metric changes in the situation that it is for.
 func TestEveryMetricMoves(t *testing.T) {
+	t.Parallel()
 	moved := make(map[string]bool)
 	store := redis.Start(t)
 	for _, story := range []struct {

@@ -41,7 +41,8 @@ func (r *rig) state(query string) (s State) {
 // The page shows which client writes to which partition, what it is promised, and each duplicate
 // that was stopped.
 func TestState(t *testing.T) {
-	r := newPage(t)
+	t.Parallel()
+	r := newPage(t, func(c *proxy.Config) { c.GiveUp = time.Hour }) // the last request stays in flight
 	ledger, mail, clicks := r.dial("ledger"), r.dial("mail"), r.dial("clicks")
 	pid := r.producerID(ledger)
 	for first := range int32(3) {
@@ -119,6 +120,7 @@ func TestState(t *testing.T) {
 
 // The page shows the host that is advertised to clients, not the one that Oncegate listens on.
 func TestBootstrapIsWhatClientsUse(t *testing.T) {
+	t.Parallel()
 	r := newPage(t, func(c *proxy.Config) { c.Listen, c.AdvertisedHost = "0.0.0.0:0", "kafka.example" })
 	host, port, err := net.SplitHostPort(r.state("").Bootstrap)
 	if _, listening, _ := net.SplitHostPort(r.proxy.Addr().String()); host != "kafka.example" || port != listening || err != nil {
@@ -128,6 +130,7 @@ func TestBootstrapIsWhatClientsUse(t *testing.T) {
 
 // A batch whose answer was lost shows up when Oncegate has sent it again.
 func TestStateTellsWhatWasSentAgain(t *testing.T) {
+	t.Parallel()
 	r := newPage(t)
 	c := r.dial("mail")
 	r.produce(c, batch(-1, 0, "a"))
@@ -300,6 +303,7 @@ func TestLongSearch(t *testing.T) {
 // Event streams last longer than the server's timeouts. Their number is limited, and all of them
 // end with the page.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	stop := r.server.ShowStatus(true)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
