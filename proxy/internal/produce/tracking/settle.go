@@ -54,7 +54,8 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 
 // findForgotten looks in the log for batch i, which a broker called out of order. After a
 // restart, a broker remembers only the newest batch of each producer, and takes retries of
-// older ones for gaps. If the batch isn't there, the broker's answer counts. If that can't be told
+// older ones for gaps. It does the same with the parts of a batch that an earlier Oncegate has
+// joined for their keys. If the batch isn't there, the broker's answer counts. If that can't be told
 // just now, the session ends, and the client sends the batch again.
 func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err error) {
 	b := &p.Batches[i]
@@ -68,10 +69,11 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 	defer cancel()
 	part, cluster := &s.asked.Partitions[i], s.cfg.Cluster
 	topic := s.client.Topics.Name(part.Topic, part.TopicID)
-	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last) {
+	// The last part of a joined batch ends with the broker's newest sequence.
+	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last-1) {
 		return 0, false, nil
 	}
-	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.First, from, time.UnixMilli(part.Batch.BaseTimestamp))
+	offset, ok, err = findInLog(ctx, cluster, topic, part, s.asked.RecordsOf(i), from)
 	if upstream.IsTemporary(err) {
 		s.client.Log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
@@ -81,14 +83,20 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 		s.client.Log().Warn("can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
 	}
-	if err != nil || found == nil {
-		return 0, false, nil
+	return offset, ok, nil
+}
+
+// findInLog looks for a client's batch: as it is, from an offset on, and else as a part of a joined batch.
+func findInLog(ctx context.Context, cluster *upstream.Cluster, topic string, part *wire.ProducePartition, raw []byte, from int64) (offset int64, ok bool, err error) {
+	h := &part.Batch
+	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, h.ProducerID, h.ProducerEpoch, h.BaseSequence, from, time.UnixMilli(h.BaseTimestamp))
+	at := 0
+	if found == nil && err == nil {
+		if found, at, err = cluster.FindAround(ctx, topic, part.Index, h); found != nil {
+			around, _ := wire.PeekBatch(found)
+			offset = around.BaseOffset + int64(at)
+		}
 	}
-	// The client may use a sequence again for an equal message. A retry has its old timestamp.
-	old, _ := wire.PeekBatch(found)
-	if !old.LogAppendTime() && old.BaseTimestamp != part.Batch.BaseTimestamp {
-		return 0, false, nil
-	}
-	same, _ := records.Same(found, s.asked.RecordsOf(i))
-	return offset, same, nil
+	// The client may use a sequence again for an equal message. A retry has its old timestamps.
+	return offset, err == nil && found != nil && records.Within(found, raw, at), err
 }
