@@ -8,7 +8,7 @@ package keys
 // Until one of its records is left out, the producer's batches keep their own sequences. They are
 // in step, and the broker recognises their retries by itself. After that the broker's sequences
 // lag behind the producer's. They are never ahead. So if the broker has a sequence, the producer's
-// record with that sequence is stored.
+// record with that sequence is stored, or another record of the same batch in its place.
 
 // Lack is what is missing before the table can decide on a batch.
 type Lack uint8
@@ -32,11 +32,16 @@ type loan struct {
 	epoch int16
 	next  int32 // the first sequence of its next slot
 	basis basis
+	named bool   // when the broker told, it knew the producer
+	met   bool   // a slot was full already, so another process may have left out records
+	begun bool   // one of its slots is filled, or may be
 	busy  bool   // keys are pending in that slot
 	doubt int    // how many of the next slots another process may still fill
 	from  int64  // if so, not before this offset
 	link  uint64 // the connection over which the last batch came
 	used  int64  // on the caller's clock
+
+	joined joined // what is pending in the next slot, if that is a joined batch
 }
 
 // mostInFlight is how many batches of an idempotent producer another process may still have.
@@ -91,14 +96,17 @@ func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdic
 		}
 	}
 	l.used = now
+	if l.basis == told && !l.named && !l.begun && !l.busy { // the broker still accepts any sequence
+		l.next = own.First
+	}
 	inStep := fresh == len(batch) && own.First == l.next
 	switch {
 	case l.busy, l.basis == ended:
 		return Verdict{}, LacksSlot
-	case l.basis == refuted, l.basis == assumed && !inStep:
+	case l.basis == refuted, l.basis == assumed && (!inStep || l.met):
 		return Verdict{}, LacksState
 	case inStep:
-	case l.basis == blind, ahead(l.next, own.First):
+	case l.basis == blind, ahead(after(l.next, fresh), after(own.First, len(batch))): // the broker would be ahead
 		return Verdict{}, LacksSlot
 	}
 	slot := own
@@ -107,11 +115,16 @@ func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdic
 	}
 	v := t.submit(batch, slot)
 	v.Claim.loan, l.busy = l, len(v.Claim.records) > 0
-	if l.doubt > 0 && !inStep && l.busy { // a batch of the other process may have as many records, but other ones
+	// A batch of the other process may have as many records, but other ones. That process may have left out a
+	// repeat that this one doesn't know, so even a batch that is in step can meet one.
+	if l.doubt > 0 && (!inStep || l.basis == told && l.named) && l.busy {
 		v.Claim.taken, v.Sure, v.Last = true, false, false
 	}
 	return v, LacksNothing
 }
+
+// after returns the sequence behind n records that begin at first.
+func after(first int32, n int) int32 { return int32((uint32(first) + uint32(n)) & (1<<31 - 1)) }
 
 // ProducerState is what a partition has of a producer.
 type ProducerState struct {
@@ -148,7 +161,7 @@ func (t *Table) Told(own Slot, state ProducerState) {
 	if l.basis == refuted {
 		was = 0
 	}
-	l.basis, l.from = told, state.From
+	l.basis, l.from, l.named, l.met = told, state.From, state.Known, false
 	switch {
 	case !state.Known && was != 0: // a broker may check the sequences of a producer that it does not name
 	case !state.Known: // a broker then accepts any sequence
@@ -190,6 +203,13 @@ func (t *Table) NotTold(own Slot) {
 // the sequence or epoch of such a slot, and the log has nothing there, it can never be filled.
 func (c *Claim) Borrowed() bool { return c.loan != nil }
 
+// LiesAt records the offset of a broker's success for the claim's slot.
+func (c *Claim) LiesAt(offset int64) {
+	if c.loan != nil && offset >= 0 && offset < c.Slot.From {
+		c.loan.met = true
+	}
+}
+
 // unknownSize is given to Claim.end if nobody knows how many records the slot holds.
 const unknownSize = -1
 
@@ -201,15 +221,16 @@ func (c *Claim) end(size int) {
 		return
 	}
 	if len(c.records) > 0 {
-		l.busy = false
+		l.busy, l.joined = false, joined{}
 	}
+	l.begun, l.met = l.begun || size != 0, l.met || c.taken && l.basis == assumed
 	switch {
 	case size == unknownSize && l.basis == assumed:
 		l.basis, l.doubt = refuted, mostInFlight
 	case size == unknownSize:
 		l.basis = ended
 	case size > 0:
-		l.next, l.doubt = int32((uint32(l.next)+uint32(size))&(1<<31-1)), max(0, l.doubt-1)
+		l.next, l.doubt = after(l.next, size), max(0, l.doubt-1)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 type loanCase struct {
 	batches []string
 	others  string // keys that somebody else stores, at any time
+	meddler string // keys that somebody else sends while they are pending, one by one
 	kills   int
 	lives   bool // a process that was given up goes on with the batches that it has
 	joins   bool // a process may join the batches that wait
@@ -32,6 +33,8 @@ const (
 	onlyClaimed             // of a joined batch in the log, only the claimed keys are learnt
 	joinedAstray            // a joined batch whose first part is stored gets a producer id of Oncegate's
 	joinedOutOfStep         // a joined batch is the first to leave out a record
+	joinedInPieces          // somebody else fills the slot of a joined batch with a later part
+	notMet                  // it is overlooked that an earlier process has filled the producer's first slot
 )
 
 type loanWorld struct {
@@ -45,8 +48,9 @@ type loanWorld struct {
 // process is an Oncegate. The last one has the producer's connection.
 type process struct {
 	table   *Table
-	batch   int // the one that it works on; it has answered those before
-	more    int // how many batches are joined to that one
+	batch   int   // the one that it works on; it has answered those before
+	more    int   // how many batches are joined to that one
+	from    int64 // the length of the log when it began
 	asked   *ProducerState
 	verdict *Verdict
 }
@@ -58,7 +62,7 @@ func (c loanCase) start() *loanWorld {
 }
 
 func (w *loanWorld) own(p *process) Slot {
-	return Slot{ProducerID: lent, First: int32(len(strings.Join(w.batches[:p.batch], "")))}
+	return Slot{ProducerID: lent, From: p.from, First: int32(len(strings.Join(w.batches[:p.batch], "")))}
 }
 
 func (w *loanWorld) words(p *process) string { return strings.Join(w.batches[p.batch:][:1+p.more], "") }
@@ -92,12 +96,15 @@ func (w *loanWorld) actions() (all []model.Action) {
 	if w.others != "" {
 		add(true, say("somebody else sends %s", w.others[:1]), func() { w.storeForOther(last) })
 	}
+	if w.meddler != "" && last.table.pending.get(stamped(w.meddler[:1], 0)[0].Key) != nil {
+		add(false, say("somebody else writes %s into its slot", w.meddler[:1]), func() { w.meddle(last) })
+	}
 	if w.kills > 0 && w.told < len(w.batches) {
 		add(false, say("the producer goes on through another process"), func() {
 			if w.kills--; !w.lives {
 				w.processes = nil
 			}
-			w.processes = append(w.processes, &process{table: NewTable(NewWindow(16, 0)), batch: w.told})
+			w.processes = append(w.processes, &process{table: NewTable(NewWindow(16, 0)), batch: w.told, from: int64(len(w.partition.log))})
 		})
 	}
 	return all
@@ -112,6 +119,17 @@ func (w *loanWorld) storeForOther(p *process) {
 		p.table.Acknowledged(&v, record, -1)
 	}
 	w.others = w.others[1:]
+}
+
+// meddle writes a record of another client into the slot in which its key is pending.
+func (w *loanWorld) meddle(p *process) {
+	words := w.meddler[:1]
+	v := p.table.Submit(stamped(words, 0), Slot{})
+	if other, write := v.Joined(stamped(words, 0)); other != nil && w.bug != joinedInPieces {
+		words = written(string(other), &Verdict{Write: write})
+	}
+	w.partition.send(attemptFor(&v, words))
+	w.meddler = w.meddler[1:]
 }
 
 // state returns what the log has of the producer.
@@ -173,18 +191,30 @@ func (w *loanWorld) decide(p *process) {
 		p.more = 0
 		return
 	}
+	if p.more > 0 {
+		v.KeepJoined([]byte(w.words(p)))
+	}
 	p.verdict = &v
-	w.partition.send(attempt{v.Claim.Slot, written(w.words(p), &v)})
+	w.partition.send(attemptFor(&v, written(w.words(p), &v)))
+}
+
+// attemptFor returns what the broker gets for a verdict.
+func attemptFor(v *Verdict, words string) attempt {
+	return attempt{Slot{ProducerID: v.Claim.Slot.ProducerID, First: v.Claim.Slot.First}, words}
 }
 
 func (w *loanWorld) answer(p *process) {
 	v := p.verdict
 	p.verdict = nil
-	if w.partition.arrive(attempt{v.Claim.Slot, written(w.words(p), v)}) >= 0 && v.Sure {
-		p.table.Acknowledged(v, w.records(p), -1)
+	at := w.partition.arrive(attemptFor(v, written(w.words(p), v)))
+	if at >= 0 && v.Sure {
+		if p.table.Acknowledged(v, w.records(p), -1); w.bug != notMet {
+			v.Claim.LiesAt(int64(at))
+		}
 		return
 	}
-	switch i := slices.IndexFunc(w.partition.log, func(e entryOf) bool { return e.slot == v.Claim.Slot }); {
+	p.table.Taken(v.Claim)
+	switch i := slices.IndexFunc(w.partition.log, func(e entryOf) bool { return e.slot == attemptFor(v, "").slot }); {
 	case i < 0:
 		p.table.Found(v.Claim, nil, -1)
 	case w.bug == onlyClaimed:
@@ -225,14 +255,14 @@ func (w *loanWorld) key() string {
 		underWay = append(underWay, fmt.Sprint(a.slot.ProducerID, a.slot.First, a.words))
 	}
 	slices.Sort(underWay)
-	text := fmt.Append(nil, w.others, w.kills, w.told, underWay)
+	text := fmt.Append(nil, w.others, w.meddler, w.kills, w.told, underWay)
 	for _, e := range w.partition.log {
 		text = fmt.Append(text, e.slot.ProducerID, e.slot.First, e.words, ";")
 	}
 	for _, p := range w.processes {
 		known := make(map[Key]bool)
 		p.table.stored.Each(0, func(key Key, _ Place) { known[key] = true })
-		text = fmt.Append(text, "|", p.batch, p.more, known)
+		text = fmt.Append(text, "|", p.batch, p.more, p.from, known)
 		for l := range maps.Values(p.table.loans) { // there is only one
 			text = fmt.Append(text, *l)
 		}
@@ -275,9 +305,13 @@ func TestModelCheckOfLoans(t *testing.T) {
 		"joined: somebody else has a key":        {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true}, ""},
 		"joined: two kills":                      {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2, joins: true}, "b"},
 		"joined: two processes write":            {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true, joins: true}, "abc"},
+		"a whole batch is left out":              {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1}, ""},
+		"somebody else fills a slot":             {loanCase{batches: []string{"abc", "d"}, meddler: "b", kills: 2}, ""},
+		"joined: somebody else fills a slot":     {loanCase{batches: []string{"a", "b", "c"}, meddler: "a", others: "b", kills: 1, joins: true}, ""},
+		"joined: a slot gets its second key":     {loanCase{batches: []string{"ab", "c"}, meddler: "b", kills: 2, joins: true}, ""},
 		"two processes write":                    {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true}, "abc"},
 	} {
-		if large := c.joins && c.others != "" && (c.kills > 1 || c.lives); large && !*full {
+		if large := c.joins && c.others != "" && (c.kills > 1 || c.lives || c.meddler != ""); large && !*full {
 			continue
 		}
 		r := c.check(c.mayRepeat)
@@ -296,8 +330,10 @@ func TestModelCheckOfLoansFindsPlantedBugs(t *testing.T) {
 		"a producer id of Oncegate's":                      {loanCase{batches: []string{"a"}, kills: 1, bug: ownProducer}, ""},
 		"the last batches are not read":                    {loanCase{batches: []string{"a", "ab"}, kills: 1, bug: notRecalled}, ""},
 		"the other parts of a joined batch are not learnt": {loanCase{batches: []string{"a", "b", "c"}, kills: 1, joins: true, bug: onlyClaimed}, ""},
-		"a joined batch leaves the producer's id":          {loanCase{batches: []string{"a", "b"}, kills: 1, joins: true, bug: joinedAstray}, ""},
+		"a joined batch leaves the producer's id":          {loanCase{batches: []string{"a", "b", "c"}, others: "a", kills: 2, joins: true, bug: joinedAstray}, "a"},
 		"a joined batch leaves the step":                   {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true, bug: joinedOutOfStep}, "b"},
+		"a later part fills a joined batch's slot":         {loanCase{batches: []string{"a", "b"}, meddler: "b", kills: 1, joins: true, bug: joinedInPieces}, "ab"},
+		"an earlier process is overlooked":                 {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: notMet}, "b"},
 		"a late batch is overlooked":                       {loanCase{batches: []string{"a", "X", "X"}, kills: 1, bug: staleNext}, "X"},
 		"a success out of step is enough":                  {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: noDoubt}, "abc"},
 	} {

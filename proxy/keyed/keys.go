@@ -226,7 +226,9 @@ func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) key
 	c.Used = kb.At
 	switch {
 	case c.At == 0: // the claim is new
-		kb.Made = c
+		if kb.Made = c; kb.Joined != nil {
+			v.KeepJoined(kb.Joined)
+		}
 		if c.At = kb.At; k.notes() && len(c.Records()) > 0 {
 			k.log.Claimed(c)
 		}
@@ -260,7 +262,10 @@ func (k *Keys) settle(kb *Batch, mine bool, f func()) {
 
 // Acknowledged records that the batch is stored which was written for a verdict.
 func (k *Keys) Acknowledged(kb *Batch, offset int64) {
-	k.settle(kb, true, func() { kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset) })
+	k.settle(kb, true, func() {
+		kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset)
+		kb.Verdict.Claim.LiesAt(offset)
+	})
 }
 
 // Taken records that the slot of the batch's claim may hold another batch.

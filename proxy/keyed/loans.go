@@ -21,3 +21,24 @@ func (k *Keys) Told(kb *Batch, state *keys.ProducerState) {
 		kb.Table.Told(kb.Mine, *state)
 	}
 }
+
+// Filling returns the batch that is written for the verdict, without a stamp. raw is the client's batch. If
+// isJoined is set, the result is another client's: see keys.Verdict.Joined.
+func (kb *Batch) Filling(k *Keys, raw []byte) (some []byte, isJoined bool, err error) {
+	k.mu.Lock()
+	joined, write := kb.Verdict.Joined(kb.Records)
+	k.mu.Unlock()
+	if joined == nil {
+		some, err = kb.ToWrite(raw)
+	} else {
+		some, err = (&Batch{Verdict: keys.Verdict{Write: write}}).ToWrite(joined)
+	}
+	return some, joined != nil, err
+}
+
+// DropJoined is keys.Claim.DropJoined under the lock.
+func (kb *Batch) DropJoined(k *Keys) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	kb.Verdict.Claim.DropJoined()
+}

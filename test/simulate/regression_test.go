@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,11 +9,13 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 )
 
-// Bugs that the simulation has found in the proxy. The plans are the smallest ones that showed them.
-var regressions = []struct {
+type regression struct {
 	name string
 	plan plan
-}{
+}
+
+// Bugs that the simulation has found in the proxy. The plans are the smallest ones that showed them.
+var regressions = []regression{
 	{
 		// The broker was down when a batch was stamped, and later the resolver stored the batch.
 		// But a batch was only noted in the journal once there was a connection, so this one was
@@ -120,7 +123,7 @@ var regressions = []struct {
 }
 
 func TestRegressions(t *testing.T) {
-	for _, r := range regressions {
+	for _, r := range slices.Concat(regressions, keyRegressions) {
 		t.Run(r.name, func(t *testing.T) {
 			w := simulate(t, r.plan, options{loud: true})
 			if len(w.found) > 0 {

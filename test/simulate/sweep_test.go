@@ -58,3 +58,44 @@ func TestAFaultAtEachStep(t *testing.T) {
 		})
 	}
 }
+
+// With acks=0, a write has no clear outcome, and the store fails at the same moment. The next attempt
+// then did not know of that write, and made a second copy.
+func TestTheStoreFailsBetweenTwoAttempts(t *testing.T) {
+	client := clientPlan{version: 9, times: current, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 2, records: 4, ids: drawnIDs}
+	other := client
+	other.id, other.site, other.noAcks, other.partitions = 1, 1, false, []int32{1}
+	for _, tc := range []struct {
+		name    string
+		write   fault
+		store   action
+		forward bool
+	}{
+		{"no leader, store down", fault{action: failAfter, code: codeNotLeader}, restartStore, false},
+		{"no leader, store empty", fault{action: failAfter, code: codeNotLeader}, emptyStore, false},
+		{"lost replicas, store down", fault{action: failAfter, code: codeNotEnoughAfter}, restartStore, false},
+		{"slow replicas, forward", fault{action: failAfter, code: codeTimedOut}, restartStore, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			for nth := 1; ; nth++ {
+				write := tc.write
+				write.moment, write.nth = appended, nth
+				p := plan{
+					seed: 1, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
+					keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
+					faults: []fault{write, {moment: appended, nth: nth, action: tc.store, time: time.Millisecond}},
+				}
+				w := simulate(t, p, options{loud: true})
+				if len(w.found) > 0 {
+					t.Fatalf("%v\n%s\n%s", p, w.report(), strings.Join(w.trace, "\n"))
+				}
+				if len(w.struck) == 0 {
+					if nth == 1 {
+						t.Error("no fault struck, so the test has shown nothing")
+					}
+					return
+				}
+			}
+		})
+	}
+}

@@ -25,6 +25,11 @@ func (s *Pipeline) StoreUnheard(request []byte, g *step.Group, isAhead bool) (re
 	s.keying.NoteBacklog(isAhead)
 	if g != nil {
 		rest, err = s.keying.Groups().StoreUnheard(request, g)
+		for _, j := range g.Joined {
+			if j.Forwarded { // pass counts it as one batch
+				s.cfg.Stats.Unprotected.Add(uint64(len(j.Counts) - 1))
+			}
+		}
 	} else {
 		rest, err = s.keying.StoreUnheard(request)
 	}

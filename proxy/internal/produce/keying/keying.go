@@ -5,6 +5,7 @@ package keying
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -48,9 +49,10 @@ type Step struct {
 
 	flush         func() // sends what is gathered for the broker
 	replaceValues func(i int)
-	aheadSince    int64             // see NoteBacklog
-	describes     map[[16]byte]bool // see mayBorrow
-	askedFor      []string          // the topics whose ids were asked for since the request came
+	aheadSince    int64                // see NoteBacklog
+	unheardOf     func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
+	describes     map[[16]byte]bool    // see mayBorrow
+	askedFor      []string             // the topics whose ids were asked for since the request came
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -108,10 +110,14 @@ func (s *Step) Decide(p *step.Request) error {
 	if all = s.Groups().apart(p, all); len(all) == 0 {
 		return nil
 	}
+	unlooked := all
 	if p.WithoutAcks {
-		p.Keyed = all
+		for n, kb := range all {
+			all[n] = attemptsOn(s, kb.Index).resume(k, kb)
+		}
+		unlooked = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.Looked })
 	}
-	if err := s.look(p, all...); err != nil {
+	if err := s.look(p, unlooked...); err != nil {
 		s.client.Log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
 	}
 	var shorter step.Replacements
@@ -213,11 +219,6 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 		return nil, err
 	}
 	kb.Borrows, kb.Link = s.borrows(kb), uint64(s.client.Link)
-	if kb.Borrows && len(kb.Parts) > 1 {
-		if may, err := s.Groups().mayBorrow(kb); !may {
-			return nil, err
-		}
-	}
 	return kb, nil
 }
 
@@ -259,8 +260,12 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
+				kb = attemptsOn(s, kb.Index).resume(k, kb)
 				continue
 			}
+		}
+		if kb.Borrows && len(kb.Parts) > 1 {
+			kb.Joined = s.view.RecordsOf(kb.Index)
 		}
 		kb.Verdict = k.Submit(kb, s.isForgotten)
 		if s.Groups().takesBack(p, kb) {

@@ -28,6 +28,10 @@ var (
 		What:   "a repeat of an idempotent producer was left out, so Kafka no longer has its sequences; if Oncegate is killed, a retry of its messages without a key can be stored twice",
 		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or give each message a key",
 	}
+	keysTooOld = notices.Notice{
+		What:   "a repeat of an idempotent producer was left out; its timestamps lie before the rule's window, so if Oncegate is killed, a retry can be stored twice",
+		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or use current timestamps",
+	}
 	keysBindProducer = notices.Notice{
 		What:   "a repeat of an idempotent producer was left out; if enforce is taken back, Kafka refuses its batches until the producer is restarted",
 		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or restart the producers together with Oncegate",
@@ -39,8 +43,11 @@ var (
 )
 
 // borrows reports whether a batch is written with its client's producer id.
-func (s *Step) borrows(kb *keyed.Batch) bool {
-	return kb.Producer.ID >= 0 && kb.First >= 0 && s.cfg.Keys.AreVolatile() && !s.cfg.Dialer.Emulates()
+func (s *Step) borrows(kb *keyed.Batch) bool { return lends(s, &s.view.Partitions[kb.Index].Batch) }
+
+// lends is borrows for the header of a client's batch.
+func lends(s *Step, h *wire.BatchHeader) bool {
+	return h.ProducerID >= 0 && h.BaseSequence >= 0 && s.cfg.Keys.AreVolatile() && !s.cfg.Dialer.Emulates()
 }
 
 // ownSlot returns the slot that the client's own stamp names.
@@ -117,7 +124,8 @@ func (s *Step) lastBatches(ctx context.Context, kb *keyed.Batch, last *upstream.
 	if !isRetry && since >= 0 && kb.Timestamp-since > clocksDiffer.Milliseconds() { // the producer has paused
 		return nil, nil
 	}
-	if !isRetry && kb.Rule.EndsOnTime() { // behind the window, an equal message is a new one
+	// Behind the window, an equal message is a new one. Only its timestamp tells when the first was stored.
+	if !isRetry && kb.Rule.EndsOnTime() {
 		since = max(since, time.Now().Add(-s.cfg.Keys.WindowOf(kb.Rule)).UnixMilli())
 	}
 	errand := s.errand(kb.Topic, kb.Mine.Partition)
@@ -161,6 +169,9 @@ func (s *Step) noteLoan(kb *keyed.Batch) {
 	s.noticeRule(&s.view.Partitions[kb.Index], keysBindProducer)
 	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Mark != kb.Records[i].Key[0] }) {
 		s.noticeRule(&s.view.Partitions[kb.Index], keysOutOfStep)
+	}
+	if kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.Timestamp)) > s.cfg.Keys.WindowOf(kb.Rule) { // see lastBatches
+		s.noticeRule(&s.view.Partitions[kb.Index], keysTooOld)
 	}
 }
 

@@ -26,7 +26,7 @@ func admit(s *Step, p *step.Request, i int, rule *keyed.Rule) (bool, error) {
 		s.Groups().skip(p, i, keysNeedThePolicy)
 	case nil:
 		if p.Group != nil {
-			return s.login.MayJoin(i, p.Group.Parts)
+			return s.login.MayJoin(i, p.Group.Parts, lends(s, &s.view.Partitions[i].Batch))
 		}
 		return true, nil
 	default:

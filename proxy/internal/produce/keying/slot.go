@@ -31,6 +31,7 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 		if err != nil {
 			return err
 		}
+		attemptsOn(s, kb.Index).note(kb.Mine, reserved)
 	}
 	k := s.cfg.Keys
 	if k.Store == nil {
@@ -61,7 +62,7 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 	if err != nil {
 		return nil, err
 	}
-	some, err := kb.ToWrite(s.view.RecordsOf(kb.Index))
+	some, isJoined, err := kb.Filling(k, s.view.RecordsOf(kb.Index))
 	if err != nil {
 		return nil, err
 	}
@@ -76,14 +77,19 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 			return nil, nil
 		}
 	}
-	switch open, err := k.Join(ctx, kb); {
-	case err != nil:
-		return nil, err
-	case !open:
-		return nil, s.leaveClosed(ctx, kb)
+	earlier := attemptsOn(s, kb.Index)
+	isCounted := k.Store != nil && earlier.doubts(slot) // as a writer, and it stays one
+	if !isCounted {
+		switch open, err := k.Join(ctx, kb); {
+		case err != nil:
+			return nil, err
+		case !open:
+			return nil, s.leaveClosed(ctx, kb)
+		}
 	}
 	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
 	m := meaningOf(told.Code, told.Offset, told.Resent)
+	earlier.noteErrand(slot, told, m, err)
 	from := m.Offset
 	if err == nil {
 		s.login.Answered(kb, m)
@@ -103,8 +109,12 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 		k.Taken(kb)
 		from = slot.From
 	default:
-		if m.Outcome == meaning.Refused {
+		if m.Outcome == meaning.Refused && !isCounted {
 			k.Refused(kb)
+		}
+		if isJoined && m.Cause == meaning.Records { // the batch's own records may not be to blame
+			kb.DropJoined(k)
+			return nil, nil
 		}
 		a := wire.Refused(*told.Whole, v.Write)
 		return &a, nil

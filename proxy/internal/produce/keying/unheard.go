@@ -65,7 +65,8 @@ type unheard struct {
 	next     unheardStep
 	appended bool   // the leader has it, or it was on a connection that broke. That is all that acks=0 gets
 	lags     bool   // the partition has too few replicas, or slow ones
-	stored   []bool // for each record: an attempt has found it stored; nil if none is
+	stored   []bool // see attempts.done
+	attempts attempts
 }
 
 // unheardStep is what is yet to be done with such a batch.
@@ -224,7 +225,8 @@ func withoutStored(v *step.View, request []byte, storedOf func(i int) []bool) []
 // the request. of returns the state of a batch.
 func (s *Step) tryUnheard(p *step.Request, of func(i int) *unheard) error {
 	p.AddBatches(s.view)
-	defer s.takeBackKeyed(p)
+	s.unheardOf = of
+	defer s.endAttempt(p)
 	err := s.conn.Connect()
 	if err == nil {
 		_, err = s.ask.ConfirmTopics()
@@ -256,19 +258,24 @@ func (s *Step) tryUnheard(p *step.Request, of func(i int) *unheard) error {
 			u.next = stepGiveUp
 		}
 	}
-	for _, kb := range p.Keyed {
-		if stored := s.cfg.Keys.StoredOf(kb); stored != nil {
-			of(kb.Index).stored = stored
-		}
-	}
 	if !p.HasKeys() {
 		return nil
 	}
 	return s.writeUnheard(p, of)
 }
 
-// takeBackKeyed frees the lanes of the batches that got no answer from the broker.
-func (s *Step) takeBackKeyed(p *step.Request) {
+// endAttempt notes which records are done, and frees the lanes of the batches that got no answer from the broker.
+func (s *Step) endAttempt(p *step.Request) {
+	for i := range p.Batches {
+		u := s.unheardOf(i)
+		if u.next == stepNone {
+			continue
+		}
+		if kb := u.attempts.last; kb != nil && kb.Verdict.Claim != nil { // otherwise its topic may have been created again
+			u.stored = u.attempts.done(s.cfg.Keys)
+		}
+	}
+	s.unheardOf = nil
 	for i := range p.Stamps {
 		if p.Batches[i].Fate != step.Settled {
 			p.Stamps[i].Leave()
@@ -303,6 +310,7 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 	for i := range p.Batches {
 		if p.Batches[i].Fate == step.Keyed && (err != nil || p.Resent) {
 			of(i).appended = true // from now on, only a copy in the same slot is safe
+			of(i).attempts.note(p.Stamps[i].Keyed.Mine, inDoubt)
 			of(i).endIfKeyless(p.Stamps[i].Keyed)
 		}
 	}
@@ -317,7 +325,9 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 			}
 			kb := p.Stamps[i].Keyed
 			m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
-			s.recordKeyed(p, i, m)
+			if s.recordKeyed(p, i, m); m.Outcome == meaning.Unknown {
+				of(i).attempts.note(kb.Mine, inDoubt)
+			}
 			if p.Group != nil && m.AboutBatch() { // its parts go alone, and only one may be to blame
 				of(i).next, p.Group.Joined[i].Code = stepPass, told.ErrorCode
 				continue

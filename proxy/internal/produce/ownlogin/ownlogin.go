@@ -8,7 +8,6 @@ package ownlogin
 
 import (
 	"errors"
-	"math"
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -31,7 +30,7 @@ type Login struct {
 	noTopicIDs bool              // the broker has told none
 	guest      *upstream.Guest   // nil before it is needed
 	untold     map[[16]byte]bool // the topics of which the broker does not tell this user whether they are compacted
-	reads      map[uint32]bool   // whether the user may read a topic, by its handle; see MayJoin
+	joins      map[joiner]bool   // see MayJoin
 }
 
 // Init prepares l for a client, whose requests are read into view. All connections share sent.
@@ -126,50 +125,6 @@ func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 		l.untold[id] = true
 	}
 	return err
-}
-
-// backlog is the number of waiting batches at which a client is falling behind.
-const backlog = 16
-
-// MayJoin reports whether batch i may be joined from several of the client's, after Admit. waiting is the number
-// of all parts in its group. Only the log shows whether a part of such a batch is stored. So a user that may not
-// read gets a slot for each batch, with two exceptions. With acks=0, it never sends one again. And without a
-// producer id it could fall behind without end; a lost answer then causes duplicates, as with Kafka alone.
-func (l *Login) MayJoin(i, waiting int) (may bool, err error) {
-	part := &l.view.Partitions[i]
-	if !l.IsOwn() || l.view.Acks == 0 || part.Batch.ProducerID < 0 && waiting >= backlog {
-		return true, nil
-	}
-	topic := l.client.Topics.Known(part.Topic, part.TopicID)
-	may, known := l.reads[topic]
-	if known {
-		return may, nil
-	}
-	if may, known = l.ask.ListsRead(i); !known {
-		const behindTheEnd = math.MaxInt64
-		if may, err = l.Errand(l.client.Topics.Name(part.Topic, part.TopicID), part.Index).MayRead(l.client.Ctx, behindTheEnd); err != nil {
-			return false, err
-		}
-	}
-	if l.reads == nil || len(l.reads) >= ask.MostConfirmed {
-		l.reads = make(map[uint32]bool)
-	}
-	if l.reads[topic] = may; !may {
-		l.client.NoticeOnce(notices.Notice{
-			What:   "the waiting requests of a client are decided one by one, which is slow, since its user may not read a topic with keys",
-			Remedy: "give the client's user READ on the topic", Topic: l.client.Topics.NameOf(topic),
-		})
-	}
-	return may, nil
-}
-
-// KeepsApart reports whether MayJoin would refuse a batch, however many wait.
-func (l *Login) KeepsApart(part *wire.ProducePartition) bool {
-	if l.reads == nil || part.Batch.ProducerID < 0 {
-		return false
-	}
-	may, known := l.reads[l.client.Topics.Known(part.Topic, part.TopicID)]
-	return known && !may
 }
 
 // CodeOf returns the broker's own error for a batch on which no decision could be made, or wire.None.

@@ -9,7 +9,6 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // Request is a request of a client, and what was decided on its batches.
@@ -39,8 +38,6 @@ type Request struct {
 	// empty if there are none.
 	Batches []Batch
 	Stamps  []Stamp
-	// Keyed holds the batches with keys. It is set only if WithoutAcks is.
-	Keyed []*keyed.Batch
 
 	// Group is set if the request stands for several of the client's. Answers is set if some of its batches
 	// were parts of a group: it holds their answers, and nil for the others.

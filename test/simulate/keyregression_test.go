@@ -1,0 +1,105 @@
+package simulate
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// Bugs that the simulation has found with keys.
+var keyRegressions = []regression{
+	{
+		// A group with acks=0 had stored some records in a first turn. Then the store went down, and
+		// the group's parts were forwarded as they came.
+		"acks=0 does not forward what a group has stored",
+		plan{
+			seed: 721, brokers: 3, partitions: 3, giveUp: 25 * time.Second, idle: time.Second,
+			keys: keysPlan{place: inStore, by: records.ByKey, sites: 1, race: true},
+			clients: []clientPlan{
+				{id: 1, idempotent: true, content: equal, times: current, version: 7, inFlight: 5, partitions: []int32{1}, batches: 2, records: 1, timeout: 4 * time.Second, ids: drawnIDs, keyless: 100},
+				{id: 3, content: equal, times: current, noAcks: true, version: 7, inFlight: 1, partitions: []int32{0, 1, 2}, batches: 2, records: 2, timeout: time.Second, ids: drawnIDs},
+			},
+			faults: []fault{{moment: claimed, nth: 6, action: restartStore, time: 500 * time.Millisecond}},
+		},
+	},
+	{
+		// A turn got no answer. The next attempt could not ask the store for the slot, so the records
+		// were forwarded.
+		"acks=0 settles a turn without the store",
+		plan{
+			seed: 1214, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute,
+			keys: keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true},
+			clients: []clientPlan{
+				{id: 1, content: equal, times: current, noAcks: true, version: 13, inFlight: 3, partitions: []int32{0, 1}, batches: 2, records: 1, timeout: 30 * time.Second, ids: drawnIDs},
+				{id: 3, content: equal, times: current, short: true, version: 11, inFlight: 1, partitions: []int32{1}, batches: 2, records: 1, timeout: 4 * time.Second, ids: drawnIDs, keyless: 100},
+			},
+			faults: []fault{
+				{moment: taken, nth: 3, action: resetUpstream},
+				{moment: answered, nth: 3, action: strayUpstream},
+				{moment: claiming, nth: 3, action: restartStore, time: 2500 * time.Millisecond},
+			},
+		},
+	},
+	{
+		// With IDEMPOTENCY_STORE_DOWN=forward, the second attempt did not know what the first had stored.
+		"acks=0 remembers the turns of an earlier attempt",
+		plan{
+			seed: 1825, brokers: 1, partitions: 3, giveUp: 2 * time.Second, idle: time.Minute, journal: true,
+			keys: keysPlan{place: inStore, by: records.ByContent, sites: 1, forward: true},
+			clients: []clientPlan{
+				{content: equal, noAcks: true, version: 13, inFlight: 1, wide: true, partitions: []int32{0, 2}, batches: 3, records: 4, timeout: 4 * time.Second, think: 5 * time.Millisecond, ids: jobIDs, keyless: 30},
+			},
+			faults: []fault{{moment: claiming, nth: 2, action: cutStore}, {moment: sent, nth: 3, action: resetUpstream}},
+		},
+	},
+	{
+		// A producer's first batch was refused, and then left out. Its second one got the sequence 0, though
+		// the broker would have accepted its own. After a kill, its old timestamps hid that copy.
+		"a producer that has stored nothing keeps its sequences",
+		plan{
+			seed: 2109, brokers: 2, partitions: 3, giveUp: 5 * time.Second, idle: time.Second,
+			keys: keysPlan{place: inMemory, by: records.ByContent, sites: 1},
+			clients: []clientPlan{
+				{idempotent: true, content: equal, version: 9, inFlight: 5, wide: true, partitions: []int32{0, 2}, batches: 3, records: 2, timeout: time.Second, ids: drawnIDs},
+			},
+			faults: []fault{
+				{moment: taken, nth: 1, action: refuse, code: codeNotEnoughReplicas},
+				{moment: appended, nth: 5, action: failAfter, code: codeTimedOut},
+				{moment: sent, nth: 8, action: killProxy, time: 2 * time.Second},
+			},
+		},
+	},
+	{
+		// Another client filled a borrowed slot with some of its keys. The rest got a producer id of
+		// Oncegate's, which the next process could not find.
+		"the rest of a batch keeps its producer's id",
+		plan{
+			seed: 7705, brokers: 1, partitions: 1, giveUp: 25 * time.Second, idle: time.Second,
+			keys: keysPlan{place: inMemory, by: records.ByHeader, sites: 1},
+			clients: []clientPlan{
+				{times: current, version: 11, inFlight: 1, partitions: []int32{0}, batches: 4, records: 3, timeout: 4 * time.Second, ids: jobIDs, keyless: 30},
+				{id: 1, idempotent: true, times: current, shared: true, short: true, version: 7, inFlight: 1, partitions: []int32{0}, batches: 1, records: 2, timeout: 4 * time.Second, ids: jobIDs},
+			},
+			faults: []fault{{moment: taken, nth: 1, action: refuse, code: codeTimedOut}, {moment: answering, nth: 6, action: killProxy, time: 2 * time.Second}},
+		},
+	},
+	{
+		// The same for a joined batch. Now the other client writes all of it.
+		"a joined batch keeps its producer's id",
+		plan{
+			seed: 7663, brokers: 1, partitions: 3, giveUp: 25 * time.Second, idle: time.Minute,
+			keys: keysPlan{place: inMemory, by: records.ByContent, sites: 1, race: true},
+			clients: []clientPlan{
+				{idempotent: true, content: equal, times: level, version: 3, inFlight: 1, partitions: []int32{0}, batches: 2, records: 1, timeout: time.Second, ids: drawnIDs, keyless: 100},
+				{id: 1, idempotent: true, times: current, shared: true, version: 13, inFlight: 5, partitions: []int32{1}, batches: 2, records: 4, timeout: 4 * time.Second, ids: drawnIDs},
+				{id: 2, content: equal, times: current, shared: true, noAcks: true, version: 11, inFlight: 1, partitions: []int32{2}, batches: 1, records: 1, timeout: 30 * time.Second, ids: drawnIDs},
+				{id: 3, content: equal, version: 7, inFlight: 1, partitions: []int32{1}, batches: 2, records: 1, timeout: 30 * time.Second, ids: drawnIDs},
+			},
+			faults: []fault{
+				{moment: forwarded, nth: 6, action: killProxy, time: time.Millisecond},
+				{moment: sent, nth: 1, action: closeClient},
+				{moment: answering, nth: 3, action: killProxy, time: 200 * time.Millisecond},
+			},
+		},
+	},
+}
