@@ -66,6 +66,20 @@ func TestARefusedJoinedBatchFailsNoOtherClient(t *testing.T) {
 	expect(t, "log", r.values(t), "b")
 }
 
+// A group with acks=0 is given up, and one of its records is known. The others are forwarded.
+func TestAForwardedGroupCountsOnce(t *testing.T) {
+	t.Parallel()
+	r := newStrictRig(t, 1<<20)
+	c := r.dial(t)
+	c.produce(singles(-1, -1, "a")[0])
+	refuseOnce(r, wire.NotEnoughReplicas)
+	c.burst(singles(0, -1, "a b c")...)
+	c.caughtUp()
+	expect(t, "log", r.values(t), "abc")
+	expect(t, "stamped batches", r.Stats().Stamped.Load(), 1)
+	expect(t, "unprotected batches", r.Stats().Unprotected.Load(), 3)
+}
+
 // timeOutOnce makes the outcome of the next Produce request unknown. It is not stored.
 func timeOutOnce(r *strictRig) { refuseOnce(r, wire.RequestTimedOut) }
 

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/grouping"
-	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -101,37 +98,6 @@ func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	return stay
 }
 
-// mayBorrow reports whether a joined batch may be written with its client's producer id. The broker then
-// doesn't recognise the retry of a part. So a new process must be able to ask for the producer.
-func (g Groups) mayBorrow(kb *keyed.Batch) (bool, error) {
-	s := g.step
-	if may, asked := s.describes[kb.TopicID]; asked {
-		return may, nil
-	}
-	version, err := s.ask.Newest(kmsg.DescribeProducers)
-	if version < 0 || err != nil {
-		return false, err
-	}
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: kb.Topic, Partitions: []int32{kb.Producer.Partition}}}
-	resp, err := s.ask.Send(req)
-	if err != nil {
-		return false, err
-	}
-	topics := resp.(*kmsg.DescribeProducersResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return false, nil
-	}
-	code := topics[0].Partitions[0].ErrorCode
-	if meaning.OfCode(code).Retry == meaning.Never {
-		if s.describes == nil {
-			s.describes = make(map[[16]byte]bool)
-		}
-		s.describes[kb.TopicID] = code == wire.None
-	}
-	return code == wire.None, nil
-}
-
 // takesBack undoes the verdict on a joined batch if only its parts can have one, and reports whether it did.
 func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 	k, v := g.step.cfg.Keys, &kb.Verdict
@@ -169,7 +135,8 @@ func (g Groups) StoreUnheard(request []byte, group *step.Group) (rest []byte, er
 	}
 	for i := range r.all {
 		u, j := &r.all[i], group.Joined[i]
-		if j.Then == grouping.Answer && (u.next == stepNone || u.next == stepGiveUp && u.stored != nil) {
+		j.Forwarded = j.Then == grouping.Answer && u.next == stepGiveUp && u.stored != nil
+		if j.Forwarded || j.Then == grouping.Answer && u.next == stepNone {
 			continue
 		}
 		j.Then, u.next = cmp.Or(j.Then, grouping.Smaller), stepNone

@@ -51,7 +51,6 @@ type Step struct {
 	replaceValues func(i int)
 	aheadSince    int64                // see NoteBacklog
 	unheardOf     func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
-	describes     map[[16]byte]bool    // see mayBorrow
 	askedFor      []string             // the topics whose ids were asked for since the request came
 }
 
