@@ -127,6 +127,7 @@ func mustBeCommitted(t *testing.T, c *kafka.Cluster, group, topic string, record
 // kcat (librdkafka) produces idempotently, and consumes in a group and without,
 // through Oncegate.
 func TestKcat(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	kafka.RequireTools(t, kafka.Tool("kcat"))
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

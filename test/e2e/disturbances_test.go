@@ -31,7 +31,7 @@ func TestLeadersMoveWhileProducing(t *testing.T) {
 // A broker is killed, and starts again after the others have taken over.
 func TestBrokerKilledWhileProducing(t *testing.T) {
 	s := scenario{
-		cluster: newest.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
+		cluster: mortal.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
 		near: slowAcks, far: slowAcks, leadersMove: true,
 		disturb: func(t *testing.T, r *run) {
 			b := r.cluster.Broker(r.cluster.Leader(t, r.topic, 0))

@@ -20,7 +20,7 @@ import (
 // stored several times. With a shared store, it does not matter through which Oncegate a message
 // comes.
 func TestKeysOutliveKills(t *testing.T) {
-	cluster := newest.Get(t)
+	cluster := mortal.Get(t)
 	const rule = "IDEMPOTENCY_KEYS=* header:id enforce"
 	// troubleKafka moves a leader in some rounds, and kills a broker in a few.
 	troubleKafka := func(t *testing.T, topic string, round int) {
@@ -106,6 +106,7 @@ func TestKeysOutliveKills(t *testing.T) {
 // For record keys, Oncegate asks the broker whether the topic is compacted. Kafka 4 refuses old
 // versions of this question.
 func TestRecordKeys(t *testing.T) {
+	t.Parallel()
 	cluster := newest.Get(t)
 	topic := newTopic(t, cluster)
 	o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", "IDEMPOTENCY_KEYS="+topic+" key enforce")

@@ -61,7 +61,7 @@ const ownRace = 3 // at most one producer in three may be harmed
 // often refuse all five batches in flight at once. Through Oncegate there must not be more
 // duplicates or failed records than directly with Kafka at the same time.
 func TestLeadersKeepMoving(t *testing.T) {
-	c := newest.Get(t)
+	c := mortal.Get(t)
 	ways := map[string][]string{direct: c.Bootstrap()}
 	ways[sidecar] = []string{startOncegate(t, c.Bootstrap(), "127.0.0.1").Bootstrap()}
 	balancer, both := startReplicas(t, c.Bootstrap())

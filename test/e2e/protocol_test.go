@@ -28,6 +28,7 @@ func askVersions(t *testing.T, c *raw.Conn, version int16, change func(*kmsg.Api
 // highest versions are also the same, except for those that the table limits. Every key of
 // Kafka's is in the table.
 func TestProtocolOffered(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	table := make(map[int16]wire.APIKey)
@@ -70,6 +71,7 @@ func TestProtocolOffered(t *testing.T) {
 // In ApiVersions v5, a client names the cluster and the broker that it expects (KIP-1242).
 // Oncegate's answers are the same as Kafka's.
 func TestProtocolIdentity(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	ctx, cancel := context.WithTimeout(t.Context(), exchange)
@@ -100,6 +102,7 @@ func TestProtocolIdentity(t *testing.T) {
 // Oncegate recognizes a retry in every version of Produce, whatever version the original had.
 // Older versions have the topic's name, newer ones its id.
 func TestProtocolProduceVersions(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)
@@ -144,6 +147,7 @@ func topicID(t *testing.T, c *kafka.Cluster, topic string) [16]byte {
 // Oncegate, it is the address of Oncegate's listener for the leader. That holds for Produce,
 // Fetch and ShareFetch.
 func TestProtocolNodeEndpoints(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	const topic = "one-replica" // a follower would serve fetches (KIP-392)

@@ -102,6 +102,7 @@ func metadata(t *testing.T, c *raw.Conn, topic string) {
 // If a topic is deleted and created again with the same name, it doesn't inherit the old
 // windows. So a batch with sequence 0 is not taken for a duplicate.
 func TestTopicIsMadeAgain(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)
@@ -111,15 +112,7 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	mustAnswer(t, "first", produce(t, conn, one(topic, pid, 0, "a")), raw.Answer{Offset: 0})
 	mustAnswer(t, "its retry", produce(t, conn, one(topic, pid, 0, "a")), raw.Answer{Offset: 0})
 
-	ctx, cancel := context.WithTimeout(t.Context(), exchange)
-	defer cancel()
-	if _, err := c.Admin().DeleteTopic(ctx, topic); err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, "the topic is gone", func() bool {
-		m, err := c.Admin().Metadata(t.Context(), topic)
-		return err == nil && m.Topics[topic].Err != nil
-	})
+	c.DeleteTopic(t, topic)
 	c.CreateTopic(t, topic, 1, nil)
 	conn = o.at(t, c.Leader(t, topic, 0))
 	metadata(t, conn, topic)
@@ -131,6 +124,7 @@ func TestTopicIsMadeAgain(t *testing.T) {
 
 // A new partition starts without windows.
 func TestPartitionIsAdded(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)
@@ -171,6 +165,7 @@ func leaderOf(t *testing.T, c *kafka.Cluster, topic string, partition int32) (le
 
 // For their producer, deleted records still count as stored.
 func TestRecordsAreDeleted(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)
@@ -193,6 +188,7 @@ func TestRecordsAreDeleted(t *testing.T) {
 // A batch that was refused with MESSAGE_TOO_LARGE leaves nothing behind. So its two halves
 // can use the same sequences.
 func TestBatchIsSplit(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c) + "-small"
@@ -212,6 +208,7 @@ func TestBatchIsSplit(t *testing.T) {
 // A late retry from a finished transaction is fenced, since with transactions v2 the end of a
 // transaction raises the producer's epoch. The control run uses Kafka directly.
 func TestLateRetryOfFinishedTransaction(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	for name, dial := range map[string]func(broker int32) *raw.Conn{
@@ -329,6 +326,7 @@ func awaitISR(t *testing.T, c *kafka.Cluster, topic string, n int) {
 // After a restart Oncegate knows nothing. It answers the first batch as soon as it has learned
 // the brokers from the upstream. The test prints how long that takes.
 func TestFirstBatchAfterRestart(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)

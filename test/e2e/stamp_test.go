@@ -221,7 +221,7 @@ func TestPlainProducersSurviveKills(t *testing.T) {
 	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			s := scenario{cluster: newest.Get(t), clients: []string{name}, records: 500 + 700**gateKills, pace: 20 * time.Millisecond, near: slowBrokers}
+			s := scenario{cluster: mortal.Get(t), clients: []string{name}, records: 500 + 700**gateKills, pace: 20 * time.Millisecond, near: slowBrokers}
 			if name == "payments" {
 				s.responseTimeout = 30 * time.Second // its default; this also limits it to one request in flight, since it has keys
 			}

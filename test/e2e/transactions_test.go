@@ -47,6 +47,7 @@ func TestTransactions(t *testing.T) {
 // A second producer with the same transactional id fences the first. That must also work
 // through Oncegate.
 func TestZombieIsFenced(t *testing.T) {
+	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
 	topic := newTopic(t, c)

@@ -19,10 +19,11 @@ import (
 type Broker struct {
 	ID int32
 
-	cluster *Cluster
-	ports   map[string]int // by listener
-	dir     string
-	flags   []string // of the JVM
+	cluster  *Cluster
+	ports    map[string]int // by listener
+	dir      string
+	flags    []string // of the JVM
+	template string   // see formatTemplate
 
 	mu  sync.Mutex
 	run *process.Process // the latest process
@@ -112,24 +113,6 @@ func (b *Broker) java(args ...string) *exec.Cmd {
 	logging := "-Dlog4j2.configurationFile=" + filepath.Join(b.dir, "log4j2.properties")
 	flags := append([]string{logging}, b.flags...)
 	return exec.Command("java", append(flags, args...)...)
-}
-
-// format writes the broker's configuration and formats its data folder.
-func (b *Broker) format() error {
-	if err := os.MkdirAll(b.dir, 0o755); err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(b.dir, "log4j2.properties"), []byte(log4j), 0o644); err != nil {
-		return err
-	}
-	if err := os.WriteFile(b.config(), []byte(b.cluster.properties(b)), 0o644); err != nil {
-		return err
-	}
-	out, err := b.java("kafka.tools.StorageTool", "format", "-t", clusterID, "-c", b.config()).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("formatting the storage of %v: %w\n%s", b, err, out)
-	}
-	return nil
 }
 
 func (b *Broker) config() string { return filepath.Join(b.dir, "server.properties") }

@@ -86,12 +86,14 @@ func prepare(o Options, d distribution) (*Cluster, error) {
 		}
 		c.controllers = append(c.controllers, b)
 	}
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.RetryTimeout(10*time.Second))
+	// By default, the client would keep old metadata for five seconds, and pause for seconds between retries.
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.RetryTimeout(10*time.Second), kgo.RequestRetries(200),
+		kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
 	return c, err
 }
 
 func (c *Cluster) newNode(id int32, d distribution, listeners []string) (*Broker, error) {
-	b := &Broker{ID: id, cluster: c, dir: filepath.Join(c.dir, fmt.Sprint(id)), flags: d.javaFlags(), ports: make(map[string]int)}
+	b := &Broker{ID: id, cluster: c, dir: filepath.Join(c.dir, fmt.Sprint(id)), flags: d.javaFlags(), template: d.template, ports: make(map[string]int)}
 	first, err := FreePorts(len(listeners))
 	for i, name := range listeners {
 		b.ports[name] = first + i

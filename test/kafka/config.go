@@ -15,6 +15,9 @@ type Options struct {
 	// Controllers is the number of controllers that are not brokers. With 0, every
 	// broker is also a controller.
 	Controllers int
+	// Steady is for tests that end no broker. A broker that a busy machine holds up for seconds
+	// then keeps its partitions.
+	Steady bool
 	// Listeners are further listeners next to DIRECT and FAULTY: name and security
 	// protocol, for example SECURE and SASL_SSL. Their other settings belong in Config.
 	Listeners map[string]string
@@ -52,8 +55,8 @@ func (o *Options) listeners() map[string]string {
 	return all
 }
 
-// properties returns the text of a process's server.properties.
-func (c *Cluster) properties(b *Broker) string {
+// settings returns the lines of a process's server.properties.
+func (c *Cluster) settings(b *Broker) map[string]string {
 	var roles, listeners, advertised []string
 	protocols := []string{Controller + ":PLAINTEXT"}
 	for name, protocol := range c.options.listeners() {
@@ -82,10 +85,19 @@ func (c *Cluster) properties(b *Broker) string {
 		lines["inter.broker.listener.name"] = Direct
 	}
 	lines["process.roles"] = strings.Join(roles, ",")
+	if c.options.Steady {
+		lines["broker.session.timeout.ms"], lines["replica.lag.time.max.ms"] = "120000", "120000"
+	}
 	maps.Copy(lines, c.options.Config)
 	if c.options.PerBroker != nil {
 		maps.Copy(lines, c.options.PerBroker(b.ID))
 	}
+	return lines
+}
+
+// properties returns the text of a process's server.properties.
+func (c *Cluster) properties(b *Broker) string {
+	lines := c.settings(b)
 	var text strings.Builder
 	for _, k := range slices.Sorted(maps.Keys(lines)) {
 		fmt.Fprintf(&text, "%s=%s\n", k, lines[k])

@@ -23,8 +23,9 @@ var pom []byte
 
 // distribution is one Kafka version on this machine.
 type distribution struct {
-	jars    string // the folder of the jar files
-	archive string // the class archive, with which a JVM starts faster; empty: none
+	jars     string // the folder of the jar files
+	archive  string // the class archive, with which a JVM starts faster; empty: none
+	template string // a formatted data folder
 }
 
 // install returns a version from the cache, and downloads it first if necessary.
@@ -32,6 +33,9 @@ func install(version string) (d distribution, err error) {
 	name := fmt.Sprintf("kafka/%s-%.4x", version, sha256.Sum256(pom))
 	d.jars, err = Cached(name, func(dir string) error { return fetch(version, dir) })
 	if err != nil {
+		return d, err
+	}
+	if d.template, err = Cached(name+"-data", d.formatTemplate); err != nil {
 		return d, err
 	}
 	// With class data sharing, a broker starts in half the time. The archive contains

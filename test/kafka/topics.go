@@ -16,8 +16,7 @@ import (
 // changeTimeout limits the time that a change of the cluster may take.
 const changeTimeout = 30 * time.Second
 
-// Admin returns an admin client that connects to the brokers directly. It caches metadata
-// for some seconds. Leader, MoveLeader and AwaitInSync don't use this cache.
+// Admin returns an admin client that connects to the brokers directly.
 func (c *Cluster) Admin() *kadm.Client { return kadm.NewClient(c.client) }
 
 // CreateTopic creates a topic with a replica on every broker, but at most 3. It returns
@@ -58,6 +57,29 @@ func (c *Cluster) CreateTopicOn(tb testing.TB, name string, brokers ...int32) {
 		tb.Fatalf("creating topic %s on %v: %v", name, brokers, err)
 	}
 	c.awaitLeaders(tb, name, 1)
+}
+
+// DeleteTopic deletes a topic. It returns once no running broker knows it. Until then, a broker
+// could tell of the old topic when it is asked for a new one with that name.
+func (c *Cluster) DeleteTopic(tb testing.TB, name string) {
+	tb.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
+	defer cancel()
+	if _, err := c.Admin().DeleteTopic(ctx, name); err != nil {
+		tb.Fatalf("deleting topic %s: %v", name, err)
+	}
+	for _, b := range c.brokers {
+		c.awaitTopic(tb, name, fmt.Sprintf("%v has forgotten it", b), func(ctx context.Context) (bool, error) {
+			if !b.Running() {
+				return true, nil
+			}
+			_, err := c.describe(ctx, int(b.ID), name)
+			if errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return true, nil
+			}
+			return false, err
+		})
+	}
 }
 
 // awaitLeaders waits until all running brokers know a topic's leaders, and the leaders know it

@@ -70,7 +70,7 @@ func Start(t *testing.T, ca *Authority, o Options) *kafka.Cluster {
 		maps.Copy(config, o.KDC.brokerConfig())
 		t.Setenv("JAVA_TOOL_OPTIONS", "-Djava.security.krb5.conf="+o.KDC.ConfigFile())
 	}
-	k := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: o.Brokers, Config: config, Listeners: listeners})
+	k := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: o.Brokers, Steady: true, Config: config, Listeners: listeners})
 	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		SetScram(t, k, m, User, Secret)
 	}
