@@ -1,4 +1,4 @@
-# The targets a contributor needs. CI runs each of `make ci-stages`, as root.
+# The targets a contributor needs. CI is .ci/run, as root.
 # Longer runs have their own targets.
 
 GO ?= go
@@ -15,11 +15,22 @@ test: tools unit ## Oncegate's own packages with the race detector, and the comm
 
 test-all: test more long ## all that CI runs, except the image; then the long cases
 
-MORE := lint chart compat suites clusters faults defaults-short
-more: $(MORE) ## what CI runs after `make test`, except the image
+# These only compute, and have no time limits. CI gives them the time in which the others wait.
+SPARE := chart lint
+# The documentation's tests, in suites, need the chart's tools.
+MORE := compat clusters faults defaults-short suites
+more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
 
 ci-stages:
-	@echo test $(MORE) image
+	@echo $(MORE)
+
+.PHONY: ci-spare-stages image-compile
+ci-spare-stages:
+	@echo $(SPARE) image-compile
+
+# Fills Go's cache with what `make image` compiles.
+image-compile:
+	packaging/build.sh /dev/null dev unknown
 
 tools: ## installs what `make test` needs and this machine lacks, on Debian and Ubuntu
 	@test/install.sh java=default-jdk-headless javac=default-jdk-headless mvn=maven kcat=kcat redis-server=redis-server gcc=gcc
@@ -71,13 +82,18 @@ LISTED = $(CLUSTER_TESTS) $(FAULT_TESTS) $(LONG_TESTS)
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower. It slows bcrypt down as much.
 CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering
+# Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
+DECODERS := ./internal/wire ./internal/records ./internal/config
 CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser
 SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
 # The race detector changes what these tests check, or slows their large batches down too much.
 WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs
-# The slowest come first. These tests mostly wait, so three packages run at a time.
-UNITS = ./test/e2e ./proxy ./upstream $$($(GO) list . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/... | grep -vE '/(dedup(/stamp|/keys|/emulate)?|internal/(ui|grouping|meaning|numbering))$$')
-SUITES = $$($(GO) list ./packaging ./cmd/oncegate/internal/ui ./test/... | grep -vE '/test/(e2e|compat|defaults|simulate)(/|$$)')
+# $(call others,PATTERNS,PACKAGES) lists the packages that match, except these.
+others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(GO) list -e -find $1)))
+# The slowest come first.
+UNITS = ./proxy ./cmd/oncegate $(call others,. ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...,$(CORES) $(DECODERS) ./cmd/oncegate/internal/ui)
+SUITES = ./test/hostile ./test/differential ./test/security \
+	$(call others,./cmd/oncegate/internal/ui ./packaging ./test/...,$(foreach p,e2e compat defaults simulate,./test/$p ./test/$p/%))
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
@@ -85,32 +101,48 @@ ALONE := ./test/chaos ./test/clients ./test/e2e
 TEST = $(GO) test -count=1 -vet=off
 # By default, each process with the race detector sleeps for a second before it ends.
 RACE = GORACE=atexit_sleep_ms=0 $(TEST) -race -timeout 25m
-# Some tests build the binary. On a new machine, they would all compile the same libraries at once.
-BUILD_FIRST = $(GO) build -ldflags=-w -o /dev/null
+# Compiles packages, and links nothing. On a new machine, commands that run side by side would all
+# compile the same libraries.
+COMPILE = $(GO) list -export -f '{{""}}'
+# Many tests mostly wait, and others use only one core.
+SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
 unit suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
+.PHONY: unit-kafka unit-race unit-plain suites-race suites-simulation
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -skip $(call named,$(LISTED) $(CONCURRENT_LOGINS)) $(CORES) ./internal/credentials
-	@$(TEST) -run $(call named,$(WITHOUT_RACE)) ./proxy
-	@$(TEST) -short ./test/simulate
-	@$(BUILD_FIRST) -race ./cmd/oncegate
-	@$(RACE) -p 3 -skip $(call named,$(LISTED) $(WITHOUT_RACE) $(SERIAL_LOGINS)) $(UNITS)
+	@$(COMPILE) -race ./cmd/oncegate ./test/gate
+	@$(SIDE_BY_SIDE) unit-kafka unit-race unit-plain
 	@$(NOT_RUN)
+
+unit-kafka:
+	@$(RACE) -parallel 4 -skip $(call named,$(LISTED)) ./test/e2e
+
+unit-race:
+	@$(RACE) -p 3 -skip $(call named,$(LISTED) $(WITHOUT_RACE) $(SERIAL_LOGINS)) $(UNITS)
+
+unit-plain:
+	@$(TEST) -short -skip $(call named,$(LISTED) $(CONCURRENT_LOGINS)) $(CORES) $(DECODERS) ./internal/credentials ./test/simulate
+	@$(TEST) -run $(call named,$(WITHOUT_RACE)) ./proxy
 
 suites: more-tools ## the simulation, attacks, logins, the documentation, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
-	@$(BUILD_FIRST) ./cmd/oncegate
+	@$(COMPILE) ./cmd/oncegate
+	@$(SIDE_BY_SIDE) suites-race suites-simulation
+	@$(NOT_RUN)
+
+suites-race:
 	@$(RACE) -skip $(call named,$(LISTED)) $(SUITES)
+
+suites-simulation:
 	$(TEST) -timeout 25m ./test/simulate
 	$(RACE) -short ./test/simulate
 	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./internal/frame # without the race detector, they use other system calls
-	@$(NOT_RUN)
 
 clusters: more-tools ## the cases that start a Kafka of their own
 	@rm -f $(NOT_RUN_FILE)
-	@$(RACE) -p 2 -run $(call named,$(CLUSTER_TESTS)) $(call with,$(CLUSTER_TESTS))
+	@$(RACE) -p 3 -run $(call named,$(CLUSTER_TESTS)) ./test/e2e ./test/security $(call with,$(CLUSTER_TESTS))
 	@$(NOT_RUN)
 
 faults: more-tools ## a few cells of the matrices of chaos and clients, kills with and without keys, and leaders that move; needs root
