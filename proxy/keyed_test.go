@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // newKeyedRig returns a rig where the content of a message is its key. So each letter in a test
@@ -233,7 +234,8 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 // client returns a real client of the proxy.
 func (r *rig) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.Addr().String()), kgo.DefaultProduceTopic(testTopic)}, opts...)...)
+	// On a busy machine, the default time limit would cause retries that the test doesn't expect.
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.Addr().String()), kgo.DefaultProduceTopic(testTopic), kgo.RequestTimeoutOverhead(wait.Limit)}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
