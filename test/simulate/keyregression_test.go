@@ -23,24 +23,6 @@ var keyRegressions = []regression{
 		},
 	},
 	{
-		// A turn got no answer. The next attempt could not ask the store for the slot, so the records
-		// were forwarded.
-		"acks=0 settles a turn without the store",
-		plan{
-			seed: 1214, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute,
-			keys: keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true},
-			clients: []clientPlan{
-				{id: 1, content: equal, times: current, noAcks: true, version: 13, inFlight: 3, partitions: []int32{0, 1}, batches: 2, records: 1, timeout: 30 * time.Second, ids: drawnIDs},
-				{id: 3, content: equal, times: current, short: true, version: 11, inFlight: 1, partitions: []int32{1}, batches: 2, records: 1, timeout: 4 * time.Second, ids: drawnIDs, keyless: 100},
-			},
-			faults: []fault{
-				{moment: taken, nth: 3, action: resetUpstream},
-				{moment: answered, nth: 3, action: strayUpstream},
-				{moment: claiming, nth: 3, action: restartStore, time: 2500 * time.Millisecond},
-			},
-		},
-	},
-	{
 		// With IDEMPOTENCY_STORE_DOWN=forward, the second attempt did not know what the first had stored.
 		"acks=0 remembers the turns of an earlier attempt",
 		plan{

@@ -65,25 +65,33 @@ func TestTheStoreFailsBetweenTwoAttempts(t *testing.T) {
 	client := clientPlan{version: 9, times: current, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 2, records: 4, ids: drawnIDs}
 	other := client
 	other.id, other.site, other.noAcks, other.partitions = 1, 1, false, []int32{1}
+	after := func(code int16, store action) []fault {
+		return []fault{{moment: appended, action: failAfter, code: code}, {moment: appended, action: store, time: time.Millisecond}}
+	}
 	for _, tc := range []struct {
 		name    string
-		write   fault
-		store   action
+		seed    uint64 // with 18, the batch's own slot is written in a turn
+		faults  []fault
 		forward bool
 	}{
-		{"no leader, store down", fault{action: failAfter, code: codeNotLeader}, restartStore, false},
-		{"no leader, store empty", fault{action: failAfter, code: codeNotLeader}, emptyStore, false},
-		{"lost replicas, store down", fault{action: failAfter, code: codeNotEnoughAfter}, restartStore, false},
-		{"slow replicas, forward", fault{action: failAfter, code: codeTimedOut}, restartStore, true},
+		{"no leader, store down", 1, after(codeNotLeader, restartStore), false},
+		{"no leader, store empty", 1, after(codeNotLeader, emptyStore), false},
+		{"slow replicas, forward", 1, after(codeTimedOut, restartStore), true},
+		{"lost replicas, store down", 18, after(codeNotEnoughAfter, restartStore), false},
+		{"two lost answers, store down", 18, []fault{
+			{moment: answered, action: resetUpstream}, {moment: answered, nth: 1, action: resetUpstream},
+			{moment: answered, nth: 1, action: restartStore, time: time.Millisecond},
+		}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for nth := 1; ; nth++ {
-				write := tc.write
-				write.moment, write.nth = appended, nth
 				p := plan{
-					seed: 1, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
+					seed: tc.seed, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
 					keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
-					faults: []fault{write, {moment: appended, nth: nth, action: tc.store, time: time.Millisecond}},
+					faults: slices.Clone(tc.faults),
+				}
+				for i := range p.faults {
+					p.faults[i].nth += nth
 				}
 				w := simulate(t, p, options{loud: true})
 				if len(w.found) > 0 {
