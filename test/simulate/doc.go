@@ -45,7 +45,8 @@
 //     fault has struck.
 //   - twice: it is there once. It may be there once for each send if the keys were lost, if the store
 //     was down and IDEMPOTENCY_STORE_DOWN is forward, or if it has acks=0 and a fault has struck. A
-//     restart without STATE_DIR is no excuse for a retry that Kafka alone would have recognised.
+//     restart without STATE_DIR is no excuse for a retry that Kafka alone would have recognised, unless
+//     it looks like a new message behind the window (looksNewAgain).
 //   - astray: it is in a partition to which it was sent.
 //   - order: a client gets no success for a batch while an earlier one is missing, and the records
 //     whose keys only it has are stored in its order.

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // ledger is the referee's book for a topic with keys. It has an entry for each message. All records
@@ -70,7 +73,7 @@ func (w *world) keysArrived(b *clientBatch) {
 		}
 		// If a producer repeats keys, Kafka no longer has its sequences. They are all that tells
 		// the retry of a record without a key.
-		if p := b.c.plan; b.reached == 0 || !p.idempotent || e.keyless && p.ids != ownIDs {
+		if p := b.c.plan; b.reached == 0 || !p.idempotent || e.keyless && p.ids != ownIDs || w.looksNewAgain(b, i) {
 			e.alone++
 		}
 		if b.c.plan.noAcks {
@@ -82,6 +85,27 @@ func (w *world) keysArrived(b *clientBatch) {
 		}
 	}
 	b.reached = w.now()
+}
+
+// looksNewAgain reports whether a new process can't tell the retry of a record from an equal message that
+// comes behind the window, and must be stored. The rule is by content, and the timestamps don't lie in the window.
+// And a repeat was left out after the producer's first stored batch, so the log has the record under a lower sequence.
+func (w *world) looksNewAgain(b *clientBatch, i int) bool {
+	if w.plan.keys.by != records.ByContent || b.c.plan.times == current {
+		return false
+	}
+	hasBegun := false
+	for _, raw := range w.log.partitions[b.part.index].batches {
+		h, _ := wire.PeekBatch(raw)
+		if h.ProducerID != b.c.pid {
+			continue
+		}
+		if hasBegun && h.LastSequence() < b.first && slices.Contains(values(raw, int(h.RecordCount)), b.values[i]) {
+			return true
+		}
+		hasBegun = true
+	}
+	return false
 }
 
 // storeLost notes that the store has lost its keys. Each message that came before may be stored once
