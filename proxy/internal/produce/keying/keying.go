@@ -112,7 +112,7 @@ func (s *Step) Decide(p *step.Request) error {
 	unlooked := all
 	if p.WithoutAcks {
 		for n, kb := range all {
-			all[n] = attemptsOn(s, kb.Index).resume(k, kb)
+			all[n] = attemptsOn(s, kb.Index).Resume(k, kb)
 		}
 		unlooked = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.Looked })
 	}
@@ -259,7 +259,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
-				kb = attemptsOn(s, kb.Index).resume(k, kb)
+				kb = attemptsOn(s, kb.Index).Resume(k, kb)
 				continue
 			}
 		}

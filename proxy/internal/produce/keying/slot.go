@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/attempts"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
@@ -31,7 +32,7 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 		if err != nil {
 			return err
 		}
-		attemptsOn(s, kb.Index).note(kb.Mine, reserved)
+		attemptsOn(s, kb.Index).Note(kb.Mine, attempts.Reserved)
 	}
 	k := s.cfg.Keys
 	if k.Store == nil {
@@ -78,7 +79,7 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 		}
 	}
 	earlier := attemptsOn(s, kb.Index)
-	isCounted := k.Store != nil && earlier.doubts(slot) // as a writer, and it stays one
+	isCounted := k.Store != nil && earlier.Doubts(slot) // as a writer, and it stays one
 	if !isCounted {
 		switch open, err := k.Join(ctx, kb); {
 		case err != nil:
@@ -89,7 +90,7 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 	}
 	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
 	m := meaningOf(told.Code, told.Offset, told.Resent)
-	earlier.noteErrand(slot, told, m, err)
+	earlier.NoteErrand(slot, told, m, err)
 	from := m.Offset
 	if err == nil {
 		s.login.Answered(kb, m)

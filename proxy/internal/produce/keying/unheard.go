@@ -11,9 +11,9 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/meaning"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/attempts"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
@@ -65,8 +65,16 @@ type unheard struct {
 	next     unheardStep
 	appended bool   // the leader has it, or it was on a connection that broke. That is all that acks=0 gets
 	lags     bool   // the partition has too few replicas, or slow ones
-	stored   []bool // see attempts.done
-	attempts attempts
+	stored   []bool // see attempts.Attempts.Done
+	attempts attempts.Attempts
+}
+
+// attemptsOn returns the attempts on batch i of the current request.
+func attemptsOn(s *Step, i int) *attempts.Attempts {
+	if s.unheardOf == nil {
+		return nil
+	}
+	return &s.unheardOf(i).attempts
 }
 
 // unheardStep is what is yet to be done with such a batch.
@@ -140,7 +148,7 @@ func (r *unheardRequest) rest(s *Step) ([]byte, error) {
 	if rest == nil || err != nil {
 		return nil, err
 	}
-	rest = withoutStored(s.view, rest, func(i int) []bool { return r.all[indexes[i]].stored })
+	rest = attempts.WithoutDone(s.view, rest, func(i int) []bool { return r.all[indexes[i]].stored })
 	for n := range s.view.Partitions {
 		part := &s.view.Partitions[n]
 		if rule := s.keyRule(part.Topic, part.TopicID); r.all[indexes[n]].next == stepGiveUp && rule.Enforced() {
@@ -199,28 +207,6 @@ func (s *Step) attemptUnheard(request []byte, group *step.Group) (r unheardReque
 	}
 }
 
-// withoutStored returns the current request without the records that are known to be stored. Otherwise
-// what an attempt has written would be stored twice.
-func withoutStored(v *step.View, request []byte, storedOf func(i int) []bool) []byte {
-	var shorter step.Replacements
-	for i := range v.Partitions {
-		stored := storedOf(i)
-		if stored == nil {
-			continue
-		}
-		if decoded, err := records.Decode(v.RecordsOf(i)); err == nil {
-			if some, err := decoded.Subset(func(n int) bool { return !stored[n] }); err == nil {
-				shorter.Add(i, some)
-			}
-		}
-	}
-	p := step.Request{Frame: request}
-	if v.Replace(&p, shorter) != nil {
-		return request
-	}
-	return p.Frame
-}
-
 // tryUnheard makes one attempt to store the batches of the current request by their keys. It changes
 // the request. of returns the state of a batch.
 func (s *Step) tryUnheard(p *step.Request, of func(i int) *unheard) error {
@@ -267,12 +253,8 @@ func (s *Step) tryUnheard(p *step.Request, of func(i int) *unheard) error {
 // endAttempt notes which records are done, and frees the lanes of the batches that got no answer from the broker.
 func (s *Step) endAttempt(p *step.Request) {
 	for i := range p.Batches {
-		u := s.unheardOf(i)
-		if u.next == stepNone {
-			continue
-		}
-		if kb := u.attempts.last; kb != nil && kb.Verdict.Claim != nil { // otherwise its topic may have been created again
-			u.stored = u.attempts.done(s.cfg.Keys)
+		if u := s.unheardOf(i); u.next != stepNone && u.attempts.HasVerdict() {
+			u.stored = u.attempts.Done(s.cfg.Keys)
 		}
 	}
 	s.unheardOf = nil
@@ -310,7 +292,7 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 	for i := range p.Batches {
 		if p.Batches[i].Fate == step.Keyed && (err != nil || p.Resent) {
 			of(i).appended = true // from now on, only a copy in the same slot is safe
-			of(i).attempts.note(p.Stamps[i].Keyed.Mine, inDoubt)
+			of(i).attempts.Note(p.Stamps[i].Keyed.Mine, attempts.InDoubt)
 			of(i).endIfKeyless(p.Stamps[i].Keyed)
 		}
 	}
@@ -326,7 +308,7 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 			kb := p.Stamps[i].Keyed
 			m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
 			if s.recordKeyed(p, i, m); m.Outcome == meaning.Unknown {
-				of(i).attempts.note(kb.Mine, inDoubt)
+				of(i).attempts.Note(kb.Mine, attempts.InDoubt)
 			}
 			if p.Group != nil && m.AboutBatch() { // its parts go alone, and only one may be to blame
 				of(i).next, p.Group.Joined[i].Code = stepPass, told.ErrorCode
