@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"syscall"
 	"testing"
 	"time"
 )
@@ -12,9 +13,9 @@ func TestManyKeysComeTwice(t *testing.T) {
 	for i := range batch {
 		batch[i].Key = Key{uint64(i % n), 1}
 	}
-	began := time.Now()
+	began := processorTime(t)
 	v := NewTable(NewWindow(1, 0)).Submit(batch, Slot{})
-	if took := time.Since(began); took > 5*time.Second || len(v.Write) != n {
+	if took := processorTime(t) - began; took > 5*time.Second || len(v.Write) != n {
 		t.Errorf("Submit took %v, and %d records are written", took, len(v.Write))
 	}
 }
@@ -34,4 +35,14 @@ func TestKeyThatIsStoredAndPending(t *testing.T) {
 	if v = table.Submit(batch, Slot{ProducerID: 2}); v.Claim != nil || v.Offset(0, -1) != 7 {
 		t.Fatalf("the record does not count as stored at 7: %+v", v)
 	}
+}
+
+// processorTime returns what the process has used. Unlike the clock, it doesn't grow on a busy machine.
+func processorTime(t *testing.T) time.Duration {
+	t.Helper()
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
