@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // spot identifies a message by its partition and value.
@@ -86,7 +87,7 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 						if ne, ok := err.(net.Error); !ok || !ne.Timeout() {
 							break
 						}
-						c.conn.SetDeadline(time.Now().Add(5 * time.Second))
+						c.conn.SetDeadline(time.Now().Add(wait.Limit))
 						c.conn.(*net.TCPConn).CloseWrite()
 						conn, id := c.conn, c.next
 						reading.Go(func() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // auditRun is the outcome of a run of the command.
@@ -25,7 +26,7 @@ type auditRun struct {
 
 func runAuditWith(t *testing.T, args ...string) auditRun {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	code := runAudit(ctx, args, &stdout, &stderr)

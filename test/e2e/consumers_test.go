@@ -94,7 +94,7 @@ func consumeFranz(ctx context.Context, in consumption) error {
 }
 
 func consumeJava(ctx context.Context, in consumption) error {
-	args := map[string]string{"bootstrap.servers": in.bootstrap, "topic": in.topic, "count": fmt.Sprint(in.records)}
+	args := map[string]string{"bootstrap.servers": in.bootstrap, "topic": in.topic, "count": fmt.Sprint(in.records), "idle": fmt.Sprint(limit.Milliseconds())}
 	if in.group != "" {
 		args["group.id"] = in.group
 	}
