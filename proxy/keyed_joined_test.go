@@ -53,7 +53,8 @@ func TestALaterPartDoesNotFillABorrowedSlot(t *testing.T) {
 	expect(t, "log", r.values(t), "ab")
 }
 
-// The other client then writes the joined batch. If Kafka refuses that, it must not get the refusal.
+// The other client then writes the joined batch. If Kafka refuses that, it must not get the refusal. Nor
+// may its own records fill the slot after all.
 func TestARefusedJoinedBatchFailsNoOtherClient(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t, 1<<20)
@@ -64,6 +65,11 @@ func TestARefusedJoinedBatchFailsNoOtherClient(t *testing.T) {
 	refuseOnce(r, wire.MessageTooLarge)
 	expect(t, "the other client's answer", r.dial(t).produce(singles(-1, -1, "b")[0]), []answerOf{{0, 0, 0}})
 	expect(t, "log", r.values(t), "b")
+	c = newRigBefore(t, r.broker, r.broker.ListenAddrs(), byHeader).dial(t)
+	for attempt := 0; c.produce(all[0])[0].code != 0; attempt++ {
+		expect(t, "attempts end", attempt < 5, true)
+	}
+	expect(t, "log after the retry of the first part", r.values(t), "ba")
 }
 
 // A group with acks=0 is given up, and one of its records is known. The others are forwarded.

@@ -5,7 +5,7 @@ import "slices"
 // A borrowed slot may be claimed for a batch that is joined from several of its producer's. After a kill
 // these come apart, and the broker takes any batch of the right size in the slot for the first one. So the
 // slot may only be filled with the first of its records. Whoever has others writes the joined batch instead.
-// That is safe, since it could still arrive by itself.
+// That is safe, since it could still arrive by itself. If a broker refuses its records, the slot is given up.
 
 // joined is a batch as its caller has it, and the indexes of the records that are claimed.
 type joined struct {
@@ -33,11 +33,4 @@ func (v *Verdict) Joined(batch []Record) (other []byte, write []int) {
 		}
 	}
 	return nil, nil
-}
-
-// DropJoined records that a broker refuses the records of what Joined has returned.
-func (c *Claim) DropJoined() {
-	if c.loan != nil && !c.over {
-		c.loan.joined = joined{}
-	}
 }

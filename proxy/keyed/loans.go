@@ -35,10 +35,3 @@ func (kb *Batch) Filling(k *Keys, raw []byte) (some []byte, isJoined bool, err e
 	}
 	return some, joined != nil, err
 }
-
-// DropJoined is keys.Claim.DropJoined under the lock.
-func (kb *Batch) DropJoined(k *Keys) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	kb.Verdict.Claim.DropJoined()
-}

@@ -114,8 +114,7 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 			k.Refused(kb)
 		}
 		if isJoined && m.Cause == meaning.Records { // the batch's own records may not be to blame
-			kb.DropJoined(k)
-			return nil, nil
+			return nil, s.leaveClosed(ctx, kb)
 		}
 		a := wire.Refused(*told.Whole, v.Write)
 		return &a, nil
@@ -142,8 +141,8 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 	return nil, err
 }
 
-// leaveClosed sets the keys of a closed slot free. It looks into the slot first: an Oncegate of an
-// earlier release writes there without being counted.
+// leaveClosed sets the keys of a slot free that must not be filled any more. It looks into the slot first: an
+// Oncegate of an earlier release writes there without being counted, and Kafka may refuse what it has stored before.
 func (s *Step) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
 	slot := kb.Verdict.Claim.Slot
 	offset, held, err := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
