@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // turnOf says what a broker does with one Produce request: it waits for may, and then stores
@@ -24,7 +25,7 @@ func (r *rig) inTurn() (turns chan<- turnOf) {
 		case turn := <-all:
 			if turn.held != nil {
 				close(turn.held)
-				r.broker.SleepControl(func() { <-turn.may })
+				fake.Hold(r.broker, turn.may)
 			}
 			return refusal(req, wire.RequestTimedOut), nil, turn.refused
 		default:

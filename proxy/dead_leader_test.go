@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -35,7 +36,7 @@ func TestLeaderDies(t *testing.T) {
 				}
 				broker.DropControl()
 				close(held)
-				broker.SleepControl(func() { <-dead })
+				fake.Hold(broker, dead)
 				return nil, errors.New("it is dead"), true
 			})
 			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))

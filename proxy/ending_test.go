@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // A client closes its connection while a batch is in flight and the next one waits for a new
@@ -19,7 +21,7 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 	<-held
 	r.broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.DropControl()
-		r.broker.SleepControl(func() { <-release })
+		fake.Hold(r.broker, release)
 		return nil, nil, false
 	})
 	s := r.theSession(t)

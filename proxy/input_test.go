@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -193,7 +194,7 @@ func TestShutdownDrains(t *testing.T) {
 	pid := c.producerID()
 	release := make(chan struct{})
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.SleepControl(func() { <-release })
+		fake.Hold(r.broker, release)
 		return nil, nil, false
 	})
 	req := produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1})

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // idempotent is a producer with a producer id. Each letter is a message. A small one is also its id,
@@ -43,7 +44,7 @@ func (r *rig) holdOne() (held <-chan struct{}, release func()) {
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if !holds.Swap(true) {
 			close(arrived)
-			r.broker.SleepControl(func() { <-goOn })
+			fake.Hold(r.broker, goOn)
 		}
 		return nil, nil, false
 	})

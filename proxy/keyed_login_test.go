@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -142,7 +143,7 @@ func TestRepeatWaitsForTheSlotsWriter(t *testing.T) {
 		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.DropControl()
 			asked.Store(true)
-			r.broker.SleepControl(func() { <-answered })
+			fake.Hold(r.broker, answered)
 			return nil, nil, false
 		})
 		repeatID := repeater.send(repeat)

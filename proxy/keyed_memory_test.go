@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // The memory budget counts requests as they came. So their records must not stay decompressed
@@ -33,7 +34,7 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
 		arrived <- struct{}{}
-		r.broker.SleepControl(func() { <-goOn })
+		fake.Hold(r.broker, goOn)
 		return nil, nil, false
 	})
 	value := []byte(strings.Repeat(`{"status":"paid"},`, 50_000))

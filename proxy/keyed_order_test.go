@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -21,7 +22,7 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 			var holds atomic.Bool
 			r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 				if !holds.Swap(true) { // only the first request; other connections go on
-					r.broker.SleepControl(func() { <-release })
+					fake.Hold(r.broker, release)
 				}
 				return nil, nil, false
 			})

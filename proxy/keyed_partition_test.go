@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -168,7 +169,7 @@ func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 		held, release := make(chan struct{}), make(chan struct{})
 		hold.Store(new(func() {
 			close(held)
-			broker.SleepControl(func() { <-release })
+			fake.Hold(broker, release)
 		}))
 		late := produceRequest(9, 1, withIDs(0, fmt.Sprintf("a%d b%[1]d", round)))
 		id := slow.send(late)

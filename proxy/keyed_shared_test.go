@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -64,7 +65,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 	a.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if requests.Add(1) == 1 {
 			close(underWay)
-			a.broker.SleepControl(func() { <-goOn })
+			fake.Hold(a.broker, goOn)
 		}
 		return nil, nil, false
 	})

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // STATE_DIR is lost. Oncegate reads the keys from the topic. Until it has reached the end, it
@@ -36,7 +37,7 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	release, asked := make(chan struct{}), make(chan struct{}, 100)
 	broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 		asked <- struct{}{}
-		broker.SleepControl(func() { <-release })
+		fake.Hold(broker, release)
 		return nil, nil, false
 	})
 	dir := t.TempDir()

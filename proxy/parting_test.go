@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // beginShutdown returns once the sessions are told to stop. wait fails the test if the shutdown has to
@@ -131,7 +132,7 @@ func TestShutdownDoesNotWaitForConsumers(t *testing.T) {
 			r := newRig(t, patient)
 			r.broker.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {
 				close(held)
-				r.broker.SleepControl(func() { <-never })
+				fake.Hold(r.broker, never)
 				return nil, nil, false
 			})
 			c, req := r.dial(t), key.Request()

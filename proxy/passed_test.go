@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // writeOnly lets a user write to the test's topic, and nothing else.
@@ -340,7 +341,7 @@ func TestLongUser(t *testing.T) {
 	nobody := digestOf("", "test")
 	release := make(chan struct{})
 	r.broker.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.SleepControl(func() { <-release })
+		fake.Hold(r.broker, release)
 		return nil, nil, false
 	})
 	c.send(authenticate(2, strings.Repeat("alice", 50_000), "apple"))

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // eachVersion runs a test with several versions of Produce that name topics. Version 13 uses
@@ -338,7 +339,7 @@ func TestSilentUpstreamIsGivenUp(t *testing.T) {
 		pid := c.producerID()
 		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()
-			r.broker.SleepControl(func() { <-release })
+			fake.Hold(r.broker, release)
 			return nil, nil, false
 		})
 		c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
@@ -408,7 +409,7 @@ func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 		pid := c.producerID()
 		r.broker.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()
-			r.broker.SleepControl(func() { <-release })
+			fake.Hold(r.broker, release)
 			return nil, nil, false
 		})
 		question := kmsg.NewPtrListOffsetsRequest()

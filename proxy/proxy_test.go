@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
@@ -362,7 +363,7 @@ func (r *rig) holdProduce(release <-chan struct{}) (held <-chan struct{}) {
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		arrive()
 		r.broker.DropControl() // else the next request sleeps, too, and kfake has a race there
-		r.broker.SleepControl(func() { <-release })
+		fake.Hold(r.broker, release)
 		return nil, nil, false
 	})
 	return arrived

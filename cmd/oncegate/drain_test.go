@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"
@@ -79,7 +80,7 @@ func drainWhileHanging(t *testing.T) time.Duration {
 		} else {
 			asked <- struct{}{}
 		}
-		broker.SleepControl(func() { <-hung })
+		fake.Hold(broker, hung)
 		return nil, nil, false
 	})
 	if _, err := c.Send(raw.Request(&raw.Batch{Topic: "orders", PID: pid, First: 1, Values: [][]byte{[]byte("b")}})); err != nil {

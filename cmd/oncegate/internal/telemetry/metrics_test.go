@@ -19,6 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/upstream"
@@ -29,7 +30,7 @@ import (
 func (r *rig) hold() (release func()) {
 	released := make(chan struct{})
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.SleepControl(func() { <-released })
+		fake.Hold(r.broker, released)
 		return nil, nil, false
 	})
 	return func() { close(released) }
