@@ -56,7 +56,7 @@ var planted = [bugs]struct {
 	equalIsRetry:    {"equal is a retry", noKeys, "lost", 1},
 	seenIsStored:    {"a seen key is stored", inMemory, "lost", 2},
 	retryHasNewSlot: {"a retry has a new slot", inMemory, "twice", 2},
-	slotNotRead:     {"the slot is not read", inStore, "lost", 38},
+	slotNotRead:     {"the slot is not read", inStore, "lost", 40},
 	slotMisread:     {"the slot is misread", inStore, "twice", 3},
 	keysNotRestored: {"keys are not restored", inMemory, "twice", 7},
 	keysForgotten:   {"keys are forgotten early", inMemory, "twice", 2},
