@@ -13,13 +13,14 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // sharing returns a change that keeps keys in a shared store.
 func sharing(t *testing.T, server *redis.Server) func(*Config) {
 	return func(c *Config) {
 		byHeader(c)
-		store, err := keystore.Open(keystore.Config{Addresses: []string{server.Addr}, Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop()})
+		store, err := keystore.Open(keystore.Config{Addresses: []string{server.Addr}, Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Patience: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

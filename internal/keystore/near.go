@@ -101,7 +101,7 @@ const most = 1000
 // remind gives a server the keys that it lacks, of those that this process has stored.
 func (s *backend) remind(ctx context.Context, conn *redis.Conn) error {
 	all := s.nearKeys()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*patience) // there may be many
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.patience()) // there may be many
 	defer cancel()
 	var lacked int
 	for len(all) > 0 {

@@ -198,7 +198,7 @@ func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipe
 		s.tell(ctx, pipe, n)
 	}
 	more(pipe)
-	within, cancel := context.WithTimeout(ctx, patience)
+	within, cancel := context.WithTimeout(ctx, s.patience())
 	defer cancel()
 	cmds, err := pipe.Exec(within)
 	if err == redis.Nil { // the answer for a key that was free

@@ -6,6 +6,7 @@
 package keystore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -43,6 +44,8 @@ type Config struct {
 	// Pause is the time between two tries of a command; 0 for a random time that grows. It is set
 	// in simulations.
 	Pause time.Duration
+	// Patience is how long an answer may take; 0 for two seconds. It is set in tests.
+	Patience time.Duration
 }
 
 // backend is what a Store holds.
@@ -75,6 +78,8 @@ type backend struct {
 // patience is how long an answer of the store may take.
 const patience = 2 * time.Second
 
+func (s *backend) patience() time.Duration { return cmp.Or(s.cfg.Patience, patience) }
+
 // openBackend returns a backend, and begins to connect to it.
 func openBackend(cfg Config) (*backend, error) {
 	s := &backend{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
@@ -99,7 +104,7 @@ func (s *backend) newClient(meet func(context.Context, *redis.Conn) error) redis
 	return redis.NewUniversalClient(&redis.UniversalOptions{
 		Addrs: cfg.Addresses, IsClusterMode: cfg.Cluster, MasterName: cfg.Master, DB: cfg.Database,
 		Dialer: s.dial, OnConnect: meet, CredentialsProviderContext: s.credentials,
-		DialTimeout: patience, DialerRetries: 1, ReadTimeout: patience, ContextTimeoutEnabled: true,
+		DialTimeout: s.patience(), DialerRetries: 1, ReadTimeout: s.patience(), ContextTimeoutEnabled: true,
 		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})

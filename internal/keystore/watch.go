@@ -91,7 +91,7 @@ func (s *backend) findMasters(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*patience) // the first node that is asked may hang
+	ctx, cancel := context.WithTimeout(ctx, 3*s.patience()) // the first node that is asked may hang
 	defer cancel()
 	var mu sync.Mutex
 	left := make(map[*redis.Client]bool)
@@ -178,7 +178,7 @@ func isRedirection(err error) bool {
 
 // countUp is check on one connection.
 func (s *backend) countUp(ctx context.Context, sh *shard) error {
-	within, cancel := context.WithTimeout(ctx, patience)
+	within, cancel := context.WithTimeout(ctx, s.patience())
 	defer cancel()
 	if sh.conn == nil {
 		sh.conn = sh.master.Conn()
@@ -256,7 +256,7 @@ func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life
 
 // leave removes the marks, and gives the connections back. It waits for no store that is down.
 func (s *backend) leave() {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), s.patience())
 	defer cancel()
 	for _, sh := range s.shards {
 		if sh.conn != nil && s.down.Load() == nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -289,7 +290,7 @@ func TestEveryMetricMoves(t *testing.T) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"with a shared store", func(r *rig) { losesKeys(r, store) }, func(c *proxy.Config) {
-			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
+			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Patience: wait.Limit})
 			if err != nil {
 				t.Fatal(err)
 			}
