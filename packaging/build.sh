@@ -8,8 +8,8 @@ to=$1 version=$2 commit=$3
 # inlining, and functions are aligned to 16 bytes instead of 32.
 set --
 for cold in \
-  ./cmd/... ./internal/certs ./internal/config ./internal/input ./upstream/internal/sasl \
-  encoding/gob encoding/xml net/http/... \
+  ./cmd/... ./internal/audit/suggest ./internal/certs ./internal/config ./internal/input ./upstream/internal/sasl \
+  crypto/x509 encoding/asn1 encoding/gob encoding/json encoding/xml net/http/... \
   github.com/aws/... github.com/google/nftables/... github.com/IBM/sarama github.com/jcmturner/... \
   github.com/prometheus/... github.com/twmb/avro/... \
   github.com/twmb/franz-go/pkg/kadm github.com/twmb/franz-go/pkg/kfake github.com/twmb/franz-go/pkg/kgo \
