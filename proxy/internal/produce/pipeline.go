@@ -102,6 +102,7 @@ func (s *Pipeline) Leave() { s.stamping.Leave() }
 
 // Close is called when the connection is over, and all its requests are settled or lost.
 func (s *Pipeline) Close() {
+	s.keying.Handover.Leave()
 	s.stamping.Leave()
 	s.ids.Close()
 	s.noteDeparture()

@@ -23,6 +23,9 @@ func (s *Pipeline) Pass(size int) bool {
 // A group learns which of its batches are done.
 func (s *Pipeline) StoreUnheard(request []byte, g *step.Group, isAhead bool) (rest []byte, err error) {
 	s.keying.NoteBacklog(isAhead)
+	if err := s.keying.Handover.Await(s.view.Partitions); err != nil {
+		return nil, err
+	}
 	if g != nil {
 		rest, err = s.keying.Groups().StoreUnheard(request, g)
 		for _, j := range g.Joined {

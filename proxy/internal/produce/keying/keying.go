@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/handover"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -34,10 +35,13 @@ type Config struct {
 	changed, values, repeats, rejected notices.Once
 	registry                           registryTrouble
 	sent                               ownlogin.Sent
+	moves                              handover.Board
 }
 
 // Step is the step of one connection.
 type Step struct {
+	Handover handover.Seat // its owner must call Leave in the end
+
 	cfg    *Config
 	client *step.Client
 	conn   step.Conn
@@ -59,6 +63,7 @@ type Step struct {
 func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
 	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
 	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
+	s.Handover = handover.Seat{Board: &cfg.moves, Client: client}
 	s.login.Init(cfg.Keys, &cfg.sent, client, view, broker)
 }
 

@@ -314,7 +314,7 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 				of(i).next, p.Group.Joined[i].Code = stepPass, told.ErrorCode
 				continue
 			}
-			s.decideUnheard(of(i), told.ErrorCode)
+			s.decideUnheard(of(i), &s.view.Partitions[i], told.ErrorCode)
 			if !m.Taken {
 				of(i).endIfKeyless(kb)
 			}
@@ -332,13 +332,13 @@ func (u *unheard) endIfKeyless(kb *keyed.Batch) {
 }
 
 // decideUnheard decides what follows from the broker's answer to a batch.
-func (s *Step) decideUnheard(u *unheard, code int16) {
+func (s *Step) decideUnheard(u *unheard, part *wire.ProducePartition, code int16) {
 	switch m := meaningOf(code, step.UnknownOffset, false); { // u knows of earlier copies
 	case m.Outcome == meaning.Stored:
 		u.next = stepNone
 	case m.Taken: // the next attempt reads what the slot holds
-	case m.Cause == meaning.NotLeader: // the next attempt goes to the new leader, and the client has to find it, too
-		s.conn.StopReading()
+	case m.Cause == meaning.NotLeader: // the next attempt goes to the new leader
+		s.Handover.Moved(part)
 	case m.Cause == meaning.SlowReplicas:
 		u.appended, u.lags = true, true
 	case m.Cause == meaning.LostReplicas:

@@ -1,0 +1,116 @@
+// Package handover keeps the order of a client with acks=0 and keys when a leader moves.
+//
+// Kafka drops what still waits on the connection to the former leader. Oncegate stores it at the new
+// one, which takes time. The client may write there meanwhile. So its newer batches for that partition
+// wait until the old connection has ended. Namesakes wait, too, since nothing tells them apart.
+package handover
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// Board lists the connections that have batches for partitions whose leader has moved. The zero value
+// is empty.
+type Board struct {
+	mu      sync.Mutex
+	leaving []*leaver
+	size    atomic.Int32
+}
+
+// leaver is such a connection.
+type leaver struct {
+	places map[place]bool
+	done   chan struct{}
+}
+
+type place struct {
+	client, topic string
+	topicID       [16]byte
+	partition     int32
+}
+
+// Seat belongs to one connection. Only the goroutine that reads its requests may use it, until it has ended.
+type Seat struct {
+	Board  *Board
+	Client *step.Client
+	mine   *leaver
+}
+
+func (s *Seat) placeOf(part *wire.ProducePartition) place {
+	return place{s.Client.Digest(), string(part.Topic), part.TopicID, part.Index}
+}
+
+// Moved records that the connection's broker no longer leads a partition. The client has to find the
+// new leader. So the connection ends, once the requests that have arrived are handled.
+func (s *Seat) Moved(part *wire.ProducePartition) {
+	s.Client.Conn.StopReading()
+	b := s.Board
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s.mine == nil {
+		s.mine = &leaver{make(map[place]bool), make(chan struct{})}
+		b.leaving = append(b.leaving, s.mine)
+		b.size.Add(1)
+	}
+	s.mine.places[s.placeOf(part)] = true
+}
+
+// Leave lets those go on that wait for the connection.
+func (s *Seat) Leave() {
+	if s.mine == nil {
+		return
+	}
+	b := s.Board
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.leaving = slices.DeleteFunc(b.leaving, func(l *leaver) bool { return l == s.mine })
+	b.size.Add(-1)
+	close(s.mine.done)
+	s.mine = nil
+}
+
+// Await waits until no other connection has older batches for some partitions, but no longer than
+// GiveUp. It fails only if the connection has ended.
+func (s *Seat) Await(parts []wire.ProducePartition) error {
+	var giveUp <-chan time.Time
+	for older := s.older(parts); older != nil; older = s.older(parts) {
+		// The client knows of the moves by now, so this connection's own old batches are done. Otherwise two
+		// connections could wait for each other.
+		s.Leave()
+		if giveUp == nil {
+			giveUp = time.After(s.Client.Common.GiveUp)
+		}
+		if s.Client.Conn.Wait(older, giveUp) != nil {
+			return s.Client.Ctx.Err()
+		}
+	}
+	return nil
+}
+
+// older returns a channel that is closed when a connection with older batches is done, nil if there is none.
+func (s *Seat) older(parts []wire.ProducePartition) <-chan struct{} {
+	b := s.Board
+	if b.size.Load() == 0 {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range parts {
+		at := s.placeOf(&parts[i])
+		if s.mine != nil && s.mine.places[at] {
+			continue
+		}
+		for _, other := range b.leaving {
+			if other.places[at] {
+				return other.done
+			}
+		}
+	}
+	return nil
+}
