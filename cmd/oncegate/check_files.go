@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/credentials"
 )
@@ -55,7 +54,7 @@ func judgeCertificate(cfg *config.Config, warn func(string)) error {
 	if server == nil {
 		return nil
 	}
-	pairs, err := certs.Pairs("LISTEN_TLS", server.CertFile, server.KeyFile, server.Passwords)
+	pairs, err := server.Pairs()
 	if err != nil || pairs[0].Leaf == nil { // clientNetwork reports the error
 		return nil
 	}

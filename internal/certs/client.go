@@ -52,7 +52,10 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 		cfg.RootCAs = c.roots.Value
 	}
 	if f.CertFile != "" || f.KeyFile != "" {
-		stale = append(stale, c.pair.Refresh(func() ([]tls.Certificate, error) { return Pairs(c.prefix, f.CertFile, f.KeyFile, f.Passwords) }, f.Passwords.with(f.CertFile, f.KeyFile)...))
+		stale = append(stale, c.pair.Refresh(func() ([]tls.Certificate, error) {
+			pairs, err := Pairs(c.prefix, f.CertFile, f.KeyFile, f.Passwords)
+			return meantFor(x509.ExtKeyUsageClientAuth, pairs), err
+		}, f.Passwords.with(f.CertFile, f.KeyFile)...))
 		cfg.Certificates = c.pair.Value
 	}
 	if f.AnyName {

@@ -187,6 +187,17 @@ func Pairs(prefix, cert, key string, p Passwords) (pairs []tls.Certificate, err 
 	return pairs, nil
 }
 
+// meantFor leaves out the pairs whose certificates are for other purposes, unless all are.
+func meantFor(purpose x509.ExtKeyUsage, pairs []tls.Certificate) []tls.Certificate {
+	isForOthers := func(p tls.Certificate) bool {
+		return p.Leaf != nil && len(p.Leaf.ExtKeyUsage) > 0 && !slices.Contains(p.Leaf.ExtKeyUsage, purpose) && !slices.Contains(p.Leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
+	}
+	if some := slices.DeleteFunc(slices.Clone(pairs), isForOthers); len(some) > 0 {
+		return some
+	}
+	return pairs
+}
+
 // ReadPair returns the first of Pairs, for files that no setting names. Errors say that the password
 // belongs in variable.
 func ReadPair(cert, key string, p Passwords, variable string) (tls.Certificate, error) {

@@ -323,3 +323,22 @@ func TestDamagedFiles(t *testing.T) {
 	_, err := firstPair("X", at("chain.pem"), write(t, string(marshal(key))), Passwords{Key: password})
 	mustFail(t, "aes.key", err, "it is damaged")
 }
+
+// One store serves both sides, and each of its keys has one purpose.
+func TestKeysOfEachPurpose(t *testing.T) {
+	t.Parallel()
+	keys, p := at("purposes.p12"), Passwords{Key: password}
+	server, err := (&Server{CertFile: keys, KeyFile: keys, Passwords: p, Log: zap.NewNop()}).current(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, err := NewClient("X", Files{CertFile: keys, KeyFile: keys, Passwords: p}, zap.NewNop()).Config("kafka.test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, cfg := range map[string]*tls.Config{"server": server, "client": client} {
+		if all := cfg.Certificates; len(all) != 1 || all[0].Leaf.Subject.CommonName != want {
+			t.Errorf("the %s has %d certificates; the first is for %s", want, len(all), all[0].Leaf.Subject)
+		}
+	}
+}

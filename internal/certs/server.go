@@ -32,11 +32,17 @@ func (s *Server) Config() (*tls.Config, error) {
 	return &tls.Config{GetConfigForClient: s.current, MinVersion: tls.VersionTLS12}, nil
 }
 
+// Pairs reads the certificates from which each handshake takes one.
+func (s *Server) Pairs() ([]tls.Certificate, error) {
+	pairs, err := Pairs("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords)
+	return meantFor(x509.ExtKeyUsageServerAuth, pairs), err
+}
+
 // current returns the configuration for one connection.
 func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.pair.Refresh(func() ([]tls.Certificate, error) { return Pairs("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords) }, s.Passwords.with(s.CertFile, s.KeyFile)...)
+	err := s.pair.Refresh(s.Pairs, s.Passwords.with(s.CertFile, s.KeyFile)...)
 	if s.ClientCAFile != "" {
 		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
 			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA)

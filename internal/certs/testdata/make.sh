@@ -66,4 +66,8 @@ import openssl.p12 java-nomac.p12 PKCS12 -deststorepass "$pw" -J-Dkeystore.pkcs1
 openssl x509 -in root.pem -addtrust serverAuth -setalias root -out trusted.pem
 openssl x509 -in root.pem -addtrust clientAuth -out for-clients.pem
 { openssl x509 -in root.pem -addreject serverAuth; openssl x509 -in other.pem -trustout; } >distrusted.pem
+# A store with a key for each purpose.
+for use in client server; do
+  keytool -genkeypair -keystore purposes.p12 -storepass "$pw" -alias "$use" -dname "CN=$use" -keyalg EC -validity 36500 -ext "eku=${use}Auth"
+done
 chmod 644 ./*.{pem,key,der,jks,p12,jceks,p7b}
