@@ -27,6 +27,7 @@ type Board struct {
 type leaver struct {
 	places map[place]bool
 	done   chan struct{}
+	awaits *leaver // nil unless it waits itself
 }
 
 type place struct {
@@ -54,7 +55,7 @@ func (s *Seat) Moved(part *wire.ProducePartition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s.mine == nil {
-		s.mine = &leaver{make(map[place]bool), make(chan struct{})}
+		s.mine = &leaver{places: make(map[place]bool), done: make(chan struct{})}
 		b.leaving = append(b.leaving, s.mine)
 		b.size.Add(1)
 	}
@@ -71,6 +72,7 @@ func (s *Seat) Leave() {
 	defer b.mu.Unlock()
 	b.leaving = slices.DeleteFunc(b.leaving, func(l *leaver) bool { return l == s.mine })
 	b.size.Add(-1)
+	s.mine.awaits = nil
 	close(s.mine.done)
 	s.mine = nil
 }
@@ -78,39 +80,47 @@ func (s *Seat) Leave() {
 // Await waits until no other connection has older batches for some partitions, but no longer than
 // GiveUp. It fails only if the connection has ended.
 func (s *Seat) Await(parts []wire.ProducePartition) error {
-	var giveUp <-chan time.Time
-	for older := s.older(parts); older != nil; older = s.older(parts) {
-		// The client knows of the moves by now, so this connection's own old batches are done. Otherwise two
-		// connections could wait for each other.
-		s.Leave()
-		if giveUp == nil {
-			giveUp = time.After(s.Client.Common.GiveUp)
+	if s.Board.size.Load() == 0 {
+		return nil
+	}
+	giveUp := time.After(s.Client.Common.GiveUp)
+	for {
+		older, inCircle := s.older(parts)
+		if older == nil {
+			return nil
 		}
-		if s.Client.Conn.Wait(older, giveUp) != nil {
+		if inCircle {
+			s.Leave()
+		}
+		if s.Client.Conn.Wait(older.done, giveUp) != nil {
+			s.older(nil)
 			return s.Client.Ctx.Err()
 		}
 	}
-	return nil
 }
 
-// older returns a channel that is closed when a connection with older batches is done, nil if there is none.
-func (s *Seat) older(parts []wire.ProducePartition) <-chan struct{} {
+// older returns a connection with older batches, nil if there is none. It records that this one waits for it,
+// unless the two would wait for each other.
+func (s *Seat) older(parts []wire.ProducePartition) (older *leaver, inCircle bool) {
 	b := s.Board
-	if b.size.Load() == 0 {
-		return nil
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for i := range parts {
+	for i := 0; i < len(parts) && older == nil; i++ {
 		at := s.placeOf(&parts[i])
-		if s.mine != nil && s.mine.places[at] {
-			continue
-		}
-		for _, other := range b.leaving {
-			if other.places[at] {
-				return other.done
-			}
+		n := slices.IndexFunc(b.leaving, func(l *leaver) bool { return l.places[at] })
+		if n >= 0 && (s.mine == nil || !s.mine.places[at]) {
+			older = b.leaving[n]
 		}
 	}
-	return nil
+	if s.mine == nil {
+		return older, false
+	}
+	s.mine.awaits = nil
+	for l := older; l != nil; l = l.awaits {
+		if l == s.mine {
+			return older, true
+		}
+	}
+	s.mine.awaits = older
+	return older, false
 }
