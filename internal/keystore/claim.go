@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math/bits"
-	"slices"
 	"strconv"
 	"time"
 
@@ -32,13 +31,14 @@ const pendingFor = 24 * time.Hour
 // whether keys may be pending in a batch's slot.
 func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	type question struct {
-		batch  *Batch
-		i      int
-		name   string // a pointer to it becomes an argument without an allocation
-		args   [7]any
-		answer once
+		batch *Batch
+		i     int
 	}
-	var asked []question
+	size := 0
+	for _, b := range batches {
+		size += len(b.Records)
+	}
+	asked := make([]question, 0, size)
 	// A key that comes twice in a batch is claimed once, for the reason given at the type once. So
 	// are records that only look the same: see keys.Shared.
 	type repeat struct{ first, again *keys.Held }
@@ -47,7 +47,6 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		b.Held = make([]keys.Held, len(b.Records))
 		s.near.answer(b)
 		first := newFirstMarks(b.Records)
-		asked = slices.Grow(asked, len(b.Records))
 		for i := range b.Records {
 			if b.Records[i].Key == (keys.Key{}) {
 				continue
@@ -76,6 +75,8 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	} else {
 		along = s.takeNews(max(most, len(asked)))
 	}
+	claims := newSetList()
+	defer claims.release()
 	err := s.send(ctx, along, func(pipe redis.Pipeliner) {
 		var of *Batch
 		var claim string
@@ -92,14 +93,12 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			if r.IsExact() {
 				value = pendingAs(claim, r)
 			}
-			q.name, q.args = names.name(r.Key), [...]any{"set", &q.name, value, "nx", "get", "px", keep}
-			q.answer = once{redis.NewStatusCmd(ctx, q.args[:]...)}
-			pipe.Process(ctx, q.answer)
+			pipe.Process(ctx, once{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", keep)})
 		}
 	})
 	for n := range asked {
 		q := &asked[n]
-		q.batch.Unsure = q.batch.Unsure || err != nil || q.answer.Err() == redis.Nil
+		q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
 	}
 	if err != nil {
 		return err
@@ -107,12 +106,12 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	for n := range asked {
 		q := &asked[n]
 		h := &q.batch.Held[q.i]
-		if q.answer.Err() == redis.Nil { // the key was free
+		if claims.all[n].Err() == redis.Nil { // the key was free
 			*h = keys.Held{Slot: q.batch.Slot, At: q.batch.At}
 			if r := &q.batch.Records[q.i]; r.IsExact() {
 				h.Place = r.At(0, 0)
 			}
-		} else if *h, err = parse(q.answer.Val(), q.batch.Slot.Topic); err != nil {
+		} else if *h, err = parse(claims.all[n].Val(), q.batch.Slot.Topic); err != nil {
 			s.errors.Add(1)
 			s.unreadable.Do(func() {
 				s.cfg.Log.Error("a key in the shared store can't be read; clients get an error for its record", zap.Error(err))

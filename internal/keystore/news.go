@@ -106,14 +106,12 @@ end
 return 0`
 
 // tell adds the news to a pipeline. A command for a cluster can only have keys of the same node.
-func (s *backend) tell(ctx context.Context, pipe redis.Pipeliner, n *news) {
+func (s *backend) tell(ctx context.Context, pipe redis.Pipeliner, sets *setList, n *news) {
 	var left any = milliseconds(time.Until(n.until))
 	if time.Now().Before(n.fresh) {
 		n.fresh = time.Time{} // if it is sent again, the store may be another one
-		args := make([][5]any, len(n.names))
-		for i := range args {
-			args[i] = [...]any{"set", &n.names[i], &n.values[i], "px", left}
-			pipe.Process(ctx, redis.NewStatusCmd(ctx, args[i][:]...))
+		for i, name := range n.names {
+			pipe.Process(ctx, sets.set(ctx, name, &n.values[i], "px", left))
 		}
 		return
 	}
@@ -193,9 +191,10 @@ func (s *backend) catchUp(ctx context.Context) error {
 
 // send tells the store some news, and then asks more. If it fails, the news wait again.
 func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
-	pipe := s.client.Pipeline()
+	pipe, sets := s.client.Pipeline(), newSetList()
+	defer sets.release()
 	for _, n := range unsent {
-		s.tell(ctx, pipe, n)
+		s.tell(ctx, pipe, sets, n)
 	}
 	more(pipe)
 	within, cancel := context.WithTimeout(ctx, s.patience())

@@ -78,7 +78,7 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 			var sent commands
 			for range c.attempts + 1 {
 				sent.list = nil
-				s.tell(t.Context(), &sent, s.unsent[0])
+				s.tell(t.Context(), &sent, newSetList(), s.unsent[0])
 			}
 			if !slices.Equal(sent.list, c.want) {
 				t.Errorf("%s: %q, want %q", name, sent.list, c.want)

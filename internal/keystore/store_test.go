@@ -450,7 +450,8 @@ func BenchmarkClaim(b *testing.B) {
 			for b.Loop() {
 				one := &Batch{Records: make([]keys.Record, size), Slot: keys.Slot{Topic: topic, ProducerID: 1}, At: time.Now().UnixMilli()}
 				for i := range one.Records {
-					one.Records[i].Key = keys.Key{rand.Uint64(), 1}
+					digest := rand.Uint64()
+					one.Records[i] = keys.Record{Key: keys.Key{digest, 1}, Mark: digest}
 				}
 				if err := s.Claim(b.Context(), []*Batch{one}); err != nil {
 					b.Fatal(err)

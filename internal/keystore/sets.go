@@ -1,0 +1,48 @@
+package keystore
+
+import (
+	"context"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// setList holds the SET commands of one pipeline. Their memory is used again: the two commands of
+// a key would make more garbage than all else that is done for it.
+type setList struct {
+	all  []*command
+	used int
+}
+
+type command struct {
+	redis.StatusCmd
+	name string // a pointer to it becomes an argument without an allocation
+	args [7]any
+}
+
+// mostReleased is the largest number of commands whose memory is used again.
+const mostReleased = 1 << 14
+
+var released = sync.Pool{New: func() any { return new(setList) }}
+
+func newSetList() *setList { return released.Get().(*setList) }
+
+// set adds a command. It is valid until release is called.
+func (c *setList) set(ctx context.Context, name string, args ...any) *redis.StatusCmd {
+	if c.used == len(c.all) {
+		c.all = append(c.all, new(command))
+	}
+	one := c.all[c.used]
+	c.used++
+	one.name = name
+	one.StatusCmd = *redis.NewStatusCmd(ctx, append(append(one.args[:0], "set", &one.name), args...)...)
+	return &one.StatusCmd
+}
+
+// release lets another pipeline have the memory. The pipeline must have ended.
+func (c *setList) release() {
+	if len(c.all) <= mostReleased {
+		c.used = 0
+		released.Put(c)
+	}
+}
