@@ -79,12 +79,14 @@ func (t *Table) loanOf(own Slot) *loan {
 // batches of the producer must be stored. link names the client's connection, and now is the time
 // on the caller's clock.
 func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdict, Lack) {
-	if refusal := t.Refuses(batch); refusal != nil {
-		return Verdict{Refusal: refusal}, LacksNothing
-	}
-	fresh := t.freshIn(batch)
+	return t.LookUp(batch).Borrow(own, link, now)
+}
+
+// borrow is Borrow for a batch that is not refused. unknown is as in submit.
+func (t *Table) borrow(batch []Record, own Slot, link uint64, now int64, unknown bool) (Verdict, Lack) {
+	fresh := t.freshIn(batch, unknown)
 	if fresh == 0 {
-		return t.submit(batch, own), LacksNothing
+		return t.submit(batch, own, unknown), LacksNothing
 	}
 	l := t.loanOf(own)
 	if l == nil {
@@ -113,7 +115,7 @@ func (t *Table) Borrow(batch []Record, own Slot, link uint64, now int64) (Verdic
 	if slot.First = l.next; l.doubt > 0 && l.basis == told {
 		slot.From = l.from
 	}
-	v := t.submit(batch, slot)
+	v := t.submit(batch, slot, unknown)
 	v.Claim.loan, l.busy = l, len(v.Claim.records) > 0
 	// A batch of the other process may have as many records, but other ones. That process may have left out a
 	// repeat that this one doesn't know, so even a batch that is in step can meet one.
@@ -180,7 +182,7 @@ func (t *Table) Told(own Slot, state ProducerState) {
 func (t *Table) learn(in Slot, logged []Record, offset int64) {
 	for rank, r := range logged {
 		if _, stored := t.find(r.Key); !stored && r.Key != (Key{}) && t.pending.get(r.Key) == nil {
-			t.add(in.Topic, r.Key, r.At(in.Partition, behind(offset, rank)))
+			t.add(&in, &r, behind(offset, rank))
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (w *loanWorld) actions() (all []model.Action) {
 // storeForOther stores a record of another client, unless its key is known.
 func (w *loanWorld) storeForOther(p *process) {
 	record := stamped(w.others[:1], 0)
-	if p.table.freshIn(record) > 0 {
+	if p.table.freshIn(record, false) > 0 {
 		v := p.table.Submit(record, Slot{})
 		w.partition.log = append(w.partition.log, entryOf{words: w.others[:1]})
 		p.table.Acknowledged(&v, record, -1)

@@ -73,14 +73,16 @@ func (m *Memory) SetTime(at int64) { m.now = at }
 // SetTag sets the Run.Tag of the next keys.
 func (m *Memory) SetTag(tag int) { m.tag = tag }
 
-func (m *Memory) head(key Key) *uint32 {
-	return &m.heads[uint64(uint32(key[0]))*uint64(len(m.heads))>>32]
+func (m *Memory) hash(key *Key) uint32 {
+	return uint32(uint64(uint32(key[0])) * uint64(len(m.heads)) >> 32)
 }
+
+func (m *Memory) head(key *Key) *uint32 { return &m.heads[m.hash(key)] }
 
 // bit returns a key's bit in the filter of its head. Each entry with the hash has its bit set. So most new
 // keys are known to be new without a look at an entry, which is seldom in the processor's cache. If the
 // numbers leave no room for a filter, it returns 0.
-func (m *Memory) bit(key Key) uint32 {
+func (m *Memory) bit(key *Key) uint32 {
 	return 1 << (m.width + uint(key[0]>>32*uint64(32-m.width)>>32))
 }
 
@@ -88,7 +90,7 @@ func (m *Memory) bit(key Key) uint32 {
 func (m *Memory) newest(head uint32) uint32 { return head & (1<<m.width - 1) }
 
 // chain returns the newest entry with a key's hash, or 0 if the filter shows that none has the key.
-func (m *Memory) chain(key Key) uint32 {
+func (m *Memory) chain(key *Key) uint32 {
 	head := *m.head(key)
 	n := m.newest(head)
 	if m.bit(key)&^head != 0 {
@@ -107,7 +109,7 @@ func (m *Memory) place(n uint32) Place {
 
 // Find returns where a key is stored.
 func (m *Memory) Find(key Key) (at Place, ok bool) {
-	for n := m.chain(key); n != 0; n = m.entries[n].older {
+	for n := m.chain(&key); n != 0; n = m.entries[n].older {
 		if m.entries[n].key == key {
 			return m.place(n), true
 		}
@@ -118,7 +120,7 @@ func (m *Memory) Find(key Key) (at Place, ok bool) {
 // original is Find for a record. A log may hold its key several times, from before there was a rule.
 // Then a copy with the same content counts.
 func (m *Memory) original(r *Record) (at Place, ok bool) {
-	for n := m.chain(r.Key); n != 0; n = m.entries[n].older {
+	for n := m.chain(&r.Key); n != 0; n = m.entries[n].older {
 		if m.entries[n].key == r.Key {
 			if at, ok = m.place(n), true; !r.Differs(at) {
 				break
@@ -130,6 +132,11 @@ func (m *Memory) original(r *Record) (at Place, ok bool) {
 
 // Add adds a key of the topic with this id.
 func (m *Memory) Add(topic [16]byte, key Key, at Place) {
+	m.add(m.topic(topic), &Record{Key: key, Sum: at.Sum, Fine: at.Fine}, at.Partition, at.Offset)
+}
+
+// add is Add for a record. To make a Place and copy it would take as long as the rest.
+func (m *Memory) add(t *Topic, rec *Record, partition int32, offset int64) {
 	n := m.free
 	if n != 0 {
 		m.free = m.next[n]
@@ -137,16 +144,16 @@ func (m *Memory) Add(topic [16]byte, key Key, at Place) {
 		m.used++
 		n = m.used
 	}
-	head := m.head(key)
+	head := m.head(&rec.Key)
 	older := m.newest(*head)
-	m.entries[n], *head = newEntry(key, at, older), *head^older|m.bit(key)|n
-	if m.fines == nil && at.Fine != (Fine{}) {
+	m.entries[n].set(&rec.Key, partition, offset, rec.Sum, older)
+	*head = *head ^ older | m.bit(&rec.Key) | n
+	if m.fines == nil && rec.IsExact() {
 		m.fines = make([]Fine, len(m.entries))
 	}
 	if m.fines != nil {
-		m.fines[n] = at.Fine
+		m.fines[n] = rec.Fine
 	}
-	t := m.topic(topic)
 	r := m.openRun(t)
 	if r.len == 0 {
 		r.first = n
@@ -197,13 +204,13 @@ func (m *Memory) forgetOldest(s *Share) {
 
 // unlink takes an entry out of its chain, and makes the filter anew for the others.
 func (m *Memory) unlink(n uint32) {
-	head := m.head(m.entries[n].key)
+	head := m.head(&m.entries[n].key)
 	first, filter := m.newest(*head), uint32(0)
 	for link := &first; *link != 0; {
 		if e := &m.entries[*link]; *link == n {
 			*link = e.older
 		} else {
-			link, filter = &e.older, filter|m.bit(e.key)
+			link, filter = &e.older, filter|m.bit(&e.key)
 		}
 	}
 	*head = filter | first

@@ -1,49 +1,66 @@
 package keys
 
-// pendingKeys has the claim of each pending key. It is a hash table with linear probing. Each key
-// goes in and out once, and a Go map would hash it again each time, though it is a digest. The zero
-// value is empty.
+import "slices"
+
+// pendingKeys has the claim of each pending key. It is a hash table with chains. Each key goes in and
+// out once, and a Go map would hash it again each time, though it is a digest. The cells of a batch lie
+// side by side, so only the small heads are read at random. The zero value is empty.
 type pendingKeys struct {
-	cells []pendingKey // their number is a power of two; at most half are used
+	heads []uint32     // for each hash: the number of its first cell. Their number is a power of two
+	cells []pendingKey // numbered from 1
+	free  uint32       // the first free cell
 	len   int
-	read  uint64 // see warm.go
+	read  uint32 // see warm.go
 }
 
 type pendingKey struct {
 	key   Key
 	claim *Claim // nil if the cell is free
+	next  uint32 // the next cell with the same hash, or the next free one
 }
 
-// home returns the first cell in which a key may be. Behind a tombstone, only a key's second half changes.
-func (p *pendingKeys) home(key Key) int {
-	return int((key[0]+key[1])*0x9e3779b97f4a7c15>>32) & (len(p.cells) - 1)
+// headsPerKey keeps most chains empty, so that the processor guesses their length.
+const headsPerKey = 4
+
+// head returns the beginning of a key's chain. Behind a tombstone, only a key's second half changes.
+func (p *pendingKeys) head(key *Key) *uint32 {
+	return &p.heads[int((key[0]+key[1])*0x9e3779b97f4a7c15>>32)&(len(p.heads)-1)]
 }
 
-// cell returns the index of the cell with a key, or of the free one for it. There must be cells.
-func (p *pendingKeys) cell(key Key) int {
-	i := p.home(key)
-	for p.cells[i].claim != nil && p.cells[i].key != key {
-		i = (i + 1) & (len(p.cells) - 1)
+// link returns the link to the cell with a key, or the 0 at the end of its chain. There must be heads.
+func (p *pendingKeys) link(key *Key) *uint32 {
+	link := p.head(key)
+	for *link != 0 && p.cells[*link-1].key != *key {
+		link = &p.cells[*link-1].next
 	}
-	return i
+	return link
 }
 
 // get returns the claim of a key, nil if it is not pending.
 func (p *pendingKeys) get(key Key) *Claim {
-	if p.len == 0 {
-		return nil
+	if p.len > 0 {
+		if n := *p.link(&key); n != 0 {
+			return p.cells[n-1].claim
+		}
 	}
-	return p.cells[p.cell(key)].claim
+	return nil
 }
 
 // set makes a key pending in a claim. It reports whether the key was free.
 func (p *pendingKeys) set(key Key, c *Claim) (wasFree bool) {
 	p.grow(1)
-	cell := &p.cells[p.cell(key)]
-	if wasFree = cell.claim == nil; wasFree {
+	link := p.link(&key)
+	if wasFree = *link == 0; wasFree {
+		if p.free == 0 {
+			p.cells = p.cells[:len(p.cells)+1]
+			p.free = uint32(len(p.cells))
+		}
+		cell := &p.cells[p.free-1]
+		*link, p.free = p.free, cell.next
+		cell.key, cell.next = key, 0
 		p.len++
 	}
-	cell.key, cell.claim = key, c
+	p.cells[*link-1].claim = c
 	return wasFree
 }
 
@@ -52,50 +69,37 @@ func (p *pendingKeys) remove(key Key) {
 	if p.len == 0 {
 		return
 	}
-	gap, mask := p.cell(key), len(p.cells)-1
-	if p.cells[gap].claim == nil {
-		return
+	if link := p.link(&key); *link != 0 {
+		n, cell := *link, &p.cells[*link-1]
+		*link = cell.next
+		cell.claim, cell.next, p.free = nil, p.free, n
+		p.len--
 	}
-	// A search ends at a free cell. So the keys move up whose search passes the gap.
-	for i := (gap + 1) & mask; p.cells[i].claim != nil; i = (i + 1) & mask {
-		if (i-p.home(p.cells[i].key))&mask >= (i-gap)&mask {
-			p.cells[gap], gap = p.cells[i], i
-		}
-	}
-	p.cells[gap].claim = nil
-	p.len--
 }
 
 // grow makes room for n more keys.
 func (p *pendingKeys) grow(n int) {
-	if 2*(p.len+n) > len(p.cells) {
+	if p.len+n > cap(p.cells) {
 		p.resize(p.len + n)
 	}
 }
 
 // resize moves the keys into the smallest table that has room for n.
 func (p *pendingKeys) resize(n int) {
-	old, size := p.cells, 4
-	for size < 2*n {
-		size *= 2
+	old, room := *p, 2
+	for room < n {
+		room *= 2
 	}
-	p.cells = make([]pendingKey, size)
-	for _, cell := range old {
-		if cell.claim != nil {
-			p.cells[p.cell(cell.key)] = cell
-		}
+	*p = pendingKeys{heads: make([]uint32, headsPerKey*room), cells: make([]pendingKey, 0, room)}
+	for key, c := range old.all {
+		p.set(key, c)
 	}
 }
 
 // removeFunc sets the keys of some claims free. It gives back the room that is not needed now.
 func (p *pendingKeys) removeFunc(isOver func(*Claim) bool) {
-	for i := range p.cells {
-		if cell := &p.cells[i]; cell.claim != nil && isOver(cell.claim) {
-			cell.claim = nil
-			p.len--
-		}
-	}
-	p.resize(p.len)
+	p.cells = slices.DeleteFunc(p.cells, func(cell pendingKey) bool { return cell.claim == nil || isOver(cell.claim) })
+	p.resize(len(p.cells))
 }
 
 // all yields each key with its claim. Nothing may change meanwhile.
@@ -107,20 +111,30 @@ func (p *pendingKeys) all(yield func(Key, *Claim) bool) {
 	}
 }
 
-// freshIn returns how many records Submit would write into a new slot.
-func (t *Table) freshIn(batch []Record) (n int) {
-	for i := range batch {
-		if t.pending.get(batch[i].Key) != nil {
-			return 0
+// claimOf returns the claim of the first record that is pending, nil if none is.
+func (t *Table) claimOf(batch []Record) *Claim {
+	for i := 0; i < len(batch) && t.pending.len > 0; i++ {
+		t.pending.warm(toWarm(i, batch[i:]))
+		if c := t.pending.get(batch[i].Key); c != nil {
+			return c
 		}
+	}
+	return nil
+}
+
+// freshIn returns how many records Submit would write into a new slot. unknown is as in submit.
+func (t *Table) freshIn(batch []Record, unknown bool) (n int) {
+	if t.claimOf(batch) != nil {
+		return 0
 	}
 	// The keys are pending for a moment, so that each counts once.
 	for i := range batch {
-		t.warm(i, batch[i:])
-		key := batch[i].Key
-		if key == (Key{}) {
-			n++
-		} else if _, stored := t.find(key); !stored && t.pending.set(key, &counted) {
+		key, stored := batch[i].Key, false
+		if !unknown {
+			t.memory.warmToFind(toWarm(i, batch[i:]))
+			_, stored = t.find(key)
+		}
+		if key == (Key{}) || !stored && t.pending.set(key, &counted) {
 			n++
 		}
 	}

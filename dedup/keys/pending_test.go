@@ -11,7 +11,7 @@ import (
 func TestPendingKeys(t *testing.T) {
 	t.Parallel()
 	claims := rapid.SampledFrom([]*Claim{{At: 1}, {At: 2}, {At: 3}})
-	some := rapid.Custom(func(rt *rapid.T) Key { // many have the same sum, and so the same home
+	some := rapid.Custom(func(rt *rapid.T) Key { // many have the same sum, and so the same head
 		return Key{rapid.Uint64Range(1, 8).Draw(rt, "first"), rapid.Uint64Range(0, 3).Draw(rt, "second")}
 	})
 	rapid.Check(t, func(rt *rapid.T) {

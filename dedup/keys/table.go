@@ -90,11 +90,12 @@ func (t *Table) original(r *Record) (at Place, ok bool) {
 	return t.stored.Find(r.Key)
 }
 
-func (t *Table) add(topic [16]byte, key Key, at Place) {
-	if t.memory != nil {
-		t.memory.Add(topic, key, at)
+// add records that the partition of a slot has a record at an offset.
+func (t *Table) add(in *Slot, r *Record, offset int64) {
+	if m := t.memory; m != nil {
+		m.add(m.topic(in.Topic), r, in.Partition, offset)
 	} else {
-		t.stored.Add(key, at)
+		t.stored.Add(r.Key, r.At(in.Partition, offset))
 	}
 }
 
@@ -138,7 +139,10 @@ func (t *Table) Pending() int { return t.pending.len }
 // Knows reports whether some of these records are stored already.
 func (t *Table) Knows(batch []Record) bool {
 	for i := range batch {
-		t.warm(i, batch[i:])
+		t.memory.warmToFind(toWarm(i, batch[i:]))
+		if t.memory != nil && t.memory.chain(&batch[i].Key) == 0 {
+			continue
+		}
 		if _, ok := t.find(batch[i].Key); ok && batch[i].Key != (Key{}) {
 			return true
 		}
@@ -181,30 +185,28 @@ type place struct {
 // fresh. That may only happen if all other records are stored, so a claim never waits for
 // another one. Nothing else may have been written into fresh, and nothing else ever may be.
 func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
-	if refusal := t.Refuses(batch); refusal != nil {
-		return Verdict{Refusal: refusal}
-	}
-	return t.submit(batch, fresh)
+	return t.LookUp(batch).Submit(fresh)
 }
 
-func (t *Table) submit(batch []Record, fresh Slot) Verdict {
-	for i := range batch {
-		if c := t.pending.get(batch[i].Key); c != nil {
-			return t.fill(c, batch)
-		}
+// submit is Submit for a batch that is not refused. unknown says that none of its keys is stored.
+func (t *Table) submit(batch []Record, fresh Slot, unknown bool) Verdict {
+	if c := t.claimOf(batch); c != nil {
+		return t.fill(c, batch)
 	}
 	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
 	var sums map[Key]uint16 // made only if a key comes twice
 	for i := range batch {
-		t.warm(i, batch[i:])
 		r := &batch[i]
-		if r.Key != (Key{}) {
-			if at, ok := t.original(r); ok {
+		if !unknown {
+			t.memory.warmToFind(toWarm(i, batch[i:]))
+			if at, ok := t.original(r); ok && r.Key != (Key{}) {
 				v.known(batch, i, at)
 				continue
 			}
+		}
+		if r.Key != (Key{}) {
 			if !t.pending.set(r.Key, mine) { // the key comes twice in this batch
 				if sums == nil {
 					sums = firstSums(batch)
@@ -334,10 +336,13 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 	c := v.Claim
 	c.asClaimed, c.offset = len(v.Write) == len(c.records), offset
 	for rank, i := range v.Write {
-		t.warm(rank, batch[i:])
+		if some := toWarm(rank, batch[i:]); some != nil {
+			t.pending.warm(some)
+			t.memory.warmToAdd(some)
+		}
 		r := &batch[i]
 		if c.asClaimed = c.asClaimed && *r == c.records[rank]; r.Key != (Key{}) {
-			t.store(c, r.Key, r.At(c.Slot.Partition, behind(offset, rank)))
+			t.store(c, r, behind(offset, rank))
 		}
 	}
 }
@@ -349,9 +354,9 @@ func behind(offset int64, rank int) int64 {
 	return offset + int64(rank)
 }
 
-func (t *Table) store(c *Claim, key Key, at Place) {
-	t.pending.remove(key)
-	t.add(c.Slot.Topic, key, at)
+func (t *Table) store(c *Claim, r *Record, offset int64) {
+	t.pending.remove(r.Key)
+	t.add(&c.Slot, r, offset)
 }
 
 // Found records what the log holds in a claim's slot: the marks of the records there, and the
@@ -382,11 +387,10 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 	for _, r := range c.records {
 		if ranks := where[r.Mark]; len(ranks) > 0 {
 			where[r.Mark] = ranks[1:]
-			content := &r
 			if logged != nil && (r.IsExact() || logged[ranks[0]].IsExact()) {
-				content = &logged[ranks[0]]
+				r.Sum, r.Fine = logged[ranks[0]].Sum, logged[ranks[0]].Fine
 			}
-			t.store(c, r.Key, content.At(c.Slot.Partition, behind(offset, ranks[0])))
+			t.store(c, &r, behind(offset, ranks[0]))
 		} else {
 			t.pending.remove(r.Key)
 		}

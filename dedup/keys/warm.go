@@ -8,47 +8,75 @@ package keys
 // mostWarmed is how many keys are read ahead. More would push each other out of the cache.
 const mostWarmed = 128
 
-// warm must be called at each step of a loop over keys. At some steps, it reads ahead for the first
-// of the records that are left.
-func (t *Table) warm(step int, left []Record) {
-	if step%mostWarmed == 0 {
-		t.warmFor(left[:min(len(left), mostWarmed)])
+// toWarm returns the records for which a loop reads ahead at a step. At most steps, these are none.
+func toWarm(step int, left []Record) []Record {
+	if step%mostWarmed != 0 {
+		return nil
+	}
+	return left[:min(len(left), mostWarmed)]
+}
+
+// warm reads ahead for keys that are looked for, set or removed.
+func (p *pendingKeys) warm(some []Record) {
+	for i := 0; i < len(some) && p.len > 0; i++ {
+		p.read += *p.head(&some[i].Key)
 	}
 }
 
-func (t *Table) warmFor(some []Record) {
-	if p := &t.pending; len(p.cells) > 0 {
-		read := p.read
-		for i := range some {
-			read += p.cells[p.home(some[i].Key)].key[0]
-		}
-		p.read = read
-	}
-	if m := t.memory; m != nil {
+// warmToAdd reads ahead for keys that are added. m may be nil.
+func (m *Memory) warmToAdd(some []Record) {
+	if m != nil && len(some) > 0 {
 		read := m.read
 		for i := range some {
-			read += *m.head(some[i].Key)
-		}
-		for i := range some {
-			read += m.warm(m.chain(some[i].Key))
+			read += *m.head(&some[i].Key)
 		}
 		m.read = read
 	}
 }
 
-// warm reads the first entries of a chain.
-func (m *Memory) warm(n uint32) uint32 { return m.entries[m.entries[n].older].older }
+// warmToFind reads ahead for keys that are looked for. m may be nil.
+func (m *Memory) warmToFind(some []Record) {
+	if m != nil && len(some) > 0 {
+		m.warmChains(some)
+	}
+}
+
+func (m *Memory) warmChains(some []Record) {
+	m.warmToAdd(some)
+	var links [mostWarmed]uint32
+	for i := range some {
+		links[i] = m.chain(&some[i].Key)
+	}
+	m.follow(links[:len(some)])
+}
+
+// follow reads some chains side by side: the first entry of each, then the second, and so on.
+func (m *Memory) follow(links []uint32) {
+	for range mostFollowed {
+		left := 0
+		for _, n := range links {
+			links[left] = n
+			left += int((uint64(n) + 1<<32 - 1) >> 32) // 1 unless n is 0, without a branch
+		}
+		links = links[:left]
+		for i, n := range links {
+			links[i] = m.entries[n].older
+		}
+	}
+}
+
+// mostFollowed is how many entries of a chain are read ahead. Few have more.
+const mostFollowed = 4
 
 // warmRun reads ahead for the keys of a run that are forgotten next.
 func (m *Memory) warmRun(r *Run) {
 	m.warmed = min(r.Len(), mostWarmed)
-	var heads [mostWarmed]uint32
+	var links [mostWarmed]uint32
 	for n, i := r.first, 0; i < m.warmed; n, i = m.next[n], i+1 {
-		heads[i] = *m.head(m.entries[n].key)
+		links[i] = m.hash(&m.entries[n].key)
 	}
-	read := m.read
-	for _, head := range heads[:m.warmed] {
-		read += m.warm(m.newest(head))
+	for i, hash := range links[:m.warmed] {
+		links[i] = m.newest(m.heads[hash])
 	}
-	m.read = read
+	m.follow(links[:m.warmed])
 }

@@ -28,8 +28,8 @@ type entry struct {
 	older     uint32 // the low bits of the number of the next older entry with the same hash
 }
 
-func newEntry(key Key, at Place, older uint32) entry {
-	return entry{key: key, offset: at.Offset<<16 | int64(at.Sum), partition: at.Partition, older: older}
+func (e *entry) set(key *Key, partition int32, offset int64, sum uint16, older uint32) {
+	e.key, e.offset, e.partition, e.older = *key, offset<<16|int64(sum), partition, older
 }
 
 func (e *entry) place() Place {
@@ -168,7 +168,7 @@ func (w *Window) Add(key Key, at Place) {
 		w.whole = w.added(w.begin - 1)
 	}
 	head, i := w.head(key), w.end%uint64(len(w.entries))
-	w.entries[i] = newEntry(key, at, *head)
+	w.entries[i].set(&key, at.Partition, at.Offset, at.Sum, *head)
 	if w.fines == nil && at.Fine != (Fine{}) {
 		w.fines = make([]Fine, len(w.entries))
 	}

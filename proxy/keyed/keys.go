@@ -184,14 +184,6 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 	return forwarded, nil
 }
 
-// Knows reports whether some of a batch's records are stored already, or conflict.
-func (k *Keys) Knows(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.meet(kb.TopicID, kb)
-	return kb.Table.Knows(kb.Records) || kb.Table.Refuses(kb.Records) != nil
-}
-
 // SearchedInVain counts a failed search, and reports whether Oncegate should give up.
 func (k *Keys) SearchedInVain(c *keys.Claim) bool {
 	k.mu.Lock()
@@ -205,38 +197,6 @@ func (k *Keys) SearchedInVain(c *keys.Claim) bool {
 		c.Searches = k.vain[c.Slot]
 	}
 	return c.Searches >= outcome.MostSearches
-}
-
-// Submit decides on a batch. It notes a new claim in the journal. The verdict counts only if
-// Batch.Lacks says that nothing is missing.
-func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.meet(kb.TopicID, kb)
-	var v keys.Verdict
-	if kb.Lacks = keys.LacksNothing; kb.Borrows {
-		v, kb.Lacks = kb.Table.Borrow(kb.Records, kb.Mine, kb.Link, kb.At)
-	} else {
-		v = kb.Table.Submit(kb.Records, kb.Mine)
-	}
-	c := v.Claim
-	if c == nil {
-		return v
-	}
-	c.Used = kb.At
-	switch {
-	case c.At == 0: // the claim is new
-		if kb.Made = c; kb.Joined != nil {
-			v.KeepJoined(kb.Joined)
-		}
-		if c.At = kb.At; k.notes() && len(c.Records()) > 0 {
-			k.log.Claimed(c)
-		}
-	case isForgotten(kb, c):
-		kb.Table.Taken(c) // so that the log is read
-		v = kb.Table.Submit(kb.Records, kb.Mine)
-	}
-	return v
 }
 
 // settle calls f, which records what the slot of kb's claim holds. It notes that in the journal,

@@ -247,7 +247,10 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 		passTombstones(s, kb)
-		if !sure && k.Knows(kb) {
+		if kb.Borrows && len(kb.Parts) > 1 {
+			kb.Joined = s.view.RecordsOf(kb.Index)
+		}
+		if !sure && !k.SubmitUnknown(kb, s.isForgotten) {
 			// A batch of nothing but known records never reaches a broker. So nobody else would
 			// notice that the topic was deleted and created again, or that the user may not write.
 			if err := verify(s, kb); err != nil {
@@ -268,10 +271,9 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				continue
 			}
 		}
-		if kb.Borrows && len(kb.Parts) > 1 {
-			kb.Joined = s.view.RecordsOf(kb.Index)
+		if sure {
+			kb.Verdict = k.Submit(kb, s.isForgotten)
 		}
-		kb.Verdict = k.Submit(kb, s.isForgotten)
 		if s.Groups().takesBack(p, kb) {
 			return nil, nil
 		}
@@ -300,11 +302,6 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			st.Leave()
 		}
 		if v.Claim == nil {
-			if !sure && written == 0 && s.login.IsOwn() { // somebody else has stored the records just now
-				if err := verify(s, kb); err != nil {
-					return nil, err
-				}
-			}
 			k.Stored(kb)
 			counting{s}.countAnswered(kb)
 			s.countLeftOut(kb, max(0, len(kb.Records)-written))
