@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -24,17 +25,19 @@ type pipe struct {
 
 // ReadFile is os.ReadFile for files of settings, which are read several times. A pipe, such as
 // a shell's <(command), gives its content only once, so that is kept. Don't change the result.
-func ReadFile(path string) ([]byte, error) {
+func ReadFile(path string) ([]byte, error) { return readFile(path, false) }
+
+// readFile is ReadFile. If renew is set, a pipe is read again, and what it has given counts until it gives more.
+func readFile(path string, renew bool) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Mode().IsRegular() {
 		return os.ReadFile(path)
 	}
 	pipes.Lock()
 	defer pipes.Unlock()
-	for _, p := range pipes.all {
-		if os.SameFile(p.info, info) {
-			return p.content, nil
-		}
+	kept := slices.IndexFunc(pipes.all, func(p pipe) bool { return os.SameFile(p.info, info) })
+	if kept >= 0 && !renew {
+		return pipes.all[kept].content, nil
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -47,6 +50,10 @@ func ReadFile(path string) ([]byte, error) {
 		return nil, err
 	case len(content) > mostFromStream:
 		return nil, &fs.PathError{Op: "read", Path: path, Err: errors.New("it is too long")}
+	case kept >= 0 && len(content) == 0:
+		content = pipes.all[kept].content
+	case kept >= 0:
+		pipes.all[kept].content = content
 	case info.Mode()&fs.ModeNamedPipe != 0:
 		pipes.all = append(pipes.all, pipe{info, content})
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io/fs"
-	"os"
 	"regexp"
 	"unicode/utf16"
 )
@@ -51,7 +50,7 @@ func Text(raw []byte) ([]byte, error) {
 // ReadSecret reads a file that holds one password or token. It undoes the file's encoding, and
 // removes the line ends at its end. All else may be part of the secret, and stays.
 func ReadSecret(path string) (string, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := readFile(path, true)
 	return string(bytes.TrimRight(decode(raw), "\r\n")), err
 }
 
