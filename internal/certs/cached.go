@@ -8,7 +8,10 @@
 // they started with.
 package certs
 
-import "os"
+import (
+	"os"
+	"slices"
+)
 
 // Cached is a value read from files, and the state of the files at that time.
 type Cached[T any] struct {
@@ -28,7 +31,7 @@ func (c *Cached[T]) Refresh(read func() (T, error), files ...string) error {
 	for i, f := range files {
 		infos[i], _ = os.Stat(f)
 	}
-	if c.Loaded() && sameFiles(c.seen, infos) {
+	if c.Loaded() && slices.EqualFunc(c.seen, infos, sameFile) {
 		return nil
 	}
 	value, err := read()
@@ -39,11 +42,6 @@ func (c *Cached[T]) Refresh(read func() (T, error), files ...string) error {
 	return nil
 }
 
-func sameFiles(a, b []os.FileInfo) bool {
-	for i := range a {
-		if a[i] == nil || b[i] == nil || !os.SameFile(a[i], b[i]) || !a[i].ModTime().Equal(b[i].ModTime()) || a[i].Size() != b[i].Size() {
-			return false
-		}
-	}
-	return true
+func sameFile(a, b os.FileInfo) bool {
+	return a != nil && b != nil && os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
 }

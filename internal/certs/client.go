@@ -48,7 +48,7 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 	}
 	var stale []error
 	if f.CAFile != "" {
-		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) { return Pool(c.prefix+"_CA", f.CAFile, f.Passwords.CA) }, f.CAFile))
+		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) { return Pool(c.prefix+"_CA", f.CAFile, f.Passwords.CA) }, caFiles(f.CAFile)...))
 		cfg.RootCAs = c.roots.Value
 	}
 	if f.CertFile != "" || f.KeyFile != "" {

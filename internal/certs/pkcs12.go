@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -61,6 +62,8 @@ func decodePKCS12(raw []byte, password Password) (s store, _ error) {
 		return s, errPassword
 	case unchecked && (says(err, "asn1:") || says(err, "trailing data")): // a wrong password may give a valid padding
 		return s, errPassword
+	case errors.As(err, new(pkcs12.NotImplementedError)):
+		return s, fmt.Errorf("%w: %s", err, convertStore)
 	case err != nil:
 		return s, err
 	}

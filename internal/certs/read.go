@@ -141,7 +141,12 @@ func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Passwo
 			err = fmt.Errorf("%s_FILE: %w", prefix, err)
 		}
 	}()
-	f, err := open(path, properties.InlineCA)
+	var f file
+	if isFolder(path) {
+		f, err = openFolder(path)
+	} else {
+		f, err = open(path, properties.InlineCA)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -303,9 +308,20 @@ func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 		return nil, f.explain(err, f.format, variable, cmp.Or(p.Key, p.Store))
 	}
 	if s.keys == nil {
-		return nil, f.lacks("private key: it is a trust store")
+		return nil, fmt.Errorf("%w: %w", f.lacks("private key"), errTrustStore)
 	}
 	return s.keys, nil
+}
+
+var errTrustStore = errors.New("it is a trust store")
+
+// IsTrustStore reports whether a file is a store that opens, and has no key.
+func IsTrustStore(path string, p Passwords) bool {
+	f, err := open(path, nil)
+	if err == nil {
+		_, err = f.entries(p, "")
+	}
+	return errors.Is(err, errTrustStore)
 }
 
 // HoldsPair reports whether a file is meant to hold both a certificate and its key: it is a

@@ -46,7 +46,7 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	if s.ClientCAFile != "" {
 		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
 			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA)
-		}, s.ClientCAFile))
+		}, caFiles(s.ClientCAFile)...))
 	}
 	if err != nil {
 		if !s.pair.Loaded() || s.ClientCAFile != "" && !s.clients.Loaded() {

@@ -47,6 +47,9 @@ func (c *Config) doubts() (warnings []string) {
 	} else if notSwitch == nil || notWord == nil {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR=%s is a folder of that name, not a switch: write a path, or remove the setting to keep nothing on disk", c.StateDir))
 	}
+	if c.AdvertisedHost != "" && unspecified(c.AdvertisedHost) {
+		warnings = append(warnings, fmt.Sprintf("ADVERTISED_HOST=%s sends clients to their own machine: set it to the name under which they reach Oncegate", c.AdvertisedHost))
+	}
 	if c.IdempotencyStore.Addresses != nil {
 		warnings = append(warnings, secretDoubts("IDEMPOTENCY_STORE_PASSWORD", c.IdempotencyStorePassword, c.IdempotencyStorePasswordFile)...)
 	}

@@ -147,7 +147,7 @@ func TestDoubtfulValuesNameTheCause(t *testing.T) {
 		"IDEMPOTENCY_STORE=redis": "write redis://redis", "IDEMPOTENCY_STORE=redis://r?cluster=maybe": "neither on nor off", "IDEMPOTENCY_STORE=redis+sentinel://r/my": "?master=NAME",
 		"IDEMPOTENCY_STORE=rediss://r?tls=off": "asks for TLS", "IDEMPOTENCY_STORE=redis://a:1,rediss://b:1": "different schemes",
 		"IDEMPOTENCY_STORE=redis://:s3cr3t@r": "IDEMPOTENCY_STORE_PASSWORD", "IDEMPOTENCY_STORE=r:6380,password=s3cr3t": "IDEMPOTENCY_STORE_PASSWORD",
-		"SCHEMA_REGISTRY_URL=r:8081": "write https://r:8081 or",
+		"SCHEMA_REGISTRY_URL=r:8081": "write https://r:8081 or", "ADVERTISED_HOST=0.0.0.0": "their own machine", "ADVERTISED_HOST=::": "their own machine",
 	} {
 		environ := []string{"UPSTREAM_BROKERS=a:1", set}
 		c, warnings, err := Load(environ)

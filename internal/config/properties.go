@@ -40,6 +40,13 @@ func complete(environ []string) (values map[string]string, a additions) {
 		given[saslMechanism], a.from[saslMechanism] = properties.NoLogin, "environment"
 	}
 	read := properties.Read(path, given)
+	if hasEmptyKeyStore(read.Values) {
+		for _, name := range []string{"CERT_FILE", "KEY_FILE", "KEY_PASSWORD", "STORE_PASSWORD"} {
+			delete(read.Values, "UPSTREAM_TLS_"+name)
+			delete(read.From, "UPSTREAM_TLS_"+name)
+		}
+		read.Warnings = append(read.Warnings, "its key store holds no key, so Oncegate shows the brokers no certificate, as in Java")
+	}
 	maps.Copy(values, read.Values)
 	for name, property := range read.From {
 		a.from[name] = propertiesFile + ": " + property
@@ -52,6 +59,13 @@ func complete(environ []string) (values map[string]string, a additions) {
 	}
 	a.addHalves(values)
 	return values, a
+}
+
+// hasEmptyKeyStore reports whether the values from a file of properties name a trust store as their key store.
+func hasEmptyKeyStore(values map[string]string) bool {
+	path := values["UPSTREAM_TLS_KEY_FILE"]
+	return path != "" && path == values["UPSTREAM_TLS_CERT_FILE"] &&
+		certs.IsTrustStore(path, certs.Passwords{Key: certs.Password(values["UPSTREAM_TLS_KEY_PASSWORD"]), Store: certs.Password(values["UPSTREAM_TLS_STORE_PASSWORD"])})
 }
 
 // addHalves lets a file with both a certificate and its key stand for both settings.

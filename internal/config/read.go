@@ -187,7 +187,7 @@ func (s *setting) parse(c *Config, values map[string]string) Faults {
 	given := values[s.name]
 	text, err := s.clean(given)
 	if err == nil && text != "" && s.field.Type == reflect.TypeFor[File]() {
-		err = fileFault(text)
+		err = s.fileFault(text)
 	}
 	if err != nil {
 		return Faults{s.fault(given, err)}

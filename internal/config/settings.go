@@ -36,14 +36,14 @@ func isSetting(name string) bool {
 	return slices.ContainsFunc(settings, func(s setting) bool { return s.name == name })
 }
 
-// fileFault returns why path is not that of a file. The error does not quote it.
-func fileFault(path string) error {
+// fileFault returns why path is not that of a file. CAs may be in a folder. The error does not quote it.
+func (s *setting) fileFault(path string) error {
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrPermission):
 		return input.Doubtf("this user has no permission to reach it")
 	case err != nil:
 		return errNotAccepted
-	case info.IsDir():
+	case info.IsDir() && !strings.HasSuffix(s.name, "_CA_FILE"):
 		return input.Doubtf("it is a folder")
 	}
 	return nil
@@ -123,7 +123,7 @@ func (s *setting) mayBeSecret(value string) bool {
 	case reflect.TypeFor[URLs]():
 		return strings.ContainsAny(value, "@?#")
 	}
-	return loginLine.MatchString(value) || passwordInside.MatchString(value) || s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && fileFault(value) != nil
+	return loginLine.MatchString(value) || passwordInside.MatchString(value) || s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && s.fileFault(value) != nil
 }
 
 // fault says that value can't be used, and what is accepted. It adds the cause if that is an input.Doubt.

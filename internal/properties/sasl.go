@@ -109,6 +109,7 @@ func (l *login) refuseUnused(mechanism string) {
 		l.taken[name] = l.taken[name] || mechanism != "GSSAPI" && strings.Contains(name, ".kerberos.") || mechanism != "OAUTHBEARER" && strings.Contains(name, ".oauthbearer.")
 	}
 	l.refuseRest(saslProperty, harmlessSASL)
+	l.option("serviceName", "principal", "keyTab", "useKeyTab", "ticketCache", "useTicketCache") // only Kerberos reads them
 	for _, name := range slices.Sorted(maps.Keys(l.options)) {
 		if value := l.options[name]; value != "" && value != "false" && !harmlessOption.MatchString(name) {
 			l.refuse("%s has an option that Oncegate can't honour with %s: %s", jaas, mechanism, shown(name))

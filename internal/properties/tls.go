@@ -19,6 +19,8 @@ var (
 	tlsProperty = regexp.MustCompile(`^(ssl|enable\.ssl)\.`)
 	// These choose among a library's implementations, or only brokers read them.
 	harmlessTLS = regexp.MustCompile(`^ssl\.((key|trust)manager\.algorithm|secure\.random\.implementation|providers|ca\.certificate\.stores|client\.auth|principal\.mapping\.rules)$`)
+	// With these values, Java does what it does without the property.
+	javaDefaults = map[string]string{"ssl.provider": "SunJSSE", "ssl.engine.factory.class": "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"}
 )
 
 // tls translates the properties of TLS.
@@ -38,6 +40,11 @@ func (r *reader) tls() {
 	if verify, from := r.take("enable.ssl.certificate.verification"); verify != "" && !r.has(tls+"CA_FILE") {
 		if on, _ := input.Switch(verify); !on {
 			r.refuse("%s is not true, but Oncegate always checks the brokers' certificates: name their CA in UPSTREAM_TLS_CA_FILE", from)
+		}
+	}
+	for name, usual := range javaDefaults {
+		if r.file[name] == usual {
+			r.take(name)
 		}
 	}
 	r.refuseRest(tlsProperty, harmlessTLS)
