@@ -145,10 +145,25 @@ func readTime(text string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
+	if at, ok := numberAsTime(clean); ok {
+		return time.Time{}, fmt.Errorf("%s may be a time or a duration: write %s, or add a unit", clean, at.UTC().Format(time.RFC3339Nano))
+	}
 	if doubt := input.Doubt(""); errors.As(err, &doubt) {
 		return time.Time{}, fmt.Errorf("%w; or write a date such as 2026-01-31", err)
 	}
 	return time.Time{}, errors.New("not a time such as 2026-01-31 or 2026-01-31T12:00:00Z, nor a duration such as 24h or 7d")
+}
+
+// numberAsTime reads a date without dashes, or seconds or milliseconds since 1970.
+func numberAsTime(text string) (at time.Time, ok bool) {
+	switch n, err := strconv.ParseUint(text, 10, 63); {
+	case err == nil && len(text) == 10:
+		return time.Unix(int64(n), 0), true
+	case err == nil && len(text) == 13:
+		return time.UnixMilli(int64(n)), true
+	}
+	at, err := time.Parse("20060102", text)
+	return at, err == nil
 }
 
 func (f *auditFlags) complete() error {
