@@ -49,19 +49,24 @@ echo "== the values of earlier releases"
 cp -r "$chart" "$out/reused"
 for values in released/*.yaml; do
   cp "$values" "$out/reused/values.yaml"
-  "$tools/helm" template release "$out/reused" "${kube[@]}" -f topologies/everything.yaml >"$out/reused.all"
-  valid - <"$out/reused.all"
-  "$out/accepts" "$out/reused.all"
+  for topology in everything injector gateway; do
+    "$tools/helm" template release "$out/reused" "${kube[@]}" -f "topologies/$topology.yaml" >"$out/reused.all"
+    valid - <"$out/reused.all"
+    "$out/accepts" "$out/reused.all"
+  done
 done
 
-# Each setting and size that the newest release renders from these values is still rendered.
+# Each object, setting and size that the newest release renders from these values is still rendered.
 echo "== values that a release takes"
 newest=$(basename -s .yaml released/*.yaml | git rev-list --no-walk --stdin | sed -n 1p)
 git -C ../.. archive "$newest" charts/oncegate | tar -x -C "$out"
 facts() {
   "$tools/helm" template release "$1" "${kube[@]}" -f "$2" >"$out/kept"
-  { sed -n '/- name: [A-Z_]*$/{N;s/\n *value:/:/p}' "$out/kept"; grep -E '"?([A-Z_]{4,}|memory|cpu|ephemeral-storage|sizeLimit)"?: ' "$out/kept"; } |
-    sed 's/^ *//; s/[",]//g' | sort -u
+  {
+    awk '/^kind: / { kind = $2 } /^  name: / { print kind, $2 }' "$out/kept"
+    sed -n '/- name: [A-Z_]*$/{N;s/\n *value:/:/p}' "$out/kept"
+    grep -E '"?([A-Z_]{4,}|memory|cpu|ephemeral-storage|sizeLimit)"?: ' "$out/kept"
+  } | sed 's/^ *//; s/[",]//g' | sort -u
 }
 for values in kept/*.yaml; do
   facts "$out/charts/oncegate" "$values" >"$out/before"

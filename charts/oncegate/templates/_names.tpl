@@ -47,6 +47,15 @@ No image is published, so there is no default. Earlier charts had one, which `he
 */ -}}
 {{- define "oncegate.image" -}}
 {{- with .Values.image -}}
+{{- if kindIs "float64" .tag }}
+{{- fail "image.tag is a number, of which YAML may have changed digits: put it in quotes, or use --set-string" }}
+{{- end }}
+{{- if contains "://" (toString .repository) }}
+{{- fail "image.repository is a URL: write it without https:// or another prefix" }}
+{{- end }}
+{{- if regexMatch (ternary `:[^/]*$` `@` (empty .digest)) (toString .repository) }}
+{{- fail "image.repository names more than a repository: put the tag into image.tag, or the digest into image.digest" }}
+{{- end }}
 {{- $tag := .tag | default $.Chart.AppVersion | toString | replace "+" "_" }}
 {{- $problem := ternary "" "is required, since no image of Oncegate is published" (not (empty .repository)) }}
 {{- if and (regexMatch `^((index\.|registry-1\.)?docker\.io/)?oncegate/oncegate$` (toString .repository)) (not .digest) (ne .pullPolicy "Never") }}

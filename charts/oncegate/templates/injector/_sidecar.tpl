@@ -69,9 +69,9 @@ settings:
   {{- toYaml $settings | nindent 2 }}
 startAfter:
   {{- toYaml .Values.sidecar.startAfter | nindent 2 }}
-{{- if .Values.sidecar.redirect.enabled }}
+{{- if (.Values.sidecar.redirect).enabled }}
 redirect:
-  user: {{ int64 .Values.sidecar.redirect.user }}
+  user: {{ int64 (.Values.sidecar.redirect.user | default 61092) }}
   container:
     image: {{ include "oncegate.image" . }}
     imagePullPolicy: {{ .Values.image.pullPolicy }}

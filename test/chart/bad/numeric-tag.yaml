@@ -1,0 +1,3 @@
+# says: image.tag is a number
+image:
+  tag: 20260131

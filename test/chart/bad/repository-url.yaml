@@ -1,0 +1,3 @@
+# says: without https://
+image:
+  repository: https://registry.example.com/oncegate
