@@ -132,6 +132,8 @@ var planted = []struct{ old, new, report string }{
 	{`envDefault:"24h"`, `envDefault:"12h"`, "setting: IDEMPOTENCY_WINDOW has the default 24h"},
 	{`accept:"local,all,off"`, `accept:"local,any,off"`, "setting: STATUS_PAGE=all"},
 	{"auditFound  = 1", "auditFound  = 3", "exit code: 1 for audit"},
+	{"Ready:\n\t\treturn 1", "Ready:\n\t\treturn 3", "exit code: 1 for check kafka"},
+	{`"retry_once"`, `"once_more"`, "JSON field: check kafka --json .producers[].promise has the value retry_once"},
 	{`json:"records_protected"`, `json:"protected"`, "JSON field: /api/state .totals.records_protected"},
 	{`"/api/events"`, `"/api/stream"`, "route: GET /api/events"},
 	{"POST /namespaces", "POST /spaces", "route: POST /namespaces of the injector"},
@@ -140,6 +142,8 @@ var planted = []struct{ old, new, report string }{
 	{`"sent_again")`, `"resent")`, `metric: oncegate_rescues_total has how="sent_again"`},
 	{"OncegateSlow", "OncegateLate", "alert: OncegateSlow"},
 	{"pullPolicy", "pull", "chart value: image.pullPolicy"},
+	{`"maximum": 65535`, `"maximum": 32767`, "chart value: gateway.bootstrapPort may be 65535"},
+	{`[0-9]+[sm]$`, `[0-9]+s$`, `chart value: metrics.podMonitor.interval may be "5m"`},
 	{`"cpu-limit"`, `"cpu-max"`, "annotation: oncegate.io/cpu-limit"},
 	{"OpenCopies", "OpenBatches", "Go name: proxy.(*Proxy).OpenCopies: removed"},
 }

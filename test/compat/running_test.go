@@ -59,6 +59,10 @@ func running(t *testing.T, of tree, f facts) {
 			jsonFields(line, r.stdout, f)
 		}
 	}
+	if of != released(t, releases[0]) {
+		r := of.run(t, append(env, "UPSTREAM_BROKERS="+freeAddress(t)), "check", "kafka")
+		f.add("exit code: %d for check kafka without a Kafka", r.code)
+	}
 	// The first release has this route on the admin address.
 	route(t, http.DefaultClient, "POST", "http://"+quit, "/quitquitquit", " on QUIT_ADDRESS", f)
 	if !f["route: POST /quitquitquit on QUIT_ADDRESS"] {
@@ -112,7 +116,10 @@ func metrics(page string, f facts) {
 	}
 }
 
-// jsonFields notes the path and the type of each field, if text is JSON.
+// fixedWords matches the fields whose values are words from a list, which programs compare.
+var fixedWords = regexp.MustCompile(`\.(promise|kind|how|level|idempotence|producer_ids|transactions)$`)
+
+// jsonFields notes the path and the type of each field, and fixed words, if text is JSON.
 func jsonFields(of, text string, f facts) {
 	var v any
 	if json.Unmarshal([]byte(text), &v) != nil {
@@ -121,6 +128,9 @@ func jsonFields(of, text string, f facts) {
 	leaves("", v, func(path string, v any) {
 		if v != nil && !strings.HasPrefix(path, ".history") { // that fills as time passes; jsonTags has its fields
 			f.add("JSON field: %s %s is a %s", of, path, strings.Replace(fmt.Sprintf("%T", v), "float64", "number", 1))
+		}
+		if word, ok := v.(string); ok && fixedWords.MatchString(path) {
+			f.add("JSON field: %s %s has the value %s", of, path, word)
 		}
 	})
 }

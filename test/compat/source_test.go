@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -8,6 +9,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,36 +82,83 @@ func chartValues(t *testing.T, of tree, f facts) {
 	var values map[string]any
 	must(t, yaml.Unmarshal(read(t, of.dir, "charts/oncegate/values.yaml"), &values))
 	leaves("", values, func(path string, v any) { f.add("chart value: %s has the default %v", path[1:], v) })
-	var s schema
-	must(t, json.Unmarshal(read(t, of.dir, "charts/oncegate/values.schema.json"), &s))
-	s.tell("", f)
+	all := schemasOf(t, of)
+	for path, s := range all {
+		s.tell(path, f)
+	}
+	// Limits and patterns may grow. So each is tried with what the releases take.
+	for _, revision := range releases {
+		for path, was := range schemasOf(t, released(t, revision)) {
+			if s := all[path]; s != nil {
+				s.try(path, was, f)
+			}
+		}
+	}
+}
+
+// schemasOf returns the schema of each value of the chart, by its path.
+func schemasOf(t *testing.T, of tree) map[string]*schema {
+	all := make(map[string]*schema)
+	var walk func(path string, s *schema)
+	walk = func(path string, s *schema) {
+		if path != "" {
+			all[path[1:]] = s
+		}
+		for name, p := range s.Properties {
+			walk(path+"."+name, p)
+		}
+		if s.Items != nil {
+			walk(path+"[]", s.Items)
+		}
+	}
+	var top schema
+	must(t, json.Unmarshal(read(t, of.dir, "charts/oncegate/values.schema.json"), &top))
+	walk("", &top)
+	return all
 }
 
 // schema is the part of a JSON schema that says which values are accepted.
 type schema struct {
-	Type       any // a name, or a list of names
-	Enum       []any
-	Properties map[string]*schema
-	Items      *schema
+	Type             any // a name, or a list of names
+	Enum             []any
+	Minimum, Maximum *int
+	Pattern          string
+	Properties       map[string]*schema
+	Items            *schema
 }
 
 func (s *schema) tell(path string, f facts) {
-	if path != "" {
-		f.add("chart value: %s", path[1:])
-		leaves("", s.Type, func(_ string, name any) {
-			if name != nil {
-				f.add("chart value: %s may be of type %v", path[1:], name)
+	f.add("chart value: %s", path)
+	leaves("", s.Type, func(_ string, name any) {
+		if name != nil {
+			f.add("chart value: %s may be of type %v", path, name)
+		}
+	})
+	for _, v := range s.Enum {
+		f.add("chart value: %s may be %v", path, v)
+	}
+}
+
+// chartTexts are tried on each value that has a pattern in a release.
+var chartTexts = []string{
+	"", "4096", "100m", "1.5Gi", "2G", "30s", "5m", "8760h", "25%", "kafka-1.example:9092", "[::1]:9092",
+	"a-* header:id enforce", "b key observe", "c content enforce", "sha256:" + strings.Repeat("0", 64),
+}
+
+// try notes which of the limits and texts of another schema s accepts.
+func (s *schema) try(path string, was *schema, f facts) {
+	if was.Type == "integer" {
+		for _, n := range []int{*cmp.Or(was.Minimum, new(0)), *cmp.Or(was.Maximum, new(1<<30))} {
+			if n >= *cmp.Or(s.Minimum, &n) && n <= *cmp.Or(s.Maximum, &n) {
+				f.add("chart value: %s may be %d", path, n)
 			}
-		})
-		for _, v := range s.Enum {
-			f.add("chart value: %s may be %v", path[1:], v)
 		}
 	}
-	for name, p := range s.Properties {
-		p.tell(path+"."+name, f)
-	}
-	if s.Items != nil {
-		s.Items.tell(path+"[]", f)
+	pattern := regexp.MustCompile(s.Pattern)
+	for _, text := range chartTexts {
+		if was.Pattern != "" && pattern.MatchString(text) {
+			f.add("chart value: %s may be %q", path, text)
+		}
 	}
 }
 
