@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -27,21 +29,27 @@ func TestOwnLoginsWithoutAnswers(t *testing.T) {
 	})
 }
 
-// Another broker leads the partition. The batch goes to the client's broker as it came, which decides on it.
+// Another broker leads one partition, and the client's login can't reach it. Its batches are lost, as with Kafka
+// alone. They don't go to the former leader as they came: that would end the connection, and with it the backlog
+// of the other partition.
 func TestOwnLoginWithoutAnswersAtAFormerLeader(t *testing.T) {
 	t.Parallel()
-	r := newLoginsRig(t).anew()
-	c := r.login("both")
-	c.tell("a")
-	c.caughtUp()
-	r.move(0, 1)
-	var passed atomic.Bool
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		passed.Store(req.(*kmsg.ProduceRequest).Acks == 0)
-		return nil, nil, false
-	})
-	c.tell("b")
-	eventually(t, "the batch passes", passed.Load)
+	for _, before := range []string{"a", ""} { // the broker's word comes for a write, or for the question before the first
+		r := newLoginsRig(t).anew()
+		c := r.login("both")
+		c.tell(strings.Fields(before)...)
+		c.caughtUp()
+		r.move(0, 1)
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return nil, io.EOF, req.(*kmsg.ProduceRequest).Acks == 0
+		})
+		// Requests of different versions are not joined.
+		c.burst(produceRequest(9, 0, lettered(0, "b")), produceRequest(8, 0, lettered(0, "c"), lettered(1, "x")), produceRequest(9, 0, lettered(1, "y")))
+		c.mustBeClosed()
+		eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+		r.holds(before, "xy", 0)
+		r.saidOnce(t, "messages with acks=0 can be lost", "acks=all")
+	}
 }
 
 // A user loses its right in the middle of a connection. After the broker's first refusal, it claims no more keys.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
@@ -102,10 +103,16 @@ func newStrictRig(t *testing.T, mostBytes int, change ...func(*Config)) *strictR
 			}))
 		}
 	}))
+	r.rig = newRigThrough(t, broker, addr, append([]func(*Config){byHeader}, change...)...)
+	return r
+}
+
+// newRigThrough returns a rig whose proxy makes all its connections to addr, whatever the broker advertises.
+func newRigThrough(t *testing.T, broker *kfake.Cluster, addr string, change ...func(*Config)) *rig {
 	everyWay := func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
-	r.rig = startRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: everyWay}, broker, append([]func(*Config){byHeader}, change...)...)
+	r := startRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: everyWay}, broker, change...)
 	r.network = nil
 	return r
 }

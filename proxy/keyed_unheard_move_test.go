@@ -1,13 +1,17 @@
 package proxy
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // A leader moves while a client with acks=0 has a backlog. What the client then writes over another
@@ -37,4 +41,38 @@ func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 	close(release)
 	newer.caughtUp()
 	expect(t, "log", r.readPartition(t), "zabc")
+}
+
+// The former leader says that it is none, before or after it has stored a joined batch. One of its records has
+// no id. Each is stored once, and none counts as a repeat.
+func TestBatchWithoutAcksFollowsItsLeader(t *testing.T) {
+	t.Parallel()
+	for _, words := range []string{"a Xb c", "a b c"} {
+		for _, appended := range []bool{false, true} {
+			for _, keep := range []func(*Config){byHeader, sharing(t, redis.Start(t))} {
+				broker := newBroker(t)
+				var moved atomic.Bool
+				addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+					var asked wire.Produce
+					if x.Key != kmsg.Produce || asked.Peek(x.Request) != nil || moved.Swap(true) {
+						x.Pass()
+						return
+					}
+					if appended {
+						x.Forward()
+					}
+					x.Answer(asked.AppendResponse(nil, func(int) wire.PartitionAnswer {
+						return wire.PartitionAnswer{ErrorCode: wire.NotLeaderOrFollower, BaseOffset: -1}
+					}))
+				}))
+				r := newRigThrough(t, broker, addr, keep, func(c *Config) { c.GiveUp = time.Minute })
+				c := r.dial(t)
+				c.burst(singles(0, -1, words)...)
+				c.mustBeClosed()
+				eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+				expect(t, "log", r.values(t), strings.ReplaceAll(words, " ", ""))
+				expect(t, "records that count as left out", r.Stats().KeysLeftOut.Load(), 0)
+			}
+		}
+	}
 }

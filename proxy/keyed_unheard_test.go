@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -207,7 +207,7 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	r := newRig(t, byHeader)
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if r.broker.KeepControl(); len(r.Notices()) == 0 {
-			time.Sleep(keying.BehindFor / 20) // the broker is far away
+			time.Sleep(produce.BehindFor / 20) // the broker is far away
 		}
 		return nil, nil, false
 	})

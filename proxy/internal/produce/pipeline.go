@@ -69,7 +69,9 @@ type Pipeline struct {
 	stamping stamping.Step
 	keying   keying.Step
 
-	view step.View // used by the goroutine that reads the requests
+	// Used by the goroutine that reads the requests.
+	view       step.View
+	aheadSince int64 // see noteBacklog
 
 	// Used by the goroutine that reads the answers.
 	asked    step.View

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -60,6 +61,21 @@ func (s *Seat) Moved(part *wire.ProducePartition) {
 		b.size.Add(1)
 	}
 	s.mine.places[s.placeOf(part)] = true
+}
+
+// HasMoved reports whether Moved was called for a partition.
+func (s *Seat) HasMoved(part *wire.ProducePartition) bool {
+	return s.mine != nil && s.mine.places[s.placeOf(part)]
+}
+
+// Stranded says that a batch can't be brought to its partition's new leader.
+func (s *Seat) Stranded(part *wire.ProducePartition) {
+	s.Client.Common.Stats.Clients.Failed(s.Client.Name(), wire.NotLeaderOrFollower)
+	s.Client.NoticeOnce(notices.Notice{
+		What:   "messages with acks=0 can be lost, since their leader has moved out of reach",
+		Remedy: "set acks=all in the client; if it logs in itself, a user for Oncegate (UPSTREAM_SASL_MECHANISM) helps, too",
+		Topic:  s.Client.Topics.Name(part.Topic, part.TopicID),
+	})
 }
 
 // Leave lets those go on that wait for the connection.

@@ -53,7 +53,6 @@ type Step struct {
 
 	flush         func() // sends what is gathered for the broker
 	replaceValues func(i int)
-	aheadSince    int64                // see NoteBacklog
 	unheardOf     func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
 	askedFor      []string             // the topics whose ids were asked for since the request came
 }
@@ -331,7 +330,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			return nil, sarama.KError(refusal.ErrorCode)
 		}
 		counting{s}.countTurn(kb)
-		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine {
+		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine || attemptsOn(s, kb.Index).Doubts(v.Claim.Slot) {
 			written += len(v.Write)
 		}
 		kb.Looked = k.Store != nil && !turns.Stale && kb.Continues()

@@ -1,6 +1,7 @@
 package keying
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -26,26 +27,6 @@ import (
 var keysNotInTime = notices.Notice{
 	What:   "messages with acks=0 are stored without a look at their keys while the keys or Kafka's replicas are not available, since their client would not send them again",
 	Remedy: "set acks=all in the client",
-}
-
-var keysTooSlow = notices.Notice{
-	What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
-	Remedy: "let the client send larger batches (linger.ms)",
-}
-
-// BehindFor is how long such a client may be ahead before Oncegate says so.
-const BehindFor = 5 * time.Second
-
-// NoteBacklog says if the client has been ahead for long. It gets no answers, so it can't notice.
-func (s *Step) NoteBacklog(isAhead bool) {
-	switch now := s.cfg.Clock.Now(); {
-	case !isAhead:
-		s.aheadSince = 0
-	case s.aheadSince == 0:
-		s.aheadSince = now
-	case now-s.aheadSince > int64(BehindFor):
-		s.client.NoticeOnce(keysTooSlow)
-	}
 }
 
 const (
@@ -180,6 +161,14 @@ func (s *Step) attemptUnheard(request []byte, group *step.Group) (r unheardReque
 		}
 	}
 	for attempt := 1; ; attempt++ {
+		for i := range r.all {
+			// A client's own login can't follow a leader. Forwarded, the batch would only make the former
+			// one end the connection, and the backlog of other partitions would be lost, too.
+			if part := &r.asked.Partitions[i]; r.all[i].next == stepWrite && s.login.IsOwn() && s.Handover.HasMoved(part) {
+				r.all[i].next = stepNone
+				s.Handover.Stranded(part)
+			}
+		}
 		some, indexes, err := r.only(s.view, stepWrite)
 		if some == nil {
 			return r, nil
@@ -240,6 +229,8 @@ func (s *Step) tryUnheard(p *step.Request, of func(i int) *unheard) error {
 			s.closeUnheard(u, b.Answer.ErrorCode)
 		case m.AboutBatch() && m.Final():
 			s.refuseUnheard(u, b.Answer.ErrorCode)
+		case m.Cause == meaning.NotLeader && s.login.IsOwn() && !u.attempts.HasVerdict() && counting{s}.topicOf(&s.view.Partitions[i]) != "":
+			s.Handover.Moved(&s.view.Partitions[i]) // the broker has said so of this partition, not of another one's slot
 		case b.Answer.ErrorCode != wire.RequestTimedOut:
 			u.next = stepGiveUp
 		}
@@ -299,14 +290,24 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 	if err != nil {
 		return err
 	}
+	answered := time.Now()
+	ctx, cancel := context.WithTimeout(s.client.Ctx, unheardTimeout*time.Millisecond)
+	defer cancel()
 	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {
 		for _, told := range topic.Partitions {
 			i := s.view.Find([]byte(topic.Topic), topic.TopicID, told.Partition)
 			if i < 0 || p.Batches[i].Fate != step.Keyed {
 				continue
 			}
-			kb := p.Stamps[i].Keyed
-			m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
+			kb, part, resent := p.Stamps[i].Keyed, &s.view.Partitions[i], p.Resent
+			if meaning.OfCode(told.ErrorCode).Cause == meaning.NotLeader {
+				if s.Handover.Moved(part); !s.login.IsOwn() {
+					if next, ok := of(i).attempts.Follow(ctx, s.errand(kb.Topic, part.Index), kb.Mine, s.view.RecordsOf(i), answered); ok {
+						told.ErrorCode, told.BaseOffset, resent = next.Code, next.Offset, true
+					}
+				}
+			}
+			m := meaningOf(told.ErrorCode, told.BaseOffset, resent)
 			if s.recordKeyed(p, i, m); m.Outcome == meaning.Unknown {
 				of(i).attempts.Note(kb.Mine, attempts.InDoubt)
 			}
@@ -314,9 +315,12 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 				of(i).next, p.Group.Joined[i].Code = stepPass, told.ErrorCode
 				continue
 			}
-			s.decideUnheard(of(i), &s.view.Partitions[i], told.ErrorCode)
+			s.decideUnheard(of(i), told.ErrorCode)
 			if !m.Taken {
 				of(i).endIfKeyless(kb)
+			}
+			if m.Cause == meaning.NotLeader && of(i).next == stepGiveUp {
+				s.Handover.Stranded(part)
 			}
 		}
 	}
@@ -332,13 +336,12 @@ func (u *unheard) endIfKeyless(kb *keyed.Batch) {
 }
 
 // decideUnheard decides what follows from the broker's answer to a batch.
-func (s *Step) decideUnheard(u *unheard, part *wire.ProducePartition, code int16) {
+func (s *Step) decideUnheard(u *unheard, code int16) {
 	switch m := meaningOf(code, step.UnknownOffset, false); { // u knows of earlier copies
 	case m.Outcome == meaning.Stored:
 		u.next = stepNone
 	case m.Taken: // the next attempt reads what the slot holds
-	case m.Cause == meaning.NotLeader: // the next attempt goes to the new leader
-		s.Handover.Moved(part)
+	case m.Cause == meaning.NotLeader: // the next attempt looks for the new leader
 	case m.Cause == meaning.SlowReplicas:
 		u.appended, u.lags = true, true
 	case m.Cause == meaning.LostReplicas:
