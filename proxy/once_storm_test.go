@@ -25,8 +25,10 @@ const slippedThrough = 10
 
 // Brokers are slow, and clients have short timeouts. Every message is different. Each one is
 // stored once, unless its success reached the client's machine after the client had given up.
+//
+// It is not parallel. The slower the proxy, the more these clients send. Among other tests that feeds
+// itself, until those get no turn for many seconds.
 func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
-	t.Parallel()
 	broker, addr := slowBroker(t, newDice(3), impatientClients, 15, false)
 	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
 	r.addr = r.Addr().String()
