@@ -17,6 +17,17 @@ import (
 // would not be stored.
 func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	t.Parallel()
+	for range 5 {
+		if spendDuringARepair(t) {
+			return
+		}
+	}
+	t.Error("each repair was given up before the second message was read")
+}
+
+// spendDuringARepair reports whether the second message was read during the repair. Otherwise there is
+// nothing to check.
+func spendDuringARepair(t *testing.T) bool {
 	broker := newBroker(t)
 	cut, mended := make(chan struct{}), make(chan struct{})
 	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
@@ -55,9 +66,13 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	eventually(t, "the first is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
 	close(cut)
 	r.logged(t, "the upstream connection broke")
-	gone.send(produceRequest(9, 1, plain(0, "a", 7)))
-	eventually(t, "the second has its stamp", func() bool { return r.Stats().Stamped.Load() == 2 })
-	gone.conn.Close()
+	gone.sendQuietly(produceRequest(9, 1, plain(0, "a", 7)))
+	gaveUp := func() bool { return r.logs.FilterMessageSnippet("gave up on unanswered requests").Len() > 0 }
+	eventually(t, "the second has its stamp", func() bool { return r.Stats().Stamped.Load() == 2 || gaveUp() })
+	if gone.conn.Close(); gaveUp() {
+		close(mended)
+		return false
+	}
 	eventually(t, "both are open", func() bool { return r.OpenCopies() == 2 })
 	expect(t, "retry", retry.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
 	close(mended)
@@ -65,4 +80,5 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	next := r.kill(t).dial(t)
 	expect(t, "another equal message", next.produce(produceRequest(9, 1, plain(0, "a", 8))), []answerOf{{0, 0, 1}})
 	expect(t, "log end", r.direct(t).end(0), 2)
+	return true
 }
