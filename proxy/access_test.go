@@ -17,11 +17,7 @@ func ownRig(t *testing.T, change ...func(*Config)) *rig {
 
 func ownRigAs(t *testing.T, user kfake.Opt, change ...func(*Config)) *rig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.EnableSASL(), kfake.EnableACLs(), user)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t, kfake.EnableSASL(), kfake.EnableACLs(), user)
 	as := upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")}
 	return newRigAs(t, as, broker, broker.ListenAddrs(), change...)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -62,11 +63,7 @@ func TestOnePartitionCannotBeVerified(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]func(*rig, *testing.T) *testClient{"unknown producer": (*rig).direct, "known producer": (*rig).dial} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(2, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(2, testTopic))
 			move := func(partition, to int32) { expect(t, "move", broker.MoveTopicPartition(testTopic, partition, to), nil) }
 			batch := func(partition, first int32) testBatch {
 				return testBatch{partition: partition, pid: 7, first: first, count: 1}
@@ -109,11 +106,7 @@ func TestOnePartitionCannotBeVerified(t *testing.T) {
 func TestManyProducersAreOneQuestion(t *testing.T) {
 	t.Parallel()
 	const partitions = 200
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(partitions, testTopic))
 	r := newRigBefore(t, broker, broker.ListenAddrs())
 	var questions atomic.Int32
 	broker.ControlKey(int16(kmsg.DescribeProducers), func(kmsg.Request) (kmsg.Response, error, bool) {

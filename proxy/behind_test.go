@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // A value is stored, but gets an error. The client writes it again while a newer value still waits
@@ -24,11 +25,7 @@ func TestOldValueBehindOneInFlight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			versions := kversion.V4_0_0()
 			versions.SetMaxKeyVersion(int16(kmsg.Metadata), metadata)
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := fake.Start(t, kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
 			var produces atomic.Int32
 			addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 				request, err := readFrame(client)

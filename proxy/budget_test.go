@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // Many large frames arrive in pieces at the same time. Together they are far larger than the
@@ -51,11 +52,7 @@ func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	const size = 16 << 20 // more than the sockets hold
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(1, testTopic))
 	hangs, goOn := make(chan struct{}), make(chan struct{})
 	defer close(goOn)
 	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {

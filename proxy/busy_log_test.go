@@ -39,11 +39,7 @@ func TestPartOfARetryInABusyLog(t *testing.T) {
 // a retry. It must find the original's offset.
 func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.MaxVersions(kversion.V2_6_0()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t, kfake.MaxVersions(kversion.V2_6_0()))
 	r := newRigBefore(t, broker, broker.ListenAddrs())
 	end := fill(t, r)
 	release := make(chan struct{})

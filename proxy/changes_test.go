@@ -24,11 +24,7 @@ import (
 // changingRig has three brokers, and ports for ten.
 func changingRig(t *testing.T, change ...func(*Config)) *rig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t, kfake.NumBrokers(3))
 	r := newRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *Config) {
 		c.BrokerBase, c.BrokerCount = kafka.Ports(t, 10), 10
 		// kfake leaves the connections of a removed broker open and silent. A client that
@@ -210,11 +206,7 @@ func checkStored(t *testing.T, r *rig, sent int) {
 // clusterAt starts a cluster of one broker at a port, with a cluster id.
 func clusterAt(t *testing.T, port int, id string) *kfake.Cluster {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.ClusterID(id), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t, kfake.Ports(port), kfake.ClusterID(id))
 	return broker
 }
 
@@ -255,11 +247,7 @@ func TestClusterIsReplaced(t *testing.T) {
 // Every bootstrap address is tried, whichever of them works.
 func TestAllBootstrapAddressesAreTried(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	dead := func() string { return fmt.Sprintf("127.0.0.1:%d", freePort(t)) }
 	for place := range 3 {
 		addrs := []string{dead(), dead(), dead()}
@@ -277,11 +265,7 @@ func TestAllBootstrapAddressesAreTried(t *testing.T) {
 // same, as they could without Oncegate.
 func TestBootstrapThatHangs(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	hangs, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -303,11 +287,7 @@ func TestBootstrapThatHangs(t *testing.T) {
 // itself for ever.
 func TestUpstreamIsOncegateItself(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	self := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	r := newRigBefore(t, broker, []string{broker.ListenAddrs()[0], self}, func(c *Config) { c.Listen, c.Bootstrap = self, []string{self} })
 	r.addr = self

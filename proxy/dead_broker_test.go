@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // mortal is the listener of a broker that can lose its answers, and die.
@@ -59,7 +60,7 @@ func newMortalRig(t *testing.T) (*rig, *mortal) {
 	t.Helper()
 	leader := new(mortal)
 	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
-		l, err := net.Listen(network, addr)
+		l, err := fake.Listen(t)(network, addr)
 		if err != nil || leader.Listener != nil {
 			return l, err
 		}

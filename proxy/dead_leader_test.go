@@ -22,11 +22,7 @@ func TestLeaderDies(t *testing.T) {
 	const old = "old metadata"
 	for name, at := range map[string]kmsg.Key{"batch": kmsg.Produce, "question": kmsg.Metadata, old: kmsg.Produce} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
 			expect(t, "broker 0 leads", broker.MoveTopicPartition(testTopic, 0, 0), nil)
 			r := newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, time.Minute })
 			held, dead := make(chan struct{}), make(chan struct{})

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
@@ -14,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -134,11 +134,7 @@ func TestARetryCounterIsNamed(t *testing.T) {
 func TestAValueBehindItsTombstone(t *testing.T) {
 	t.Parallel()
 	for by, want := range map[records.By]int64{records.ByHeader: 2, records.ByKey: 3, records.ByContent: 3} {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := fake.Start(t)
 		r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, func(c *Config) { c.Keys.Rules[0].By = by })
 		if _, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": kadm.StringPtr("compact")}, testTopic); err != nil {
 			t.Fatal(err)

@@ -29,11 +29,7 @@ func TestNoBatchOvertakesARetryAfterARestart(t *testing.T) {
 			}
 			offered := kversion.V3_0_0()
 			offered.SetMaxKeyVersion(int16(kmsg.DescribeProducers), -1)
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.MaxVersions(offered))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := newBroker(t, kfake.MaxVersions(offered))
 			client, now := newRigBefore(t, broker, broker.ListenAddrs(), change...).dial(t), time.Now().UnixMilli()
 			pid := client.producerID()
 			batch := func(first int32, value string) *kmsg.ProduceRequest {

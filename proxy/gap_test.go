@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // refusePartition0 makes the broker call all batches for partition 0 out of order. The broker
@@ -119,11 +121,7 @@ func TestManyTopicsAreOneQuestion(t *testing.T) {
 	for i := range 50 {
 		names = append(names, fmt.Sprint("topic-", i))
 	}
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, names...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(1, names...))
 	r := newRigBefore(t, broker, broker.ListenAddrs())
 	var asked atomic.Int32
 	broker.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
@@ -102,11 +101,7 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 // connects again, and writes a newer one. The old value must not be stored behind it.
 func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	var down, seen atomic.Bool
 	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if down.Load() {
@@ -159,11 +154,7 @@ func (c gatedConn) Write(b []byte) (int, error) {
 // An answer that is being written to a slow client keeps its memory.
 func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	var hold atomic.Bool
 	release := make(chan struct{})
 	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -18,11 +19,7 @@ import (
 // them. If lies is set, it sometimes answers with an error although it has stored the batch.
 func slowBroker(t *testing.T, luck *dice, partitions, refused int, lies bool) (broker *kfake.Cluster, addr string) {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(int32(partitions), testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker = fake.Start(t, kfake.SeedTopics(int32(partitions), testTopic))
 	late := func() {
 		if luck.roll(3) == 0 {
 			time.Sleep(time.Duration(luck.roll(80)) * time.Millisecond)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
@@ -75,11 +74,7 @@ func TestOldProduceIsRefused(t *testing.T) {
 // A request with an unknown api key is forwarded unchanged, and so is its answer.
 func TestUnknownKeyPasses(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := fake.Start(t)
 	r := newRigBefore(t, broker, []string{newCutter(t, broker.ListenAddrs()[0]).addr})
 	r.addr = r.Addr().String()
 	c := r.dial(t)

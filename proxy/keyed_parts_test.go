@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/identity"
@@ -18,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -157,11 +157,7 @@ func TestIDInTheValue(t *testing.T) {
 func TestPartsOnACompactedTopic(t *testing.T) {
 	t.Parallel()
 	for parts, want := range map[string]int64{"record-key": 3, "record-key+json:id": 2} {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := fake.Start(t)
 		r := newRigBefore(t, broker, broker.ListenAddrs(), ruled(keyed.Rule{Parts: parts}))
 		if _, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": kadm.StringPtr("compact")}, testTopic); err != nil {
 			t.Fatal(err)

@@ -31,11 +31,7 @@ func killed(t *testing.T, broker *kfake.Cluster, dir string, change ...func(*Con
 // Oncegate is killed several times. It still knows which keys are stored, and which may be.
 func TestKeysSurviveKills(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t)
 	dir := t.TempDir()
 	r := newRigBefore(t, broker, broker.ListenAddrs(), keysIn(dir))
 	expect(t, "stored", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", recent))), []answerOf{{0, 0, 0}})

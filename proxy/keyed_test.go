@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -202,11 +202,7 @@ func TestKeysOfARecreatedTopic(t *testing.T) {
 func TestRecordKeysOfACompactedTopic(t *testing.T) {
 	t.Parallel()
 	for policy, want := range map[string]int64{"compact": 6, "compact,delete": 6, "delete": 5} {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := fake.Start(t)
 		r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "*", By: records.ByKey}}, Window: time.Hour, Bytes: 1 << 20}
 		})

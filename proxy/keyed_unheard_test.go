@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
@@ -79,11 +78,7 @@ func (r *rig) readPartition(t *testing.T) (all string) {
 func TestBacklogWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	for _, shutdown := range []bool{false, true} {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := newBroker(t)
 		r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, func(c *Config) { c.GiveUp = time.Minute })
 		held, release := r.holdOne()
 		c, ended := r.dial(t), make(chan error, 1)

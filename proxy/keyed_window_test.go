@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -36,11 +37,7 @@ func copyOfState(t *testing.T, dir string) string {
 }
 
 func twoTopics(t *testing.T) *kfake.Cluster {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic, "quiet", "busy"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(1, testTopic, "quiet", "busy"))
 	return broker
 }
 

@@ -18,11 +18,7 @@ import (
 // accepts no records there. After that it needs the topic no more, though it is killed.
 func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t)
 	start := func(dir string) *rig {
 		return newRigBefore(t, broker, broker.ListenAddrs(), byContent, func(c *Config) {
 			c.Keys.Rebuild, c.Keys.Journal.Dir, c.Keys.Journal.Log = true, dir, zap.NewNop()
@@ -84,11 +80,7 @@ func TestKeysOfATopicThatCanNotBeRead(t *testing.T) {
 func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (kmsg.Response, string)) {
 	const another = "orders-2"
 	now := time.Now().UnixMilli()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic, another))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(testPartitions, testTopic, another))
 	send := func(r *rig, topic, values string) answerOf {
 		t.Helper()
 		req := produceRequest(9, 1, plain(0, values, now))

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // pipeline sends five batches of one producer at once, and returns their error codes.
@@ -40,11 +42,7 @@ func TestFirstBatchIsAnsweredLate(t *testing.T) {
 // The batches are held back with the error that makes the client look for the new leader.
 func TestUnknownProducerAtAFormerLeader(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
 	expect(t, "leader", broker.MoveTopicPartition(testTopic, 0, 0), nil)
 	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.BrokerCount = 2 })
 	expect(t, "before", r.direct(t).pipeline(0), []int16{0, 0, 0, 0, 0})

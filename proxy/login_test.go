@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/credentials"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/login"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // loginRig is a rig whose clients must log in as alice or bob.
@@ -183,11 +184,7 @@ func TestUsersAreToldApart(t *testing.T) {
 // guarded starts a broker that clients log in to themselves.
 func guarded(t *testing.T, who ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
-	broker, err := kfake.NewCluster(append(who, kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.EnableSASL())...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, append(who, kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.EnableSASL())...)
 	return broker
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -136,11 +137,7 @@ func TestAProducerFromBeforeTheRuleIsNamed(t *testing.T) {
 func TestMissingTopicIDsAreNamed(t *testing.T) {
 	t.Parallel()
 	for _, versions := range []*kversion.Versions{kversion.V2_7_0(), kversion.V3_9_0()} {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := fake.Start(t, kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
 		host, port, _ := net.SplitHostPort(broker.ListenAddrs()[0])
 		number, _ := strconv.Atoi(port)
 		broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
@@ -19,11 +18,7 @@ import (
 // it, or the broker restarts). The client's first message must be stored, and the client notices nothing.
 func TestFirstMessageOverADeadConnection(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	var killed atomic.Bool
 	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if isFromTest(x.Request) && (x.Key == kmsg.Metadata || x.Key == kmsg.Produce) && !killed.Swap(true) {

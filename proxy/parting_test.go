@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
@@ -178,11 +177,7 @@ func TestShutdownWaitsForABatchBehindAFetch(t *testing.T) {
 // and may change it, or end the connection by returning false.
 func newQuirkyRig(t *testing.T, quirk func(client net.Conn, request []byte) bool, change ...func(*Config)) *rig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t)
 	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 		go io.Copy(client, server)
 		for {

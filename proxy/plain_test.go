@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
@@ -383,11 +382,7 @@ func TestRefusedCopy(t *testing.T) {
 	t.Parallel()
 	for name, code := range map[string]int16{"unknown topic": 3, "not leader": 6, "not enough replicas": 19} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer broker.Close()
+			broker := newBroker(t)
 			cut := newCutter(t, broker.ListenAddrs()[0])
 			r := newRigBefore(t, broker, []string{cut.addr})
 			r.addr = r.Addr().String()

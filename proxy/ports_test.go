@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/upstream"
@@ -88,11 +87,7 @@ type portsRig struct {
 
 func newPortsRig(t *testing.T, ids ...int32) *portsRig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := newBroker(t)
 	r := new(portsRig)
 	r.ids.Store(&ids)
 	addr := broker.ListenAddrs()[0]

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"go.uber.org/zap"
@@ -234,11 +233,7 @@ func TestAcksZero(t *testing.T) {
 // again. The client gets one answer, and the log holds the batch once.
 func TestUpstreamConnectionIsRepaired(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	cut := newCutter(t, broker.ListenAddrs()[0])
 	// kfake advertises its own address. So the cutter is only between the proxy and the
 	// bootstrap address.
@@ -261,11 +256,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 	t.Parallel()
 	for name, other := range map[string]kmsg.Request{"a question": kmsg.NewPtrListGroupsRequest(), "acks=0": produceRequest(9, 0, plain(1, "z", 7))} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer broker.Close()
+			broker := newBroker(t)
 			listen := func(addr string) *faults.Proxy {
 				p, err := faults.Listen(addr, broker.ListenAddrs()[0], &faults.Plan{})
 				if err != nil {
@@ -274,7 +265,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 				t.Cleanup(p.Close)
 				return p
 			}
-			way := listen("127.0.0.1:0")
+			way := listen(fake.UnusedAddr(t))
 			r := newRigBefore(t, broker, []string{way.Addr()}, func(c *Config) { c.GiveUp = 5 * time.Second })
 			r.addr = r.Addr().String()
 			c := r.dial(t)
@@ -305,12 +296,8 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 // Clients keep trying while a broker is down. The log has only one warning about it.
 func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
-	way, err := faults.Listen("127.0.0.1:0", broker.ListenAddrs()[0], &faults.Plan{})
+	broker := newBroker(t)
+	way, err := faults.Listen(fake.UnusedAddr(t), broker.ListenAddrs()[0], &faults.Plan{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -467,11 +454,7 @@ func TestPipelinedDuplicateBeforeNew(t *testing.T) {
 // recognise the second copy. Instead, Oncegate closes the client's connection.
 func TestUntrackedBatchIsNotSentAgain(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Close()
+	broker := newBroker(t)
 	cut := newCutter(t, broker.ListenAddrs()[0])
 	r := newRigBefore(t, broker, []string{cut.addr}, func(c *Config) { c.Stamp, c.GiveUp = false, 300*time.Millisecond })
 	r.addr = r.Addr().String()

@@ -57,12 +57,7 @@ func newRig(t *testing.T, change ...func(*Config)) *rig {
 // newBroker runs an embedded broker with testTopic until the test ends.
 func newBroker(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
-	broker, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic)}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
-	return broker
+	return fake.Start(t, append([]kfake.Opt{kfake.SeedTopics(testPartitions, testTopic)}, opts...)...)
 }
 
 func newRigBefore(t *testing.T, broker *kfake.Cluster, addrs []string, change ...func(*Config)) *rig {

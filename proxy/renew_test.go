@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -133,11 +133,7 @@ func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
 	t.Parallel()
 	for name, renew := range map[string]bool{"one connection": false, "renewed": true} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := fake.Start(t)
 			arrived, handled := make(chan struct{}), make(chan string, 2)
 			slow := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 				go io.Copy(client, server)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -20,11 +21,7 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 		log   string
 	}{"one key": {true, "bab"}, "no keys": {false, "ba"}} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := fake.Start(t, kfake.SeedTopics(1, testTopic))
 			var produces atomic.Int32
 			addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 				if x.Key != kmsg.Produce {

@@ -15,11 +15,7 @@ import (
 func TestAnotherClusterAfterARestart(t *testing.T) {
 	t.Parallel()
 	start := func(id string) *kfake.Cluster {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.MaxVersions(kversion.V2_6_0()), kfake.ClusterID(id))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(broker.Close)
+		broker := newBroker(t, kfake.MaxVersions(kversion.V2_6_0()), kfake.ClusterID(id))
 		return broker
 	}
 	blue, green := start("blue"), start("green")

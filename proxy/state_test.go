@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // stateOf returns what is told of the only one that writes.
@@ -136,11 +137,7 @@ func TestBrokersInTrouble(t *testing.T) {
 // own has failed.
 func TestReachedBrokerIsNotInTrouble(t *testing.T) {
 	t.Parallel()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t)
 	port := freePort(t)
 	broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()

@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -56,11 +57,7 @@ func (s story) play(t *testing.T, through bool) string {
 	if s.old {
 		versions.SetMaxKeyVersion(int16(kmsg.Metadata), ask.WithTopicIDs-1)
 	}
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
 	var failing, unreadable atomic.Bool
 	unreadable.Store(s.unreadable)
 	broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/test/fake"
 )
 
 // A broker may not know a topic for a moment, for example while it starts or a partition
@@ -97,11 +98,7 @@ func forOldAndNewBrokers(t *testing.T, test func(*testing.T, *rig)) {
 	withoutIDs.SetMaxKeyVersion(int16(kmsg.Metadata), 9)
 	for name, versions := range map[string]*kversion.Versions{"with topic ids": kversion.Stable(), "without": withoutIDs} {
 		t.Run(name, func(t *testing.T) {
-			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(versions), kfake.SeedTopics(testPartitions, testTopic))
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(broker.Close)
+			broker := newBroker(t, kfake.MaxVersions(versions))
 			test(t, newRigBefore(t, broker, broker.ListenAddrs()))
 		})
 	}
@@ -187,11 +184,7 @@ func TestRequestsForManyTopics(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprint("topic-", i)
 	}
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, names...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(1, names...))
 	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.MemoryBudget, c.GiveUp = 64<<20, time.Minute })
 	req := produceRequest(9, -1)
 	req.Topics = nil

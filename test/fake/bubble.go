@@ -49,17 +49,18 @@ func networkOf(t *testing.T) *network {
 
 func (n *network) unusedAddr() string { return fmt.Sprintf("localhost:%d", 9000+n.ports.Add(1)) }
 
-// Listen is net.Listen in the test's network.
+// Listen is net.Listen in the test's network. For port 0, it takes one that belongs to the test. The kernel
+// would give the port of a broker that has ended to the next listener, which may be another test's.
 func Listen(t *testing.T) func(network, addr string) (net.Listener, error) {
-	n := networkOf(t)
-	if n == nil {
-		return net.Listen
+	listen := net.Listen
+	if n := networkOf(t); n != nil {
+		listen = n.Listen
 	}
 	return func(network, addr string) (net.Listener, error) {
 		if strings.HasSuffix(addr, ":0") {
-			addr = n.unusedAddr()
+			addr = UnusedAddr(t)
 		}
-		return n.Listen(network, addr)
+		return listen(network, addr)
 	}
 }
 

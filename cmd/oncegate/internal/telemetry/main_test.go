@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"
@@ -36,11 +37,7 @@ type rig struct {
 
 func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(4, topic))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(broker.Close)
+	broker := fake.Start(t, kfake.SeedTopics(4, topic))
 	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: 50 * time.Millisecond, Log: zap.NewNop()}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
