@@ -15,11 +15,14 @@ const mostFromStream = 16 << 20
 // pipes holds what each pipe has given.
 var pipes struct {
 	sync.Mutex
-	all []pipe
+	all []*pipe
 }
 
 type pipe struct {
-	info    fs.FileInfo
+	info fs.FileInfo
+
+	mu      sync.Mutex // held while the pipe is read, which takes as long as its writer likes
+	wasRead bool
 	content []byte
 }
 
@@ -33,12 +36,36 @@ func readFile(path string, renew bool) ([]byte, error) {
 	if err != nil || info.Mode().IsRegular() {
 		return os.ReadFile(path)
 	}
+	if info.Mode()&fs.ModeNamedPipe == 0 {
+		return readStream(path)
+	}
+	p := pipeOf(info)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if renew || !p.wasRead {
+		content, err := readStream(path)
+		if err != nil {
+			return nil, err
+		}
+		if len(content) > 0 || !p.wasRead {
+			p.content, p.wasRead = content, true
+		}
+	}
+	return p.content, nil
+}
+
+func pipeOf(info fs.FileInfo) *pipe {
 	pipes.Lock()
 	defer pipes.Unlock()
-	kept := slices.IndexFunc(pipes.all, func(p pipe) bool { return os.SameFile(p.info, info) })
-	if kept >= 0 && !renew {
-		return pipes.all[kept].content, nil
+	if i := slices.IndexFunc(pipes.all, func(p *pipe) bool { return os.SameFile(p.info, info) }); i >= 0 {
+		return pipes.all[i]
 	}
+	p := &pipe{info: info}
+	pipes.all = append(pipes.all, p)
+	return p
+}
+
+func readStream(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -50,12 +77,6 @@ func readFile(path string, renew bool) ([]byte, error) {
 		return nil, err
 	case len(content) > mostFromStream:
 		return nil, &fs.PathError{Op: "read", Path: path, Err: errors.New("it is too long")}
-	case kept >= 0 && len(content) == 0:
-		content = pipes.all[kept].content
-	case kept >= 0:
-		pipes.all[kept].content = content
-	case info.Mode()&fs.ModeNamedPipe != 0:
-		pipes.all = append(pipes.all, pipe{info, content})
 	}
 	return content, nil
 }

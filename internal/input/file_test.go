@@ -1,11 +1,15 @@
 package input
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // A shell makes such a file of <(command). Each login reads it.
@@ -38,4 +42,26 @@ func TestNewSecretsFromANamedPipe(t *testing.T) {
 			t.Fatalf("got %q, %v; want %q", got, err, token)
 		}
 	}
+}
+
+// One secret's writer hangs. Another secret is still read.
+func TestPipeWaitsForNoOther(t *testing.T) {
+	t.Parallel()
+	stuck, other := filepath.Join(t.TempDir(), "stuck"), filepath.Join(t.TempDir(), "other")
+	if err := errors.Join(syscall.Mkfifo(stuck, 0o600), syscall.Mkfifo(other, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	go ReadSecret(stuck)
+	writer, err := os.OpenFile(stuck, os.O_WRONLY, 0) // it returns once the pipe has a reader
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer writer.Close()
+	go os.WriteFile(other, []byte("hush"), 0o600)
+	var got atomic.Value
+	go func() {
+		secret, _ := ReadSecret(other)
+		got.Store(secret)
+	}()
+	wait.Until(t, "the other secret is read", func() bool { return got.Load() == "hush" })
 }
