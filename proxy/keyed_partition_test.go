@@ -151,8 +151,9 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 
 // Two Oncegates get the same ids in other batches, so each one writes into the other's slots. They
 // keep their connections and producer ids.
+//
+// It is not parallel: among busy tests, its many round trips take so long that idle connections expire.
 func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
-	t.Parallel()
 	broker, load := loadedBroker(t)
 	server := redis.Start(t)
 	a, b := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server)), newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server))

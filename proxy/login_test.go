@@ -219,7 +219,7 @@ func TestRetryByClientsOfGuardedBrokers(t *testing.T) {
 func TestStrangersLearnNothing(t *testing.T) {
 	t.Parallel()
 	broker := guarded(t, kfake.Superuser("PLAIN", "alice", "apple"))
-	r := newRigBefore(t, broker, broker.ListenAddrs(), func(c *Config) { c.GiveUp = 2 * time.Second })
+	r := newRigBefore(t, broker, broker.ListenAddrs())
 	r.addr = r.Addr().String()
 	c := r.dial(t).as("alice", "apple")
 	b := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})

@@ -112,8 +112,15 @@ func TestRulesThatAreNotAppliedAreNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.saidOnce(t, "writes in transactions", "transactional.id")
+	}
+}
 
-		client = r.client(t, kgo.ProducerBatchMaxBytes(64<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+func TestBatchTooLargeForARuleIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, observe := range []bool{false, true} {
+		r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = observe })
+		r.twice(t) // another notice about the topic must not hide this one
+		client := r.client(t, kgo.ProducerBatchMaxBytes(64<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 		if err := client.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{0}, 33<<20))).FirstErr(); err != nil {
 			t.Fatal(err)
 		}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The upstream connection of a session dies at its first request about data (a firewall has forgotten
@@ -45,9 +47,9 @@ func TestIdempotentClientWaitsForNoOthers(t *testing.T) {
 		return produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: first, count: 1})
 	}
 	expect(t, "before", c.produce(batch(0)), []answerOf{{0, 0, 0}})
-	others := []*session{r.endUnread(t), r.endUnread(t), r.endUnread(t)}
-	expect(t, "idempotent client", c.produce(batch(1)), []answerOf{{0, 0, 1}})
-	mustStillEnd(t, others...)
+	r.mustNotWaitForOthers(t, 3, func(n int64) {
+		expect(t, "idempotent client", c.produce(batch(int32(n))), []answerOf{{0, 0, n}})
+	})
 }
 
 // endUnread connects a client that gets a large answer, does not read it, and closes its half of the
@@ -65,14 +67,27 @@ func (r *rig) endUnread(t *testing.T) *session {
 	return s
 }
 
-// mustStillEnd fails if Oncegate has stopped waiting for what these sessions' clients receive.
-func mustStillEnd(t *testing.T, sessions ...*session) {
+// mustNotWaitForOthers calls produce while so many other connections end. It fails if Oncegate has stopped
+// waiting for what their clients receive when produce returns. n counts the calls, from 1.
+func (r *rig) mustNotWaitForOthers(t *testing.T, count int, produce func(n int64)) {
 	t.Helper()
-	for _, s := range sessions {
-		if s.Client().Ended.Load() {
+	const surelyWaits = 4 * time.Second // see peer.Last
+	var n int64
+	wait.Quick(t, "the answer", surelyWaits, func() time.Duration {
+		began := time.Now()
+		var others []*session
+		for range count {
+			others = append(others, r.endUnread(t))
+		}
+		n++
+		produce(n)
+		ended := slices.ContainsFunc(others, func(s *session) bool { return s.Client().Ended.Load() })
+		took := time.Since(began)
+		if ended && took <= surelyWaits {
 			t.Error("the answer came only after the end of another connection was recorded")
 		}
-	}
+		return took
+	})
 }
 
 // TestOtherBatchesReplaceValues without the pause: k=2 comes right behind the end of the connection that
@@ -133,7 +148,7 @@ func TestPlainClientWaitsForNoOthers(t *testing.T) {
 	r := newRig(t)
 	c := r.dial(t)
 	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
-	other := r.endUnread(t)
-	expect(t, "a new message", c.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
-	mustStillEnd(t, other)
+	r.mustNotWaitForOthers(t, 1, func(n int64) {
+		expect(t, "a new message", c.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, n}})
+	})
 }

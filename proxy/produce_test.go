@@ -266,7 +266,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 				return p
 			}
 			way := listen(fake.UnusedAddr(t))
-			r := newRigBefore(t, broker, []string{way.Addr()}, func(c *Config) { c.GiveUp = 5 * time.Second })
+			r := newRigBefore(t, broker, []string{way.Addr()})
 			r.addr = r.Addr().String()
 			c := r.dial(t)
 			release := make(chan struct{})
@@ -456,7 +456,7 @@ func TestUntrackedBatchIsNotSentAgain(t *testing.T) {
 	t.Parallel()
 	broker := newBroker(t)
 	cut := newCutter(t, broker.ListenAddrs()[0])
-	r := newRigBefore(t, broker, []string{cut.addr}, func(c *Config) { c.Stamp, c.GiveUp = false, 300*time.Millisecond })
+	r := newRigBefore(t, broker, []string{cut.addr}, func(c *Config) { c.Stamp = false })
 	r.addr = r.Addr().String()
 	c := r.dial(t)
 	c.producerID() // so that there is a connection

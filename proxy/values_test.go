@@ -18,27 +18,34 @@ import (
 // whatever kind of batch k=2 came in.
 func TestOtherBatchesReplaceValues(t *testing.T) {
 	t.Parallel()
-	const tooMuch = 33 << 20 // more than Oncegate decompresses
 	for name, newer := range map[string]func(c *testClient) *kmsg.ProduceRequest{
 		"without a producer id": func(*testClient) *kmsg.ProduceRequest { return produceValue(1, "2", -1, 10) },
-		"too large to read":     func(*testClient) *kmsg.ProduceRequest { return produceValue(1, "2", -1, tooMuch) },
 		"acks=0":                func(*testClient) *kmsg.ProduceRequest { return produceValue(0, "2", -1, 10) },
 		"with a producer id":    func(c *testClient) *kmsg.ProduceRequest { return produceValue(-1, "2", c.producerID(), 10) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.abandon(t, produceValue(1, "1", -1, 0), func() {})
-			c := r.dial(t)
-			if req := newer(c); req.Acks == 0 {
-				c.send(req)
-			} else {
-				expect(t, "k=2", c.produce(req), []answerOf{{0, 0, 1}})
-			}
-			direct := r.direct(t)
-			eventually(t, "k=2 is stored", func() bool { return direct.end(0) == 3 })
-			expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 3}})
-		})
+		t.Run(name, func(t *testing.T) { replacesValue(t, newer) })
 	}
+}
+
+func TestBatchTooLargeToReadReplacesValues(t *testing.T) {
+	t.Parallel()
+	const tooMuch = 33 << 20 // more than Oncegate decompresses
+	replacesValue(t, func(*testClient) *kmsg.ProduceRequest { return produceValue(1, "2", -1, tooMuch) })
+}
+
+// replacesValue checks that an open copy of k=1 answers no retry after newer has written k=2.
+func replacesValue(t *testing.T, newer func(*testClient) *kmsg.ProduceRequest) {
+	r := newRig(t)
+	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
+	c := r.dial(t)
+	if req := newer(c); req.Acks == 0 {
+		c.send(req)
+	} else {
+		expect(t, "k=2", c.produce(req), []answerOf{{0, 0, 1}})
+	}
+	direct := r.direct(t)
+	eventually(t, "k=2 is stored", func() bool { return direct.end(0) == 3 })
+	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 3}})
 }
 
 // The same, but k=2 is in flight when k=1 gets an error, and its success has no offset.

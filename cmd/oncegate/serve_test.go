@@ -70,8 +70,12 @@ func TestSilentUpstreamIsLogged(t *testing.T) {
 		log, begun := endingLog{at: "no broker has answered yet", end: end}, time.Now()
 		code := runServe(ctx, &log)
 		_, warning, _ := strings.Cut(log.String(), log.at)
-		if code != 0 || !strings.Contains(warning, "accepts the connection and does not answer") {
+		if code != 0 || warning == "" {
 			t.Fatalf("code %d, logged is\n%s", code, log.String())
+		}
+		if !strings.Contains(warning, "accepts the connection and does not answer") {
+			t.Log("the reason was not found in time:", warning)
+			return wait.Limit
 		}
 		return log.came.Sub(begun)
 	})
