@@ -86,8 +86,10 @@ CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping 
 DECODERS := ./internal/wire ./internal/records ./internal/config
 CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser
 SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
-# The race detector changes what these tests check, or slows their large batches down too much.
-WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs
+# The race detector changes what the first test checks. The others have tens of megabytes of batches.
+# While it checks a copy of that size, all tests of the process can stand still for seconds.
+WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs \
+	TestRetryOnABusyPartition TestForgottenBatchIsFoundAtOnce TestBatchTooLargeForARuleIsNamed TestBatchTooLargeToReadReplacesValues
 # $(call others,PATTERNS,PACKAGES) lists the packages that match, except these.
 others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(GO) list -e -find $1)))
 # The slowest come first.
@@ -177,6 +179,11 @@ release: ## builds the files of a release in dist/, the image too; the version i
 
 kube: ## the chart in a real API server; the first run builds the server in 7 minutes, and installs etcd if it is missing
 	test/kube/run.sh
+
+.PHONY: stalls
+STALL ?= $(sort $(UNITS) $(DECODERS))
+stalls: tools ## suspends each test at random moments, to find those that depend on the machine's speed (STALL: flags and folders)
+	$(GO) run ./test/stall -skip $(call named,$(LISTED)) $(STALL)
 
 BATCHES ?= 100000
 differential: ## sends random histories to real Kafka, directly and through Oncegate, and compares every answer

@@ -1,0 +1,127 @@
+//go:build unix
+
+// Stall finds tests that depend on the machine's speed. It runs each test in a process of its own, and
+// suspends that process at random moments, as a very busy machine does.
+//
+//	go run ./test/stall [-rounds N] [-run PATTERN] [-skip PATTERN] FOLDER...
+package main
+
+import (
+	"flag"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+var (
+	rounds = flag.Int("rounds", 3, "how often each test is run with stalls")
+	stalls = flag.Int("stalls", 4, "the most stalls in one run")
+	length = flag.Duration("for", 2200*time.Millisecond, "the length of a stall")
+	jobs   = flag.Int("jobs", 48, "how many tests are stalled side by side")
+	only   = flag.String("run", ".", "only tests that match")
+	skip   = flag.String("skip", "^$", "no tests that match")
+)
+
+func main() {
+	log.SetFlags(0)
+	flag.Parse()
+	if err := check(flag.Args()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func check(folders []string) error {
+	skipped, err := regexp.Compile(*skip)
+	if err != nil {
+		return err
+	}
+	work, err := os.MkdirTemp("", "stall")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(work)
+	var tests []*test
+	for i, folder := range folders {
+		some, err := build(folder, filepath.Join(work, fmt.Sprint(i, ".test")))
+		if err != nil {
+			return err
+		}
+		tests = append(tests, some...)
+	}
+	if tests = slices.DeleteFunc(tests, func(t *test) bool { return skipped.MatchString(t.name) }); len(tests) == 0 {
+		return fmt.Errorf("no test matches in the folders %q", folders)
+	}
+
+	failed := each(tests, 4, func(t *test) (err error) {
+		t.takes, err = t.run(nil, 0)
+		return err
+	})
+	runs := slices.Repeat(tests, max(*rounds, 0))
+	rand.Shuffle(len(runs), func(i, j int) { runs[i], runs[j] = runs[j], runs[i] })
+	failed += each(runs, max(*jobs, 1), func(t *test) error {
+		var moments []time.Duration
+		for range *stalls {
+			moments = append(moments, rand.N(t.takes+1))
+		}
+		slices.Sort(moments)
+		_, err := t.run(moments, *length)
+		return err
+	})
+	if failed > 0 {
+		return fmt.Errorf("%d of %d runs failed", failed, len(tests)+len(runs))
+	}
+	fmt.Printf("ok: %d tests, %d runs with stalls\n", len(tests), len(runs))
+	return nil
+}
+
+// build compiles a folder's tests, and lists those that are asked for.
+func build(folder, binary string) (tests []*test, err error) {
+	compile := exec.Command("go", "test", "-vet=off", "-c", "-o", binary)
+	compile.Dir = folder
+	if out, err := compile.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("%s: %w\n%s", folder, err, out)
+	}
+	if _, err := os.Stat(binary); os.IsNotExist(err) { // it has no tests
+		return nil, nil
+	}
+	list := exec.Command(binary, "-test.list", *only)
+	list.Dir = folder
+	out, err := list.CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w\n%s", folder, err, out)
+	}
+	for _, name := range strings.Fields(string(out)) {
+		if strings.HasPrefix(name, "Test") {
+			tests = append(tests, &test{folder: folder, binary: binary, name: name})
+		}
+	}
+	return tests, nil
+}
+
+// each calls run for so many tests at a time. It prints the errors, and counts them.
+func each(tests []*test, atOnce int, run func(*test) error) int64 {
+	var failed atomic.Int64
+	var running errgroup.Group
+	running.SetLimit(atOnce)
+	for _, t := range tests {
+		running.Go(func() error {
+			if err := run(t); err != nil {
+				failed.Add(1)
+				fmt.Printf("*** %s %s: %v\n", t.folder, t.name, err)
+			}
+			return nil
+		})
+	}
+	running.Wait()
+	return failed.Load()
+}
