@@ -183,7 +183,7 @@ kube: ## the chart in a real API server; the first run builds the server in 7 mi
 .PHONY: stalls
 STALL ?= $(sort $(UNITS) $(DECODERS))
 stalls: tools ## suspends each test at random moments, to find those that depend on the machine's speed (STALL: flags and folders)
-	$(GO) run ./test/stall -skip $(call named,$(LISTED)) $(STALL)
+	$(GO) run ./test/stall -skip $(call named,$(LISTED) TestAllocatesNothing) $(STALL)
 
 BATCHES ?= 100000
 differential: ## sends random histories to real Kafka, directly and through Oncegate, and compares every answer

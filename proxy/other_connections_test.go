@@ -61,7 +61,7 @@ func (r *rig) endUnread(t *testing.T) *session {
 	c.conn.(*net.TCPConn).SetReadBuffer(4096)
 	c.send(r.answerFetches(size))
 	s := r.sessionOf(t, c)
-	eventually(t, "the answer is written", func() bool { return s.Written.Load() > size })
+	eventually(t, "the answer is written", func() bool { return s.Taken.Load() > size })
 	c.conn.(*net.TCPConn).CloseWrite()
 	eventually(t, "the end is noticed", s.Client().Gone.Load)
 	return s

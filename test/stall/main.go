@@ -1,9 +1,9 @@
 //go:build unix
 
-// Stall finds tests that depend on the machine's speed. It runs each test in a process of its own, and
-// suspends that process at random moments, as a very busy machine does.
+// Stall finds tests that depend on luck or on the machine's speed. It runs each test in a process of its own, and
+// does what a very busy machine does: it delays single goroutines, and suspends the whole process.
 //
-//	go run ./test/stall [-rounds N] [-run PATTERN] [-skip PATTERN] FOLDER...
+//	go run ./test/stall [-rounds N] [-run PATTERN] [-skip PATTERN] ./FOLDER...
 package main
 
 import (
@@ -24,10 +24,11 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 3, "how often each test is run with stalls")
-	stalls = flag.Int("stalls", 4, "the most stalls in one run")
+	rounds = flag.Int("rounds", 3, "how often each test is run; the first run is not suspended")
+	stalls = flag.Int("stalls", 2, "how often the process is suspended in one run, at most")
+	odds   = flag.Uint("odds", 50, "one of so many statements is delayed; 0 for none")
 	length = flag.Duration("for", 2200*time.Millisecond, "the length of a stall")
-	jobs   = flag.Int("jobs", 48, "how many tests are stalled side by side")
+	jobs   = flag.Int("jobs", 32, "how many tests are stalled side by side")
 	only   = flag.String("run", ".", "only tests that match")
 	skip   = flag.String("skip", "^$", "no tests that match")
 )
@@ -50,9 +51,13 @@ func check(folders []string) error {
 		return err
 	}
 	defer os.RemoveAll(work)
+	source, err := overlay(work, folders)
+	if err != nil {
+		return err
+	}
 	var tests []*test
 	for i, folder := range folders {
-		some, err := build(folder, filepath.Join(work, fmt.Sprint(i, ".test")))
+		some, err := build(folder, filepath.Join(work, fmt.Sprint(i, ".test")), source)
 		if err != nil {
 			return err
 		}
@@ -62,31 +67,31 @@ func check(folders []string) error {
 		return fmt.Errorf("no test matches in the folders %q", folders)
 	}
 
-	failed := each(tests, 4, func(t *test) (err error) {
-		t.takes, err = t.run(nil, 0)
+	failed := each(tests, func(t *test) (err error) {
+		t.takes, err = t.run(*odds, nil)
 		return err
 	})
-	runs := slices.Repeat(tests, max(*rounds, 0))
+	runs := slices.Repeat(tests, max(*rounds-1, 0))
 	rand.Shuffle(len(runs), func(i, j int) { runs[i], runs[j] = runs[j], runs[i] })
-	failed += each(runs, max(*jobs, 1), func(t *test) error {
+	failed += each(runs, func(t *test) error {
 		var moments []time.Duration
 		for range *stalls {
 			moments = append(moments, rand.N(t.takes+1))
 		}
 		slices.Sort(moments)
-		_, err := t.run(moments, *length)
+		_, err := t.run(*odds, moments)
 		return err
 	})
 	if failed > 0 {
 		return fmt.Errorf("%d of %d runs failed", failed, len(tests)+len(runs))
 	}
-	fmt.Printf("ok: %d tests, %d runs with stalls\n", len(tests), len(runs))
+	fmt.Printf("ok: %d tests, %d runs\n", len(tests), len(tests)+len(runs))
 	return nil
 }
 
-// build compiles a folder's tests, and lists those that are asked for.
-func build(folder, binary string) (tests []*test, err error) {
-	compile := exec.Command("go", "test", "-vet=off", "-c", "-o", binary)
+// build compiles a folder's tests, and lists those that are asked for. source is what overlay returns.
+func build(folder, binary, source string) (tests []*test, err error) {
+	compile := exec.Command("go", "test", source, "-vet=off", "-c", "-o", binary)
 	compile.Dir = folder
 	if out, err := compile.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%s: %w\n%s", folder, err, out)
@@ -108,11 +113,11 @@ func build(folder, binary string) (tests []*test, err error) {
 	return tests, nil
 }
 
-// each calls run for so many tests at a time. It prints the errors, and counts them.
-func each(tests []*test, atOnce int, run func(*test) error) int64 {
+// each calls run for several tests at a time. It prints the errors, and counts them.
+func each(tests []*test, run func(*test) error) int64 {
 	var failed atomic.Int64
 	var running errgroup.Group
-	running.SetLimit(atOnce)
+	running.SetLimit(max(*jobs, 1))
 	for _, t := range tests {
 		running.Go(func() error {
 			if err := run(t); err != nil {

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"github.com/oncegate/oncegate/test/stall/hesitate"
 )
 
 // test is one test of a compiled package.
@@ -17,15 +19,16 @@ type test struct {
 	takes                time.Duration // without stalls
 }
 
-// run runs the test, and suspends it for length at each moment. Moments count from the test's start, without
+// run runs the test with these odds of a delay, and suspends it at each moment. Moments count from the test's start, without
 // the stalls. An error has the test's output.
-func (t *test) run(moments []time.Duration, length time.Duration) (took time.Duration, err error) {
+func (t *test) run(odds uint, moments []time.Duration) (took time.Duration, err error) {
 	cmd := exec.Command(t.binary, "-test.v", "-test.timeout=5m", "-test.run=^"+t.name+"$")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return 0, err
 	}
 	cmd.Dir, cmd.Stderr = t.folder, cmd.Stdout
+	cmd.Env = append(cmd.Environ(), fmt.Sprint(hesitate.Setting, "=", odds))
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
@@ -41,7 +44,7 @@ func (t *test) run(moments []time.Duration, length time.Duration) (took time.Dur
 			case <-time.After(moment - last):
 			}
 			cmd.Process.Signal(syscall.SIGSTOP)
-			time.Sleep(length)
+			time.Sleep(*length)
 			cmd.Process.Signal(syscall.SIGCONT)
 			last = moment
 		}

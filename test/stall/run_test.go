@@ -11,22 +11,31 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-func TestStallFindsAPlantedLimit(t *testing.T) {
-	tests, err := build("testdata", filepath.Join(t.TempDir(), "planted.test"))
-	if err != nil || len(tests) != 2 {
+func TestPlantedTestsAreFound(t *testing.T) {
+	work := t.TempDir()
+	source, err := overlay(work, []string{"./testdata"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, err := build("./testdata", filepath.Join(work, "planted.test"), source)
+	if err != nil || len(tests) != 3 {
 		t.Fatal(tests, err)
 	}
-	patient, hasty, early := tests[0], tests[1], []time.Duration{50 * time.Millisecond}
-	if _, err := patient.run(early, *length); err != nil {
+	patient, hasty, lucky, early := tests[0], tests[1], tests[2], []time.Duration{50 * time.Millisecond}
+	if _, err := patient.run(2, early); err != nil {
 		t.Error(err)
 	}
-	// The planted test depends on the machine's speed, so it gets several tries.
-	wait.Until(t, "the hasty test passes without a stall", func() bool {
-		_, err := hasty.run(nil, 0)
-		return err == nil
-	})
-	wait.Until(t, "it fails with one", func() bool {
-		_, err := hasty.run(early, *length)
-		return err != nil && strings.Contains(err.Error(), "too slow")
-	})
+	// The planted tests depend on luck, so they get several tries.
+	find := func(planted *test, odds uint, moments []time.Duration, complaint string) {
+		wait.Until(t, planted.name+" passes if it is left alone", func() bool {
+			_, err := planted.run(0, nil)
+			return err == nil
+		})
+		wait.Until(t, planted.name+" fails", func() bool {
+			_, err := planted.run(odds, moments)
+			return err != nil && strings.Contains(err.Error(), complaint)
+		})
+	}
+	find(hasty, 0, early, "too slow")
+	find(lucky, 2, nil, "overtaken")
 }
