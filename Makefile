@@ -181,9 +181,10 @@ kube: ## the chart in a real API server; the first run builds the server in 7 mi
 	test/kube/run.sh
 
 .PHONY: stalls
+# The delays keep functions from being inlined, which changes what they allocate.
 STALL ?= $(sort $(UNITS) $(DECODERS))
-stalls: tools ## suspends each test at random moments, to find those that depend on the machine's speed (STALL: flags and folders)
-	$(GO) run ./test/stall -skip $(call named,$(LISTED) TestAllocatesNothing) $(STALL)
+stalls: tools ## delays and suspends each test at random, to find those that depend on luck or on the machine's speed (STALL: flags and folders)
+	$(GO) run ./test/stall -skip $(call named,$(LISTED) .*Alloc.*) $(STALL)
 
 BATCHES ?= 100000
 differential: ## sends random histories to real Kafka, directly and through Oncegate, and compares every answer

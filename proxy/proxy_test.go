@@ -22,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
@@ -29,7 +30,7 @@ import (
 
 func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "12") // the tests mostly wait; the command line can change it
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(redis.Redialing))
 }
 
 // rig is a proxy in front of an embedded broker.
@@ -356,9 +357,13 @@ func (r *rig) holdProduce(release <-chan struct{}) (held <-chan struct{}) {
 	arrived := make(chan struct{})
 	arrive := sync.OnceFunc(func() { close(arrived) })
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		arrive()
 		r.broker.DropControl() // else the next request sleeps, too, and kfake has a race there
-		fake.Hold(r.broker, release)
+		select {
+		case <-release:
+			arrive()
+		default: // once it sleeps, the request also meets the control functions that are added later
+			r.broker.SleepControl(func() { arrive(); <-release })
+		}
 		return nil, nil, false
 	})
 	return arrived

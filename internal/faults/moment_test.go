@@ -80,9 +80,11 @@ func TestBreaks(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer p.Close()
-			strike <- func() { p.Break(how) }
+			var broken atomic.Bool
+			strike <- func() { p.Break(how); broken.Store(true) }
 			client := dial(t, p)
 			client.send(produce(9, -1))
+			wait.Until(t, "the connection is broken", broken.Load)
 			if got := client.outcome(want); got != want {
 				t.Errorf("the client sees %q, not %q", got, want)
 			}

@@ -157,3 +157,7 @@ func (s *Server) Empty(t testing.TB) {
 
 // Data returns the folder that holds the server's keys.
 func (s *Server) Data() string { return filepath.Join(s.dir, s.engine.data()) }
+
+// Redialing is the function in which the client library waits for a server that is down. It outlives
+// its client by up to a second, which is no leak.
+const Redialing = "github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"

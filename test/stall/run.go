@@ -22,7 +22,7 @@ type test struct {
 // run runs the test with these odds of a delay, and suspends it at each moment. Moments count from the test's start, without
 // the stalls. An error has the test's output.
 func (t *test) run(odds uint, moments []time.Duration) (took time.Duration, err error) {
-	cmd := exec.Command(t.binary, "-test.v", "-test.timeout=5m", "-test.run=^"+t.name+"$")
+	cmd := exec.Command(t.binary, "-test.v", "-test.timeout=3m", "-test.run=^"+t.name+"$")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return 0, err

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -34,18 +35,27 @@ func (d *dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.Wrap(losing{conn, d.lose}), nil
+	return d.Wrap(&losing{Conn: conn, lose: d.lose}), nil
 }
 
-// losing is a network on which the answers to some requests get lost: the connection breaks.
+// losing is a network on which the answers to some requests get lost: the connection breaks. Only a
+// connection that has carried a batch does. A client uses its others at any time.
 type losing struct {
 	net.Conn
-	lose *atomic.Bool
+	lose     *atomic.Bool
+	produced atomic.Bool
 }
 
-func (c losing) Read(p []byte) (int, error) {
+func (c *losing) Write(p []byte) (int, error) {
+	if len(p) > 4 && new(wire.Produce).Peek(p[4:]) == nil {
+		c.produced.Store(true)
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *losing) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.lose.CompareAndSwap(true, false) {
+	if c.produced.Load() && c.lose.CompareAndSwap(true, false) {
 		c.Close()
 		return 0, net.ErrClosed
 	}

@@ -18,11 +18,12 @@ import (
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(redis.Redialing)) }
 
 const topic = "orders"
 
