@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Oncegate's user may write to a topic but not read it, and Oncegate is killed with a batch in
@@ -59,6 +61,7 @@ func TestManyConnectionsWithOneClientID(t *testing.T) {
 	close(release)
 	offsets := make(map[int64]bool)
 	for c, id := range ids {
+		c.conn.SetDeadline(time.Now().Add(wait.Limit)) // it has waited for all the others
 		got := answersOf(c.receive(req, id))[0]
 		expect(t, "code", got.code, 0)
 		offsets[got.offset] = true
