@@ -8,6 +8,7 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -52,8 +53,9 @@ type Turns struct {
 	// Stale is set after a turn if the batch's keys have to be looked up again.
 	Stale bool
 
-	pauses backoff.Pauses
-	began  time.Time // when it first waited
+	pauses    backoff.Pauses
+	began     time.Time // when it first waited
+	abandoned []keys.Slot
 }
 
 // settlesWithin is how long after its claim a slot's own writer is waited for.
@@ -93,7 +95,7 @@ func (t *Turns) Take(ctx context.Context, l *Login, kb *keyed.Batch, slots Slots
 	}
 	err := slots.Fill(ctx, whole)
 	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) { // another batch has filled the slot
-		l.abandon(kb, slotUnreadable)
+		t.abandon(l, kb, slotUnreadable)
 		return nil
 	}
 	return err
@@ -121,7 +123,7 @@ func (t *Turns) goAround(ctx context.Context, l *Login, kb *keyed.Batch, slots S
 		return err
 	}
 	if t.Stale = t.wait(ctx, time.UnixMilli(c.At)); !t.Stale && ctx.Err() == nil {
-		l.abandon(kb, why)
+		t.abandon(l, kb, why)
 	}
 	return ctx.Err()
 }
@@ -159,9 +161,13 @@ func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err er
 }
 
 // abandon lets the records of a batch's verdict be stored again, and says why.
-func (l *Login) abandon(kb *keyed.Batch, why notices.Notice) {
+func (t *Turns) abandon(l *Login, kb *keyed.Batch, why notices.Notice) {
 	kb.Blind = true
-	if n := kb.Abandon(l.keys); n > 0 {
+	slot := kb.Verdict.Claim.Slot
+	// A shared store names the slot again if the next claim overtakes the news that its keys are free.
+	isCounted := l.keys.Store != nil && slices.Contains(t.abandoned, slot)
+	if n := kb.Abandon(l.keys); n > 0 && !isCounted {
+		t.abandoned = append(t.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
 		why.Topic = kb.Topic
 		l.client.NoticeOnce(why)

@@ -1,0 +1,32 @@
+package proxy
+
+import (
+	"bytes"
+	"sync/atomic"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// A key is set free, since its slot can't be reached. The next claim overtakes that news, and finds
+// the key in the same slot. Its record is stored again once, and counted once.
+func TestAbandonedSlotIsCountedOnce(t *testing.T) {
+	t.Parallel()
+	var late atomic.Bool
+	way, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {
+		if at := bytes.Index(p.Bytes, []byte("'DEL', name")); at >= 0 && late.Swap(false) {
+			copy(p.Bytes[at:], "'GET'") // the news has no effect yet
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { way.Close() })
+	r := newLoginsRig(t, sharing(t, &redis.Server{Addr: way.Addr().String()}))
+	r.loseAnswer("writer", lettered(0, "ab"))
+	r.move(0, 1)
+	late.Store(true)
+	expect(t, "the retry", r.write("both", lettered(1, "b")).code, 0)
+	expect(t, "the news was late", !late.Load(), true)
+	r.holds("ab", "b", 1)
+}
