@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -71,22 +72,17 @@ func (r *rig) endUnread(t *testing.T) *session {
 // waiting for what their clients receive when produce returns. n counts the calls, from 1.
 func (r *rig) mustNotWaitForOthers(t *testing.T, count int, produce func(n int64)) {
 	t.Helper()
-	const surelyWaits = 4 * time.Second // see peer.Last
 	var n int64
-	wait.Quick(t, "the answer", surelyWaits, func() time.Duration {
-		began := time.Now()
+	wait.Undisturbed(t, func() error {
 		var others []*session
 		for range count {
 			others = append(others, r.endUnread(t))
 		}
 		n++
-		produce(n)
-		ended := slices.ContainsFunc(others, func(s *session) bool { return s.Client().Ended.Load() })
-		took := time.Since(began)
-		if ended && took <= surelyWaits {
-			t.Error("the answer came only after the end of another connection was recorded")
+		if produce(n); slices.ContainsFunc(others, func(s *session) bool { return s.Client().Ended.Load() }) {
+			return errors.New("the answer came only after the end of another connection was recorded")
 		}
-		return took
+		return nil
 	})
 }
 

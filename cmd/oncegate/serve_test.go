@@ -64,20 +64,16 @@ func TestSilentUpstreamIsLogged(t *testing.T) {
 	t.Setenv("UPSTREAM_DIAL_TIMEOUT", "500ms")
 	t.Setenv("LISTEN_ADDRESS", "127.0.0.1:0")
 	t.Setenv("ADMIN_ADDRESS", "127.0.0.1:0")
-	wait.Quick(t, "the warning", 4*time.Second, func() time.Duration {
+	wait.Undisturbed(t, func() error {
 		ctx, end := context.WithTimeout(t.Context(), wait.Limit)
 		defer end()
 		log, begun := endingLog{at: "no broker has answered yet", end: end}, time.Now()
 		code := runServe(ctx, &log)
 		_, warning, _ := strings.Cut(log.String(), log.at)
-		if code != 0 || warning == "" {
-			t.Fatalf("code %d, logged is\n%s", code, log.String())
+		if took := log.came.Sub(begun); code != 0 || took > 4*time.Second || !strings.Contains(warning, "accepts the connection and does not answer") {
+			return fmt.Errorf("code %d; after %v, logged is\n%s", code, took, log.String())
 		}
-		if !strings.Contains(warning, "accepts the connection and does not answer") {
-			t.Log("the reason was not found in time:", warning)
-			return wait.Limit
-		}
-		return log.came.Sub(begun)
+		return nil
 	})
 }
 

@@ -1,12 +1,16 @@
 package frame
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Ahead waits for nothing that is missing, takes nothing away, and hides no end.
@@ -38,4 +42,18 @@ func TestAhead(t *testing.T) {
 			t.Errorf("the end is %v, want %v", err, want)
 		}
 	}
+}
+
+// A TLS record has arrived, and TLS has not read it yet. Ahead finds it without being told to wait.
+func TestAheadBehindTLS(t *testing.T) {
+	near, far := tcpPair(t)
+	server, client := tls.Server(near, secured.NewAuthority(t).Server(t)), tls.Client(far, &tls.Config{InsecureSkipVerify: true})
+	go client.Handshake()
+	if err := server.Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	client.Write([]byte("next"))
+	f := New(server, 1<<10, 0, func() {})
+	defer f.Drop()
+	wait.Until(t, "the bytes are ahead", func() bool { return string(f.Ahead(4, time.Time{})) == "next" })
 }

@@ -2,6 +2,7 @@
 package wait
 
 import (
+	"context"
 	"testing"
 	"time"
 )
@@ -48,4 +49,43 @@ func Quick(tb testing.TB, what string, limit time.Duration, attempt func() time.
 		all = append(all, took)
 	}
 	tb.Errorf("%s took %v, want at most %v", what, all, limit)
+}
+
+// Undisturbed is for a check that a limit of a second or more in the code can spoil. It fails if
+// attempt does, unless this process has stood still for over half a second meanwhile. Then it calls attempt
+// again, up to five times. So a fault that shows only sometimes gets no second chance, as it does with Quick.
+func Undisturbed(tb testing.TB, attempt func() error) {
+	tb.Helper()
+	for n := 1; ; n++ {
+		var err error
+		if stood := standstill(func() { err = attempt() }); err == nil {
+			return
+		} else if stood <= time.Second/2 || n == 5 {
+			tb.Error(err)
+			return
+		}
+	}
+}
+
+// standstill calls f, and returns the sum of the long pauses that the process had meanwhile.
+func standstill(f func()) time.Duration {
+	const beat, long = 10 * time.Millisecond, 200 * time.Millisecond
+	running, end := context.WithCancel(context.Background())
+	defer end()
+	last, result := time.Now(), make(chan time.Duration, 1)
+	go func() {
+		var sum time.Duration
+		for over := false; !over; {
+			over = running.Err() != nil
+			time.Sleep(beat)
+			pause := time.Since(last)
+			if last = last.Add(pause); pause > long {
+				sum += pause
+			}
+		}
+		result <- sum
+	}()
+	f()
+	end()
+	return <-result
 }
