@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 )
 
 // mostFromStream ends the reading of a device that has no end.
@@ -22,6 +23,7 @@ type pipe struct {
 	info fs.FileInfo
 
 	mu      sync.Mutex // held while the pipe is read, which takes as long as its writer likes
+	waiting *reading
 	wasRead bool
 	content []byte
 }
@@ -37,21 +39,64 @@ func readFile(path string, renew bool) ([]byte, error) {
 		return os.ReadFile(path)
 	}
 	if info.Mode()&fs.ModeNamedPipe == 0 {
-		return readStream(path)
+		return readStream(path, func() {})
 	}
 	p := pipeOf(info)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if renew || !p.wasRead {
-		content, err := readStream(path)
-		if err != nil {
+		if err := p.read(path); err != nil {
 			return nil, err
-		}
-		if len(content) > 0 || !p.wasRead {
-			p.content, p.wasRead = content, true
 		}
 	}
 	return p.content, nil
+}
+
+// writerWithin is how long a pipe that has given something waits for its next writer. None may ever come.
+const writerWithin = time.Second
+
+// reading is one read of a pipe. It goes on while nobody waits for it.
+type reading struct {
+	opened, done chan struct{}
+	content      []byte
+	err          error
+}
+
+// read renews the pipe's content if it has a writer; mu is held.
+func (p *pipe) read(path string) error {
+	if p.waiting != nil {
+		select {
+		case <-p.waiting.opened: // that may be long ago, so the pipe is read once more
+			if err := p.finish(); err != nil {
+				return err
+			}
+		default:
+			return nil
+		}
+	}
+	r := &reading{opened: make(chan struct{}), done: make(chan struct{})}
+	go func() {
+		defer close(r.done)
+		r.content, r.err = readStream(path, func() { close(r.opened) })
+	}()
+	if p.waiting = r; p.wasRead {
+		select {
+		case <-r.opened:
+		case <-time.After(writerWithin):
+			return nil
+		}
+	}
+	return p.finish()
+}
+
+// finish waits for the end of the reading, and keeps what it has got.
+func (p *pipe) finish() error {
+	r := p.waiting
+	<-r.done
+	if p.waiting = nil; r.err == nil && (len(r.content) > 0 || !p.wasRead) {
+		p.content, p.wasRead = r.content, true
+	}
+	return r.err
 }
 
 func pipeOf(info fs.FileInfo) *pipe {
@@ -65,9 +110,10 @@ func pipeOf(info fs.FileInfo) *pipe {
 	return p
 }
 
-func readStream(path string) ([]byte, error) {
+// readStream reads a pipe or a device. It calls opened when it waits for a writer no more.
+func readStream(path string, opened func()) ([]byte, error) {
 	f, err := os.Open(path)
-	if err != nil {
+	if opened(); err != nil {
 		return nil, err
 	}
 	defer f.Close()

@@ -38,9 +38,12 @@ func TestNewSecretsFromANamedPipe(t *testing.T) {
 	}
 	for _, token := range []string{"first", "second"} {
 		go os.WriteFile(path, []byte(token), 0o600)
-		if got, err := ReadSecret(path); got != token {
-			t.Fatalf("got %q, %v; want %q", got, err, token)
-		}
+		wait.Undisturbed(t, func() error {
+			if got, err := ReadSecret(path); got != token {
+				return fmt.Errorf("got %q, %v; want %q", got, err, token)
+			}
+			return nil
+		})
 	}
 }
 
@@ -64,4 +67,28 @@ func TestPipeWaitsForNoOther(t *testing.T) {
 		got.Store(secret)
 	}()
 	wait.Until(t, "the other secret is read", func() bool { return got.Load() == "hush" })
+}
+
+// A writer gives a secret and ends. Later logins use that one, until another writer comes.
+func TestNamedPipeWithoutAWriter(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "token")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	go os.WriteFile(path, []byte("first"), 0o600)
+	var reads atomic.Int32
+	go func() {
+		for range 3 {
+			if got, _ := ReadSecret(path); got == "first" {
+				reads.Add(1)
+			}
+		}
+	}()
+	wait.Until(t, "the secret is read three times", func() bool { return reads.Load() == 3 })
+	go os.WriteFile(path, []byte("second"), 0o600)
+	wait.Until(t, "the next one is read", func() bool {
+		got, _ := ReadSecret(path)
+		return got == "second"
+	})
 }
