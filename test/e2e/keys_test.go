@@ -124,8 +124,8 @@ func TestRecordKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, _ := ends.Lookup(topic, 1); again.Offset != 0 {
-		t.Error("the same record is stored in another partition, too")
+	if again, ok := ends.Lookup(topic, 1); !ok || again.Offset != 0 {
+		t.Errorf("the other partition must be empty: %+v", again)
 	}
 }
 

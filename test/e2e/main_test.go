@@ -45,15 +45,19 @@ func newTopic(t *testing.T, c *kafka.Cluster) string {
 
 func newTopicOf(t *testing.T, c *kafka.Cluster, partitions int32) string {
 	t.Helper()
+	name := topicName(t)
+	c.CreateTopic(t, name, partitions, nil)
+	return name
+}
+
+func topicName(t *testing.T) string {
 	name := strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
 			return r
 		}
 		return '-'
 	}, t.Name())
-	name = fmt.Sprintf("%s-%d", name, time.Now().UnixNano()%1e9) // -count=2
-	c.CreateTopic(t, name, partitions, nil)
-	return name
+	return fmt.Sprintf("%s-%d", name, time.Now().UnixNano()%1e9) // -count=2
 }
 
 const partitions = 3

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 func askVersions(t *testing.T, c *raw.Conn, version int16, change func(*kmsg.ApiVersionsRequest)) *kmsg.ApiVersionsResponse {
@@ -134,13 +136,13 @@ func TestProtocolProduceVersions(t *testing.T) {
 
 func topicID(t *testing.T, c *kafka.Cluster, topic string) [16]byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), exchange)
-	defer cancel()
-	m, err := c.Admin().Metadata(ctx, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m.Topics[topic].ID
+	var known kadm.TopicDetail
+	wait.Until(t, "a broker knows "+topic, func() (ok bool) {
+		m, err := c.Admin().Metadata(t.Context(), topic)
+		known, ok = m.Topics[topic]
+		return err == nil && ok && known.Err == nil
+	})
+	return known.ID
 }
 
 // If a client asks the wrong broker, the answer has the leader's address (KIP-951). Through
@@ -150,7 +152,7 @@ func TestProtocolNodeEndpoints(t *testing.T) {
 	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
-	const topic = "one-replica" // a follower would serve fetches (KIP-392)
+	topic := topicName(t) // it gets one replica: a follower would serve fetches (KIP-392)
 	ctx, cancel := context.WithTimeout(t.Context(), exchange)
 	defer cancel()
 	if _, err := c.Admin().CreateTopic(ctx, 1, 1, nil, topic); err != nil {

@@ -20,7 +20,7 @@ func TestFirstMessageIsRefused(t *testing.T) {
 	for way, bootstrap := range map[string]string{"direct": c.Bootstrap()[0], "gated": o.Bootstrap()} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			topic := "first-refused-" + way
+			topic := topicName(t)
 			c.CreateTopic(t, topic, 1, map[string]string{"cleanup.policy": "compact"})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
