@@ -183,7 +183,7 @@ kube: ## the chart in a real API server; the first run builds the server in 7 mi
 .PHONY: stalls
 # The delays keep functions from being inlined, which changes what they allocate.
 STALL ?= $(sort $(UNITS) $(DECODERS))
-stalls: tools ## delays and suspends each test at random, to find those that depend on luck or on the machine's speed (STALL: flags and folders)
+stalls: tools ## delays and suspends each test at random, to find those that depend on luck or on the machine's speed (STALL: flags and packages)
 	$(GO) run ./test/stall -skip $(call named,$(LISTED) .*Alloc.*) $(STALL)
 
 BATCHES ?= 100000

@@ -3,7 +3,9 @@
 // Stall finds tests that depend on luck or on the machine's speed. It runs each test in a process of its own, and
 // does what a very busy machine does: it delays single goroutines, and suspends the whole process.
 //
-//	go run ./test/stall [-rounds N] [-run PATTERN] [-skip PATTERN] ./FOLDER...
+//	go run ./test/stall [-rounds N] [-run PATTERN] [-skip PATTERN] PACKAGE...
+//
+// Tests with real Kafka need -jobs 1, since each process starts a cluster.
 package main
 
 import (
@@ -13,11 +15,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -41,7 +45,7 @@ func main() {
 	}
 }
 
-func check(folders []string) error {
+func check(patterns []string) error {
 	skipped, err := regexp.Compile(*skip)
 	if err != nil {
 		return err
@@ -51,7 +55,14 @@ func check(folders []string) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	source, err := overlay(work, folders)
+	interrupted := make(chan os.Signal, 1)
+	signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		why := <-interrupted
+		os.RemoveAll(work)
+		log.Fatal(why)
+	}()
+	source, folders, err := overlay(work, patterns)
 	if err != nil {
 		return err
 	}
@@ -64,7 +75,7 @@ func check(folders []string) error {
 		tests = append(tests, some...)
 	}
 	if tests = slices.DeleteFunc(tests, func(t *test) bool { return skipped.MatchString(t.name) }); len(tests) == 0 {
-		return fmt.Errorf("no test matches in the folders %q", folders)
+		return fmt.Errorf("no test matches in %q", patterns)
 	}
 
 	failed := each(tests, func(t *test) (err error) {

@@ -17,13 +17,22 @@ import (
 
 const hesitatePath = "github.com/oncegate/oncegate/test/stall/hesitate"
 
-// overlay copies the source of these folders' tests into work, with a call of hesitate.At before each statement.
-// It leaves out other modules, and packages that only compute. It returns the flag for the go command.
-func overlay(work string, folders []string) (flag string, err error) {
+// overlay copies the source of these packages' tests into work, with a call of hesitate.At before each statement.
+// It leaves out other modules, and packages that only compute. It returns the flag for the go command,
+// and the packages' folders.
+func overlay(work string, patterns []string) (flag string, folders []string, err error) {
 	const needs = packages.NeedFiles | packages.NeedImports | packages.NeedDeps | packages.NeedModule
-	roots, err := packages.Load(&packages.Config{Mode: needs, Tests: true}, folders...)
+	roots, err := packages.Load(&packages.Config{Mode: needs, Tests: true}, patterns...)
 	if err != nil {
-		return "", err
+		return "", nil, err
+	}
+	for _, p := range roots {
+		if len(p.Errors) > 0 {
+			return "", nil, p.Errors[0]
+		}
+		if !slices.Contains(folders, p.Dir) {
+			folders = append(folders, p.Dir)
+		}
 	}
 	copies, statements := make(map[string]string), 0
 	for p := range packages.Postorder(roots) {
@@ -37,17 +46,17 @@ func overlay(work string, folders []string) (flag string, err error) {
 			}
 			source, err := hesitant(path, &statements)
 			if err != nil {
-				return "", err
+				return "", nil, err
 			}
 			copies[path] = filepath.Join(work, fmt.Sprint(len(copies), ".go"))
 			if err := os.WriteFile(copies[path], source, 0o600); err != nil {
-				return "", err
+				return "", nil, err
 			}
 		}
 	}
 	list, _ := json.Marshal(map[string]any{"Replace": copies})
 	path := filepath.Join(work, "overlay.json")
-	return "-overlay=" + path, os.WriteFile(path, list, 0o600)
+	return "-overlay=" + path, folders, os.WriteFile(path, list, 0o600)
 }
 
 // hesitant returns a file with the calls, which it counts. Each line keeps its number.

@@ -13,11 +13,14 @@ import (
 
 func TestPlantedTestsAreFound(t *testing.T) {
 	work := t.TempDir()
-	source, err := overlay(work, []string{"./testdata"})
+	if _, _, err := overlay(work, []string{"testdata"}); err == nil {
+		t.Error("no error for a package that doesn't exist")
+	}
+	source, folders, err := overlay(work, []string{"./testdata"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests, err := build("./testdata", filepath.Join(work, "planted.test"), source)
+	tests, err := build(folders[0], filepath.Join(work, "planted.test"), source)
 	if err != nil || len(tests) != 3 {
 		t.Fatal(tests, err)
 	}
