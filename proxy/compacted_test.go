@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/upstream"
@@ -53,7 +54,7 @@ func (r *rig) giveUpOn(t *testing.T, c *testClient, req *kmsg.ProduceRequest, lo
 	held := r.holdProduce(release)
 	c.send(req)
 	<-held
-	all := sessions()
+	all, client := sessions(), stamp.Place{Client: r.sessionOf(t, c).Client().Digest()}
 	c.conn.Close()
 	eventually(t, "its client may send it again", func() bool { return r.OpenCopies() == open+1 })
 	if lose {
@@ -69,6 +70,7 @@ func (r *rig) giveUpOn(t *testing.T, c *testClient, req *kmsg.ProduceRequest, lo
 	<-goesOn
 	r.broker.TopicInfo(testTopic) // the broker does one thing at a time, so it has the batch by now
 	eventually(t, "the session has ended", func() bool { return sessions() < all })
+	eventually(t, "its copy is noted", func() bool { return r.receipts.Unsettled(client) == nil })
 }
 
 // A client gets no answer for k=on. Somebody else writes to the broker itself. Then k=on comes again,
