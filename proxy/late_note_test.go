@@ -49,7 +49,7 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	gone := r.dial(t)
 	gone.send(produceRequest(9, 1, plain(1, "x", 7)))
 	r.logged(t, "the upstream connection broke")
-	gone.sendQuietly(produceRequest(9, 1, plain(0, "a", 7)))
+	gone.send(produceRequest(9, 1, plain(0, "a", 7)))
 	eventually(t, "the second has its stamp", func() bool { return r.Stats().Stamped.Load() == 2 })
 	gone.conn.Close()
 	eventually(t, "both are open", func() bool { return r.OpenCopies() == 2 })
