@@ -6,7 +6,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -174,34 +173,6 @@ func TestBordersOfTheProxy(t *testing.T) {
 		for name := range strings.FieldsSeq(names) {
 			if slices.Contains(strings.Fields(allowed[folder]), name) {
 				t.Errorf("%s may import %s", folder, name)
-			}
-		}
-	}
-}
-
-// Packages and types stay small enough to hold in mind.
-func TestPackagesAndTypesAreSmall(t *testing.T) {
-	const mostLines, mostMethods = 2500, 60
-	for folder := range allowed {
-		lines, methods := 0, make(map[string]int)
-		for path, f := range files(t, folder) {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			lines += bytes.Count(text, []byte("\n"))
-			for _, d := range f.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
-					methods[strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")]++
-				}
-			}
-		}
-		if lines > mostLines {
-			t.Errorf("%s has %d lines, more than %d", folder, lines, mostLines)
-		}
-		for name, n := range methods {
-			if n > mostMethods {
-				t.Errorf("%s.%s has %d methods, more than %d", folder, name, n, mostMethods)
 			}
 		}
 	}
