@@ -1,0 +1,50 @@
+package stamping
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// fill carries out a Fill verdict that isn't Whole. If the broker refuses the records, fill answers
+// batch i. throttle is how long the broker wants the client to pause, in milliseconds.
+func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, throttle int32, err error) {
+	var told *kmsg.ProduceResponse
+	stored, code, err := s.cfg.Receipts.Fill(v, s.view.RecordsOf(i), func(some []byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
+		if told, err = s.ask.Produce(i, some); err != nil {
+			return nil, err
+		}
+		return &told.Topics[0].Partitions[0], nil
+	})
+	switch {
+	case err != nil:
+		return false, 0, err
+	case s.refusesStamps(meaning.OfCode(code).Cause, p.Stamps[i].Place.Topic):
+		p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
+	case code != wire.None:
+		p.Batches[i].AnswerLocally(refusedInSlot(told, v.Claims))
+	}
+	return stored, told.ThrottleMillis, nil
+}
+
+// search looks in the log for what fills the slot of an older batch, in the topic of batch i.
+func (s *Step) search(i int, c *stamp.Copy) error {
+	part := &s.view.Partitions[i]
+	s.conn.Flush()
+	find := s.cfg.Cluster.FindBatch
+	if s.client.OwnLogin.Load() { // only the client may read the log
+		find = s.ask.FindBatch
+	}
+	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
+}
+
+// refusedInSlot returns the client's answer if the broker has refused the claimed records of its
+// batch in a request of Oncegate's own.
+func refusedInSlot(r *kmsg.ProduceResponse, claims []stamp.Claim) wire.PartitionAnswer {
+	a := wire.Refused(r.Topics[0].Partitions[0], step.IndexesOf(claims, true))
+	a.Details.Brokers, a.Details.ThrottleMillis = r.Brokers, r.ThrottleMillis
+	return a
+}
