@@ -225,15 +225,17 @@ func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
 
 // Shutdown accepts no more connections, waits until all requests that have arrived are
 // answered, and stops the proxy. It does not wait for requests that wait for other clients, such as
-// Fetch. If ctx ends first, it closes the remaining connections. Their clients get no answer, and
-// will send again.
+// Fetch. If ctx has a deadline, it forwards a client's backlog only while there is time for the answers.
+// If ctx ends first, it closes the remaining connections. Their clients get no answer, and will send
+// again.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	p.common.Draining.Store(true)
 	p.mu.Unlock()
 	p.listeners.Close()
+	deadline, _ := ctx.Deadline()
 	for _, s := range p.allSessions() {
-		s.Stop()
+		s.Stop(deadline)
 	}
 
 	done := make(chan struct{})

@@ -49,6 +49,10 @@ func (r *requests) routeReserved(next together.Request) (err error) {
 	if !next.WantsAnswer {
 		return r.routeUnheard(&next)
 	}
+	if s.isTooLate() {
+		s.memory.Release(next.Cost)
+		return frame.ErrStopped
+	}
 	if len(s.pipe.OwnIDs().All()) > 0 {
 		s.out.forgetIfMany()
 	}
@@ -57,6 +61,8 @@ func (r *requests) routeReserved(next together.Request) (err error) {
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	switch err = s.pipe.Decide(&p.Request); {
 	case err != nil:
+	case p.IsForwarded() && s.isTooLate(): // the decision may have waited
+		err = frame.ErrStopped
 	case p.IsForwarded():
 		err = r.forwardProduce(p)
 	default:

@@ -57,6 +57,8 @@ type Session struct {
 	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory
 	heldSince  atomic.Int64 // since when large answers wait to be written; 0 = none do
 	parting    atomic.Bool  // the upstream's side has ended the session
+
+	drain atomic.Pointer[drain] // nil until a shutdown sets a deadline
 }
 
 // New returns a session that ends with ctx at the latest. The caller must call Run or Refuse.

@@ -1,10 +1,18 @@
 package relay
 
-import "github.com/oncegate/oncegate/internal/peer"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/peer"
+)
 
 // A session stops reading at a shutdown, or if it is idle. It still handles what had arrived by then.
 // What a client sends later gets no answer, so the client sends it again. But a client that wants
 // no answer, or has closed its connection, sends nothing again: its requests are read to their end.
+//
+// A shutdown has a deadline. A request that is in flight then may be stored, and its client would send
+// it again through another Oncegate. So a backlog is forwarded only while there is time for the answers.
+// The client gets no answer for the rest, and none of that is stored.
 
 const (
 	// mostBacklog limits what is read of such a client, in bytes. By default, its kernel holds at most
@@ -22,13 +30,53 @@ type stopping struct {
 	told         bool // the client was told to send no more
 }
 
-// Stop stops the reader for a shutdown. The kernel may now take a backlog for a slow broker: with acks=0,
-// what Oncegate still holds at its end is lost.
-func (s *Session) Stop() {
+// drain is a shutdown that has a deadline. Its times are those of Clock.Now.
+type drain struct {
+	began, deadline int64
+	heard           int64 // the session's heard when it began
+}
+
+// Stop stops the reader for a shutdown, which ends the session at the deadline, unless that is zero. The
+// kernel may now take a backlog for a slow broker: with acks=0, what Oncegate still holds at its end is lost.
+func (s *Session) Stop(deadline time.Time) {
+	if !deadline.IsZero() {
+		now := s.cfg.Clock.Now()
+		s.mu.Lock()
+		s.drain.Store(&drain{began: now, deadline: now + int64(time.Until(deadline)), heard: s.heard})
+		s.mu.Unlock()
+	}
 	s.reader.in.Stop()
 	if up := s.up.current(); up != nil {
 		peer.TakeAll(up)
 	}
+}
+
+// isTooLate reports whether a shutdown has no time for another Produce request that wants an answer. The
+// caller must then drop the request, and read no more. mu must not be held.
+func (s *Session) isTooLate() bool {
+	d := s.drain.Load()
+	if d == nil {
+		return false
+	}
+	now := s.cfg.Clock.Now()
+	spent, left := now-d.began, d.deadline-now
+	s.mu.Lock()
+	withoutAcks := s.up.renewal.withoutAcks
+	// The answer takes as long as those before it have taken, or as the oldest request has waited.
+	wait := int64(s.pending.size+1) * (spent / max(1, s.heard-d.heard))
+	if s.pending.size > 0 {
+		wait = max(wait, now-s.pending.at(0).Since)
+	}
+	s.mu.Unlock()
+	// The broker may become slower. So half of all the time is kept back, and twice the wait.
+	if spent < left && 2*wait < left {
+		return false
+	}
+	if withoutAcks || s.client.Gone.Load() || s.hasClosed() {
+		return false
+	}
+	s.client.Log().Info("DRAIN_TIMEOUT leaves no time for the rest of a client's backlog; it is not stored, and the client has to send it again")
+	return true
 }
 
 // afterStop is the frame.Reader's AfterStop.

@@ -1,0 +1,81 @@
+package proxy
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/tap"
+)
+
+// A client has a backlog for a slow broker when a shutdown begins. Each of its batches that is stored
+// gets a success, so that the client sends none of them again through another Oncegate.
+func TestShutdownUnderABacklog(t *testing.T) {
+	t.Parallel()
+	const drainTimeout = 20 * time.Second
+	for name, tc := range map[string]struct {
+		perRequest time.Duration
+		all        bool // there is time for the whole backlog
+	}{
+		"there is time for all":       {100 * time.Millisecond, true},
+		"there is time for some":      {time.Second, false},
+		"only for those in flight":    {3 * time.Second, false},
+		"only just for the forwarded": {3900 * time.Millisecond, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *bubble) {
+				broker := b.newBroker()
+				addr := b.listenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+					answer := x.Forward()
+					if x.Key == kmsg.Produce {
+						time.Sleep(tc.perRequest)
+					}
+					x.Answer(answer)
+				}))
+				r := b.newRigBefore(broker, []string{addr}, patient)
+				c := r.dialAs(t, r.Addr().String(), "test")
+				c.conn.SetDeadline(time.Time{})
+
+				// The client does not know that the broker is slow, and writes all at once.
+				const backlog = 30
+				var requests []byte
+				for id := range int32(backlog) {
+					request := wire.AppendRequest(nil, id, c.name, produceRequest(9, 1, plain(0, "a", int64(id))))
+					requests = append(requests, tap.Prefixed(request)...)
+				}
+				if _, err := c.conn.Write(requests); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+
+				within, cancel := context.WithTimeout(t.Context(), drainTimeout)
+				defer cancel()
+				ended := make(chan error, 1)
+				go func() { ended <- r.Shutdown(within) }()
+				successes := int64(0)
+				for {
+					answer, err := readFrame(c.conn)
+					if err != nil {
+						break
+					}
+					told, err := decodeProduce(answer, int32(successes))
+					if err != nil {
+						t.Fatal(err)
+					}
+					expect(t, "answer", told, []answerOf{{0, 0, successes}})
+					successes++
+				}
+				if err := <-ended; err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Minute) // the broker handles what it has got
+				expect(t, "stored", r.direct(t).end(0), successes)
+				expect(t, "all are answered", successes == backlog, tc.all)
+			})
+		})
+	}
+}
