@@ -76,7 +76,7 @@ func splitChecks(by string) (words []string) {
 
 var (
 	endsInEscape = regexp.MustCompile(`(json|avro):.*[^\\](\\\\)*\\$`)
-	anotherPart  = regexp.MustCompile(`(?i)\+\s*((header|json|avro|protobuf):|(key|content|record-key|cloudevents)\s*(\+|$))`)
+	anotherPart  = regexp.MustCompile(`(?i)\+\s*((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)\s*(\+|$))`)
 )
 
 // namesHeader reports whether a check is one header alone. Its name may be one that no rule can have.

@@ -204,7 +204,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 		}
 		plan.Rules = append(plan.Rules, check.Rule{
 			Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce,
-			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing,
+			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing, OnCompacted: r.OnCompacted,
 		})
 	}
 	plan.Registry, _ = registryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong

@@ -39,6 +39,9 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 			Topics: string(r.Topics), By: by[r.By], Header: r.Header, Parts: r.Parts, Observe: !r.Enforce, Deliveries: string(r.Deliveries),
 			Window: r.Window, RejectConflicts: r.RejectConflicts, RejectMissing: r.RejectMissing,
 		}
+		if r.OnCompacted {
+			rules[i].Parts += records.EnforceCompacted
+		}
 	}
 	return rules
 }

@@ -173,7 +173,7 @@ func (d *decoder) add(b *Batch, r *kgo.Record) {
 	}
 	e := Entry{
 		Partition: d.r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
-		Key: r.Key, Value: r.Value,
+		LogTime: r.Attrs.TimestampType() == 1, Key: r.Key, Value: r.Value,
 		ProducerID: b.ProducerID, Epoch: b.Epoch, Sequence: -1,
 		Aborted: b.Aborted, Open: b.Open,
 	}

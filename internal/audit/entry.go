@@ -11,6 +11,7 @@ type Entry struct {
 	Partition int32
 	Offset    int64
 	Timestamp int64 // milliseconds
+	LogTime   bool  // the log has set the timestamp, not the producer
 	Key       []byte
 	Value     []byte
 	Headers   []Header
@@ -45,6 +46,9 @@ func (e *Entry) Place() Place { return Place{e.Partition, e.Offset} }
 // Record returns the entry in the form that ids are read from. It refers to the entry's bytes.
 func (e *Entry) Record() identity.Record {
 	r := identity.Record{Key: e.Key, Value: e.Value}
+	if !e.LogTime {
+		r.Timestamp = e.Timestamp
+	}
 	for _, h := range e.Headers {
 		r.Headers = append(r.Headers, identity.Header{Name: []byte(h.Key), Value: h.Value})
 	}

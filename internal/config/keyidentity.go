@@ -14,7 +14,7 @@ import (
 // is still accepted, unless another part follows. HeaderDoubt then says what is wrong with it.
 func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 	pieces := strings.Split(word, "+")
-	kind, joins := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents)$)`), false
+	kind, joins := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`), false
 	for i := range pieces {
 		if kind.MatchString(pieces[i]) && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
 			pieces[i], joins = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower), i > 0
@@ -49,6 +49,11 @@ func (r KeyRule) HeaderDoubt() string {
 func (r KeyRule) hasContent() bool {
 	id, err := identity.Of(r.Identity())
 	return err == nil && id.HasContent()
+}
+
+func (r KeyRule) onlyKeyOrContent() bool {
+	id, err := identity.Of(r.Identity())
+	return err == nil && id.OnlyKeyOrContent()
 }
 
 func (r KeyRule) needsRegistry() bool {

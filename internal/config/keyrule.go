@@ -25,6 +25,7 @@ type KeyRule struct {
 	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
 	RejectConflicts bool          // conflict=reject
 	RejectMissing   bool          // missing=reject
+	OnCompacted     bool          // compacted=enforce
 
 	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
 	Deliveries match.Deliveries
@@ -60,6 +61,9 @@ func (r KeyRule) String() string {
 	}
 	if r.RejectMissing {
 		text += " missing=reject"
+	}
+	if r.OnCompacted {
+		text += " compacted=enforce"
 	}
 	return text
 }
@@ -180,11 +184,12 @@ const longestWindow = 3650 * day
 // setOptions reads the words behind the mode. They may have spaces around =, and commas between them.
 func (r *KeyRule) setOptions(words []string) error {
 	text := regexp.MustCompile(` ?= ?`).ReplaceAllString(strings.Join(words, " "), "=")
+	hasMode := slices.ContainsFunc(strings.Fields(text), isMode)
 	text = regexp.MustCompile(`(=[0-9.]+) ([A-Za-z]+)( |,|$)`).ReplaceAllString(text, "$1$2$3") // 7 days
 	var given []string
 	for _, option := range strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' }) {
 		name, value, has := strings.Cut(option, "=")
-		if name = strings.ToLower(name); !has && slices.ContainsFunc(words, isMode) {
+		if name = strings.ToLower(name); !has && hasMode {
 			return errors.New("it has observe or enforce twice: separate rules by semicolons or new lines")
 		}
 		if slices.Contains(given, name) {
@@ -217,13 +222,22 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 			return errors.New("missing= has no effect, since every record has content: remove the option")
 		}
 		r.RejectMissing, err = rejects(name, value, "store")
+	case "compacted":
+		if !r.onlyKeyOrContent() {
+			return fmt.Errorf("compacted= has no effect, since %s holds on compacted topics anyway: remove the option", r.Identity())
+		}
+		word, err := input.Word(value, "enforce", "skip")
+		if err != nil {
+			return fmt.Errorf("compacted=%s can't be used: write compacted=skip or compacted=enforce", value)
+		}
+		r.OnCompacted = word == "enforce"
 	default:
-		for _, known := range []string{"window", "conflict", "missing"} {
+		for _, known := range []string{"window", "conflict", "missing", "compacted"} {
 			if strings.Contains(name, known) && value != "" || input.Edits(name, known) <= 2 {
 				return fmt.Errorf("%q is not an option; did you mean %s=%s?", name, known, value)
 			}
 		}
-		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store or missing=reject; a comment begins with #", name)
+		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store, missing=reject or compacted=enforce; a comment begins with #", name)
 	}
 	return err
 }

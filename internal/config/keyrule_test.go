@@ -39,8 +39,10 @@ func TestRulesAsPeopleTypeThem(t *testing.T) {
 		"a header:x+header:y observe window=1d12h conflict=reject": {
 			"a header:x + header:y observe window=36h,conflict=reject", "a Header:x+ HEADER:y observe conflict=REJECT, window=1.5d",
 		},
-		"a cloudevents observe":          {"a CloudEvents observe"},
-		"a content enforce window=1m30s": {"a Content enforce window=90s"},
+		"a record-key enforce compacted=enforce": {"a record-key enforce Compacted = ENFORCE"},
+		"a header:device+timestamp enforce":      {"a header:device + Timestamp enforce"},
+		"a cloudevents observe":                  {"a CloudEvents observe"},
+		"a content enforce window=1m30s":         {"a Content enforce window=90s"},
 		// These were accepted before.
 		"enforce header:#id observe": {"enforce header:#id observe"},
 		"a header:x=y enforce":       {"a\r header:x=y enforce"},
@@ -93,6 +95,10 @@ func TestAWrongRuleIsToldWhatToWrite(t *testing.T) {
 		`a key enforce conflict=reject`:              "includes the content",
 		`a content enforce window=1m missing=reject`: "every record has content",
 		`a content enforce`:                          "or window= in the rule",
+		`a timestamp enforce`:                        "as in timestamp+content",
+		`a json:id enforce compacted=enforce`:        "holds on compacted topics anyway",
+		`a key enforce compacted=yes`:                "write compacted=skip or compacted=enforce",
+		`a key enforce compact=enforce`:              "did you mean compacted=enforce?",
 		`a avro:id enforce`:                          "set SCHEMA_REGISTRY_URL",
 		"# all\n* key observe\na json:id enforce":    "rule 2 in line 3: it is never used, since rule 1 names * before",
 	} {

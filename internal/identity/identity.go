@@ -42,9 +42,10 @@ const (
 	KindAvro
 	KindProtobuf
 	KindCloudEvents
+	KindTimestamp
 )
 
-var words = [...]string{"header", "key", "content", "record-key", "json", "avro", "protobuf", "cloudevents"}
+var words = [...]string{"header", "key", "content", "record-key", "json", "avro", "protobuf", "cloudevents", "timestamp"}
 
 // String returns the word that names the kind in a rule.
 func (k Kind) String() string { return words[k] }
@@ -104,8 +105,8 @@ func (id *Identity) Has(kinds ...Kind) bool {
 	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(kinds, p.kind) })
 }
 
-// OnlyKeyOrContent reports whether all parts are record-key, key or content. On a compacted topic,
-// such an identity takes an update for a repeat.
+// OnlyKeyOrContent reports whether all parts are record-key, key, content or timestamp. On a compacted
+// topic, such an identity can take an update for a repeat: two updates may have one timestamp.
 func (id *Identity) OnlyKeyOrContent() bool {
 	return !id.Has(KindHeader, KindJSON, KindAvro, KindProtobuf, KindCloudEvents)
 }
@@ -129,6 +130,9 @@ func (id *Identity) ReadsHeader(name string) bool {
 
 // Doubt returns a warning if the identity is valid, but probably not what was meant.
 func (id *Identity) Doubt() string {
+	if id.Has(KindTimestamp) && id.OnlyKeyOrContent() && !id.HasContent() {
+		return id.text + " takes two messages with one record key in one millisecond for one; to store both, write timestamp+content"
+	}
 	for _, p := range id.parts {
 		names := strings.FieldsFunc(p.header, func(c rune) bool { return c == '+' || c == ',' })
 		if len(names) > 1 {

@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-const choices = "use header:NAME, key or content, or record-key, json:PATH, avro:PATH, protobuf:NUMBERS or cloudevents; join several by +"
+const choices = "use header:NAME, key or content, or record-key, json:PATH, avro:PATH, protobuf:NUMBERS, cloudevents or timestamp; join several by +"
 
 // quotes are the quotation marks that shells, files and word processors leave in a rule.
 const quotes = "\"'`“”‘’"
@@ -69,6 +69,9 @@ func parse(text string) (*Identity, error) {
 	}
 	if formats > 1 {
 		return nil, &fault{"reads the value in several formats", "use only one of json:, avro: and protobuf:"}
+	}
+	if len(id.parts) == 1 && id.Has(KindTimestamp) {
+		return nil, &fault{"would keep one message of each millisecond", "add what tells them apart, as in timestamp+content"}
 	}
 	id.text = strings.Join(id.Parts(), "+")
 	return id, nil

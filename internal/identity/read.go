@@ -9,6 +9,7 @@ import (
 type Record struct {
 	Key, Value []byte
 	Headers    []Header
+	Timestamp  int64 // the producer's, in milliseconds; 0 or less if it has set none
 }
 
 // Header is a header of a record.
@@ -30,37 +31,6 @@ func present(b []byte) Why {
 	}
 	return Found
 }
-
-// Why says why a record has no id.
-type Why uint8
-
-// The reasons.
-const (
-	Found         Why = iota // it has one
-	Missing                  // there is no such header or field
-	Empty                    // it is null or empty
-	NoValue                  // the value is null or empty, so it has no fields
-	Unreadable               // the value is not in the format
-	Ambiguous                // a name on the path comes twice
-	TooLarge                 // beyond a limit of size or depth
-	UnknownSchema            // the registry has no Avro schema with the value's id
-)
-
-// String returns the end of a sentence that begins with a part.
-func (w Why) String() string {
-	return [...]string{"is there", "is missing", "is null or empty", "is missing, since the value is null or empty",
-		"can't be read, since the value is not in that format", "is there twice", "can't be read, since the value is too large or too deep",
-		"can't be read, since the registry has no such Avro schema"}[w]
-}
-
-// Lack says why a record has no id. It is zero if the record has one.
-type Lack struct {
-	Part string // the first one that can't be read
-	Why  Why
-}
-
-// String returns a phrase such as "json:id is missing". It has nothing from the record.
-func (l Lack) String() string { return l.Part + " " + l.Why.String() }
 
 // Each field begins with one of these, so that values of different types differ.
 const (
@@ -84,6 +54,7 @@ const (
 // The zero value is ready for identities that need no registry.
 type Reader struct {
 	Registry *Registry
+	Topic    string // of the records; it tells the registry where to look for a schema
 
 	out     []byte
 	json    jsonScanner
@@ -149,6 +120,12 @@ func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (
 		return Found, nil
 	case KindCloudEvents:
 		return r.cloudEvent(rec), nil
+	case KindTimestamp:
+		if rec.Timestamp <= 0 {
+			return Missing, nil
+		}
+		r.out = binary.BigEndian.AppendUint64(r.out, uint64(rec.Timestamp))
+		return Found, nil
 	}
 	if why := checkValue(rec.Value); why != Found {
 		return why, nil

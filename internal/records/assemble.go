@@ -8,7 +8,7 @@ import (
 )
 
 // Assemble returns a batch of records that are decoded already, so that their keys can be read. The
-// batch has no producer id and no timestamps.
+// batch has no producer id.
 func Assemble(all []identity.Record) *Batch {
 	b := &Batch{header: wire.BatchHeader{ProducerID: -1}, records: make([]record, len(all))}
 	for i, r := range all {
@@ -18,6 +18,7 @@ func Assemble(all []identity.Record) *Batch {
 			content = appendNullable(appendNullable(content, h.Name), h.Value)
 		}
 		b.records[i].setContent(content)
+		b.records[i].timestampDelta = r.Timestamp
 	}
 	return b
 }

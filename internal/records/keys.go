@@ -20,6 +20,9 @@ type Identity struct {
 	Header   string             // for ByHeader: its exact name
 	Parts    string             // for ByParts: the canonical text
 	Registry *identity.Registry // for parts that read Avro
+	Topic    string             // its name tells the registry where to look for a schema
+	// OnCompacted says that the identity holds on a compacted topic, whatever its parts are.
+	OnCompacted bool
 	// Deliveries are further headers that mark a new delivery. Such headers are part of the key.
 	Deliveries match.Deliveries
 	// Scope tells the topic from all others. It must change when the topic is created anew.
@@ -33,6 +36,9 @@ type Identity struct {
 	// in a batch with the same bounds, as a broker does.
 	Shared bool
 }
+
+// EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.
+const EnforceCompacted = " compacted=enforce"
 
 // By is what a record is recognised by.
 type By uint8
@@ -88,7 +94,7 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	for i := range b.records {
 		r := &b.records[i]
 		headers.read(r)
-		what, found, err := src.read(ctx, r, headers.value)
+		what, found, err := src.read(ctx, b, r, headers.value)
 		if err != nil {
 			return Keyed{}, err
 		}

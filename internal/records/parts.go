@@ -25,6 +25,9 @@ func (id *Identity) OnlyKeyOrContent() bool {
 	return id.By == ByKey || id.By == ByContent
 }
 
+// SkipsCompacted reports whether the identity is not used on a compacted topic.
+func (id *Identity) SkipsCompacted() bool { return id.OnlyKeyOrContent() && !id.OnCompacted }
+
 // HasContent reports whether the record key and the whole value are part of the id. Then records
 // with one id can't conflict.
 func (id *Identity) HasContent() bool {
@@ -39,13 +42,15 @@ func (b *Batch) IsTombstone(i int) bool { return b.records[i].tombstone }
 
 // Record fills rec with record i, and reports whether that can be read. rec then refers to the batch.
 // Its list of headers is used again.
-func (b *Batch) Record(i int, rec *identity.Record) bool { return b.records[i].fill(rec) }
+func (b *Batch) Record(i int, rec *identity.Record) bool { return b.fill(&b.records[i], rec) }
 
 // mostHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
 // the record, and 48 in the list.
 const mostHeaders = 1 << 12
 
-func (r *record) fill(rec *identity.Record) bool {
+func (b *Batch) fill(r *record, rec *identity.Record) bool {
+	// The producer's time stays here if the log sets its own, which is in the batch's header.
+	rec.Timestamp = b.header.BaseTimestamp + r.timestampDelta
 	var at int
 	rec.Key, at = fieldAt(r.content, 0)
 	rec.Value, _ = fieldAt(r.content, at)
@@ -83,7 +88,7 @@ func newSource(id *Identity) (s source, err error) {
 	}
 	if s.parts, err = identity.Of(id.Parts); err == nil {
 		s.scratch = scratches.Get().(*scratch)
-		s.reader.Registry = id.Registry
+		s.reader.Registry, s.reader.Topic = id.Registry, id.Topic
 	}
 	return s, err
 }
@@ -101,10 +106,10 @@ func (s *source) release() {
 
 // read returns the bytes that make a record unique. If there are none, s.lack says why. header is the
 // value of the identity's header.
-func (s *source) read(ctx context.Context, r *record, header []byte) (what []byte, found bool, err error) {
+func (s *source) read(ctx context.Context, b *Batch, r *record, header []byte) (what []byte, found bool, err error) {
 	switch s.id.By {
 	case ByParts:
-		if s.lack = (identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}); r.fill(&s.record) {
+		if s.lack = (identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}); b.fill(r, &s.record) {
 			what, s.lack, err = s.reader.Read(ctx, s.parts, &s.record)
 		}
 		return what, s.lack.Why == identity.Found, err

@@ -17,7 +17,7 @@ func (r *Rule) Name() stats.RuleName {
 	case records.ByContent:
 		name.Kind = "content"
 	default:
-		name.Rest = r.Parts
+		name.Rest = r.Identity([16]byte{}).Parts
 	}
 	return name
 }

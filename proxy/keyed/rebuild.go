@@ -116,6 +116,7 @@ func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
 		}
 		id := r.idOf(name)
 		t := &unreadTopic{name: name, rule: rule, id: id, identity: r.k.Identity(rule, id)}
+		t.identity.Topic = name
 		for _, index := range partitions {
 			t.partitions = append(t.partitions, unreadPartition{index: index, next: -1, at: r.since(rule).UnixMilli()})
 		}
@@ -156,7 +157,7 @@ func (r *reader) use(left []*unreadTopic) {
 
 // readTopic reads a topic's log to its end. After an error, it goes on where it was.
 func (r *reader) readTopic(t *unreadTopic) error {
-	if t.identity.OnlyKeyOrContent() && t.rule.By != records.ByContent {
+	if t.identity.SkipsCompacted() && t.rule.By != records.ByContent {
 		if compacted, err := r.cluster.Compacts(t.name); compacted || err != nil {
 			return err // the keys of a compacted topic are not used
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,7 +24,8 @@ type Rule struct {
 	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
 	Deliveries string
-	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id.
+	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id. With any
+	// By, it ends with " compacted=enforce" if the rule has that option.
 	Parts string
 	// Window is how long the rule's keys count. 0 stands for Config.Window.
 	Window time.Duration
@@ -37,7 +39,9 @@ type Rule struct {
 // Identity returns what makes the records of the topic with this id unique. Keys.Identity adds the
 // Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
-	return records.Identity{By: r.By, Header: r.Header, Parts: r.Parts, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
+	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
+	id.Parts, id.OnCompacted = strings.CutSuffix(r.Parts, records.EnforceCompacted)
+	return id
 }
 
 // Enforced reports whether records are left out.

@@ -39,7 +39,7 @@ type keyCheck struct {
 }
 
 func newKeyCheck(t *audit.Topic, o *Options) *keyCheck {
-	k := &keyCheck{window: o.Window, id: records.Identity{Header: o.KeyHeader, Deliveries: o.Deliveries, Registry: o.Registry}}
+	k := &keyCheck{window: o.Window, id: records.Identity{Header: o.KeyHeader, Deliveries: o.Deliveries, Registry: o.Registry, Topic: t.Name}}
 	k.Identity, k.lacks = "header:"+o.KeyHeader, make(map[identity.Lack]int64)
 	if o.Identity != nil {
 		k.Identity = o.Identity.String()
@@ -104,7 +104,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	note(o.Identity != nil || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
 	note(r.Conflicts > 0, "duplicates by key whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
 	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
-	note(r.unused, "the topic is compacted: a rule by record key or content is not enforced there")
+	note(r.unused, "the topic is compacted: a rule by record key or content is not enforced there, unless it has compacted=enforce")
 	if o.Identity == nil {
 		return
 	}

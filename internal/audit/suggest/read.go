@@ -88,7 +88,7 @@ func (s *sampler) read(ctx context.Context, t *audit.Topic) error {
 			s.uncommitted += len(b.Entries)
 			continue
 		}
-		reader := identity.Reader{Registry: s.Registry}
+		reader := identity.Reader{Registry: s.Registry, Topic: t.Name}
 		for i := range b.Entries {
 			e := &b.Entries[i]
 			if s.cost() >= s.Memory {

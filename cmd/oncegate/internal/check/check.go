@@ -43,6 +43,7 @@ type Rule struct {
 	Identity      *identity.Identity // nil if no record can have it
 	Window        time.Duration      // 0 for that of the plan
 	RejectMissing bool
+	OnCompacted   bool // compacted=enforce
 }
 
 type checker struct {

@@ -65,6 +65,7 @@ func (c *checker) judgeIDs(ctx context.Context, all []topic) {
 				continue
 			}
 			t, counts := queue[turn], newTally(c.plan.Rules[n].Identity, c.plan.Registry)
+			counts.reader.Topic = t.name
 			err := logs.read(ctx, t, func(r *identity.Record) error { return counts.add(ctx, r) })
 			found := counts.sample(t.name)
 			switch {

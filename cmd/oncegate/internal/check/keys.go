@@ -20,8 +20,12 @@ func (p *Plan) numberOf(topic string) int {
 	return slices.IndexFunc(p.Rules, func(r Rule) bool { return r.Has(topic) })
 }
 
-// lacksID reports whether the rule knows records only by their record key or content.
-func (r *Rule) lacksID() bool {
+// skipsCompacted reports whether the rule is not used on compacted topics, since it knows records only by
+// their record key or content.
+func (r *Rule) skipsCompacted() bool {
+	if r.OnCompacted {
+		return false
+	}
 	return r.By == "key" || r.By == "content" || r.Identity != nil && r.Identity.OnlyKeyOrContent()
 }
 
@@ -53,7 +57,7 @@ func (c *checker) judgeKeys(all []topic) {
 		}
 		rule := &c.plan.Rules[n]
 		used[rule] = true
-		if rule.lacksID() && t.compacts() && !t.hindered {
+		if rule.skipsCompacted() && t.compacts() && !t.hindered {
 			compacted = append(compacted, t.name)
 		}
 		if !rule.Enforce {
@@ -63,10 +67,10 @@ func (c *checker) judgeKeys(all []topic) {
 			noID = append(noID, t.name)
 		}
 		switch {
-		case !t.lacks(describeConfigs):
+		case !t.lacks(describeConfigs), !rule.skipsCompacted():
 		case rule.By == "content":
 			unasked = append(unasked, t.name)
-		case rule.lacksID():
+		default:
 			stuck = append(stuck, t.name)
 		}
 		kept, err := strconv.ParseInt(t.settings[retention], 10, 64)
@@ -81,7 +85,7 @@ func (c *checker) judgeKeys(all []topic) {
 	about(noID, c.Problem, "Kafka gives %s no id, so the rule for idempotency keys can't be enforced there", needsTopicIDs)
 	about(stuck, c.Problem, "Oncegate's user may not ask whether Kafka compacts %s, so the rule with key or record-key gives producers an error", "give it DESCRIBE_CONFIGS on these topics")
 	about(unasked, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: if it does, the rule with content can leave out a value that is meant to replace a newer one", "give it DESCRIBE_CONFIGS on these topics")
-	about(compacted, c.Note, "Kafka compacts %s, so rules with only key, record-key or content are not enforced there", "name an id in the rule, such as header:NAME or json:PATH")
+	about(compacted, c.Note, "Kafka compacts %s, so rules with only key, record-key or content are not enforced there", "name an id in the rule, such as header:NAME or json:PATH; if each message has a record key of its own, add compacted=enforce")
 	about(short, c.Note, fmt.Sprintf("Kafka deletes messages of %%s before IDEMPOTENCY_WINDOW=%v is over, so Oncegate can't always read their keys again", c.plan.Window),
 		"set retention.ms of these topics to a longer time, or IDEMPOTENCY_WINDOW to a shorter one")
 	about(shortOfOwn, c.Note, "Kafka deletes messages of %s before their rule's window is over, so Oncegate can't always read their keys again",

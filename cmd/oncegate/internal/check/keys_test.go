@@ -65,6 +65,8 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 	rule := func(topics, by string, enforce bool) []Rule {
 		return []Rule{{Topics: topics, Has: func(topic string) bool { return topic == topics }, By: by, Enforce: enforce}}
 	}
+	onCompacted := rule("orders", "key", true)
+	onCompacted[0].OnCompacted = true
 	old, untold := []kfake.Opt{kfake.MaxVersions(kversion.V2_7_0())}, []kmsg.ACLOperation{describeConfigs}
 	for name, c := range map[string]struct {
 		cluster orders
@@ -72,6 +74,7 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 		ready   bool
 		says    string // "" for no fault
 	}{
+		"compacted=enforce":         {orders{compacted: true}, onCompacted, true, ""},
 		"all is well":               {orders{compacted: true}, rule("orders", "header", true), true, ""},
 		"old, without rules":        {orders{options: old}, nil, true, ""},
 		"old":                       {orders{options: old}, rule("later", "header", true), false, "gives topics no ids use Kafka 2.8"},

@@ -87,6 +87,7 @@ func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.R
 	}
 	topic, topicID := s.topicOf(part), s.client.Topics.ID(part.Topic, part.TopicID)
 	identity := s.cfg.Keys.Identity(rule, topicID)
+	identity.Topic = topic
 	got, ok := s.observedKeys(part, decoded, &identity)
 	if !ok {
 		return

@@ -26,7 +26,7 @@ var (
 	}
 	keysOfCompacted = notices.Notice{
 		What:   "the keys of a topic's records are not used: it is compacted, so an equal record may be meant to replace a newer one",
-		Remedy: "send an id in a header, and use header:NAME in the rule", Severe: true,
+		Remedy: "send an id in a header, and use header:NAME in the rule; if each message has a record key of its own, add compacted=enforce", Severe: true,
 	}
 )
 
@@ -75,6 +75,9 @@ const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names
 
 // remedyFor says what to do about records without an id.
 func remedyFor(why identity.Why) string {
+	if remedy := why.Remedy(); remedy != "" {
+		return remedy
+	}
 	switch why {
 	case identity.Missing:
 		return "send that part in every message (names must match exactly)" + orCorrect

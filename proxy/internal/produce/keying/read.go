@@ -32,7 +32,8 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		return nil, err
 	}
 	kb.Identity = s.cfg.Keys.Identity(rule, kb.TopicID)
-	if kb.Identity.OnlyKeyOrContent() {
+	kb.Identity.Topic = topic
+	if kb.Identity.SkipsCompacted() {
 		compacted, err := s.cfg.Keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
 		if err != nil {
 			return nil, err

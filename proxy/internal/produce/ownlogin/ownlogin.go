@@ -97,7 +97,7 @@ func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 	}
 	part := &l.view.Partitions[i]
 	id := l.client.Topics.ID(part.Topic, part.TopicID)
-	if identity := rule.Identity(id); !identity.OnlyKeyOrContent() {
+	if identity := rule.Identity(id); !identity.SkipsCompacted() {
 		return nil
 	}
 	if l.untold[id] {
