@@ -25,6 +25,8 @@ type lines struct {
 	real          []realRun
 	trips         []trips
 	costs         []costLine
+	waits         []waitLine
+	colds         []coldLine
 }
 
 // readLines reads a file that a run has written.
@@ -64,6 +66,10 @@ func (l *lines) add(line []byte) error {
 		return appendLine(&l.trips, line)
 	case keyCost:
 		return appendLine(&l.costs, line)
+	case waits:
+		return appendLine(&l.waits, line)
+	case cold:
+		return appendLine(&l.colds, line)
 	case "real":
 		return appendLine(&l.real, line)
 	default:

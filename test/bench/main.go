@@ -12,6 +12,8 @@
 //	go run ./test/bench producers    memory by producer-partitions
 //	go run ./test/bench keys         topics with and without idempotency keys
 //	go run ./test/bench keycost      what keys cost real clients, near and far; see -rows and -profiles
+//	go run ./test/bench waits        how long real clients wait for a distant Kafka, beside twins
+//	go run ./test/bench cold         how long the first messages to 100 and 1,000 partitions wait
 //	go run ./test/bench ids          an id in a header, and in a JSON value of 1 KB
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into test/results/bench, and then:
@@ -129,6 +131,7 @@ type bench struct {
 	subjectNames string
 	rows         string
 	profiles     string // a folder
+	twins        twinChoices
 
 	dir      string // removed at the end
 	binary   string // of Oncegate
@@ -142,7 +145,7 @@ var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
 	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "ids": (*bench).runIDs,
-	"compare": (*bench).runCompare, keyCost: (*bench).runKeyCost,
+	"compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, waits: (*bench).runWaits, cold: (*bench).runCold,
 }
 
 func runBench(what string, args []string) (err error) {
@@ -153,9 +156,17 @@ func runBench(what string, args []string) (err error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	rounds, duration := 7, 700*time.Millisecond
-	if what == keyCost {
+	switch what {
+	case keyCost:
 		rounds, duration = 5, 3*time.Second // a backlog needs time to show
+	case waits:
+		rounds, duration = 1, time.Minute
+		b.twins.define(flags, "librdkafka,kafkajs,sarama,Java", "2,20,70,200", "none,lz4")
+	case cold:
+		rounds = 3
+		b.twins.define(flags, "Java,librdkafka", "5", "none")
 	}
+	flags.StringVar(&b.binary, "binary", "", "the Oncegate to measure; by default, it is built from this tree")
 	flags.IntVar(&b.rounds, "rounds", rounds, "how often each subject is measured")
 	flags.DurationVar(&b.measure, "duration", duration, "how long each measurement takes, after a warm-up of a tenth of that, or of 100ms")
 	flags.IntVar(&b.conns, "connections", 8, "number of producers, each with one connection")
@@ -227,6 +238,9 @@ func (b *bench) describe(what string, args []string) error {
 		Machine:  fmt.Sprintf("%d cores (%s), Linux %s, %s", cores, model, strings.TrimSpace(string(kernel)), runtime.Version()),
 		Pinning:  fmt.Sprintf("load and broker run on CPUs %s, subjects are not pinned", cpusOf(os.Getpid())),
 	}
+	if b.binary != "" {
+		c.Revision = "unknown"
+	}
 	if b.cpus != "" {
 		c.Pinning = fmt.Sprintf("load and broker run on CPUs %s, subjects on %s", cpusOf(os.Getpid()), b.cpus)
 	}
@@ -247,7 +261,7 @@ func revision() string {
 	return revision
 }
 
-// reproducible returns the arguments without -results, and without the folder of -profiles.
+// reproducible returns the arguments without -results, and without the paths of -profiles and -binary.
 func reproducible(args []string) []string {
 	args = slices.Clone(args)
 	if i := slices.Index(args, "-results"); i >= 0 && i+1 < len(args) {
@@ -255,6 +269,9 @@ func reproducible(args []string) []string {
 	}
 	if i := slices.Index(args, "-profiles"); i >= 0 && i+1 < len(args) {
 		args[i+1] = "DIR"
+	}
+	if i := slices.Index(args, "-binary"); i >= 0 && i+1 < len(args) {
+		args[i+1] = "FILE"
 	}
 	return args
 }

@@ -21,6 +21,8 @@ type Options struct {
 	// Listeners are further listeners next to DIRECT and FAULTY: name and security
 	// protocol, for example SECURE and SASL_SSL. Their other settings belong in Config.
 	Listeners map[string]string
+	// Relayed names further listeners without TLS. Like FAULTY, they advertise their port on FaultyHost.
+	Relayed []string
 	// Advertised has an address for the FAULTY listener of each broker; nil for ports of FaultyHost.
 	Advertised []string
 	// Config has further settings for every process's server.properties. They replace
@@ -52,6 +54,9 @@ const clusterID = "b25jZWdhdGUtdGVzdHMhIQ"
 func (o *Options) listeners() map[string]string {
 	all := map[string]string{Direct: "PLAINTEXT", Faulty: "PLAINTEXT"}
 	maps.Copy(all, o.Listeners)
+	for _, name := range o.Relayed {
+		all[name] = "PLAINTEXT"
+	}
 	return all
 }
 
@@ -64,11 +69,13 @@ func (c *Cluster) settings(b *Broker) map[string]string {
 	}
 	for name, port := range b.ports {
 		listeners = append(listeners, fmt.Sprintf("%s://127.0.0.1:%d", name, port))
-		switch name {
-		case Controller:
+		switch {
+		case name == Controller:
 			roles = append(roles, "controller")
-		case Faulty:
+		case name == Faulty:
 			advertised = append(advertised, name+"://"+b.advertised())
+		case slices.Contains(c.options.Relayed, name):
+			advertised = append(advertised, fmt.Sprintf("%s://%s:%d", name, FaultyHost, port))
 		default:
 			advertised = append(advertised, fmt.Sprintf("%s://127.0.0.1:%d", name, port))
 		}
