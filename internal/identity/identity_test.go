@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -28,6 +29,11 @@ func read(t fataler, registry *Registry, text string, rec Record) (string, Why) 
 		t.Fatalf("%s: %v", text, err)
 	}
 	return string(what), lack.Why
+}
+
+// String shows a record in the tests' messages.
+func (r Record) String() string {
+	return fmt.Sprintf("key %s, value %s, headers %s, time %d", r.Key, r.Value, r.Headers, r.Timestamp)
 }
 
 func value(text string) Record { return Record{Value: []byte(text)} }
