@@ -58,19 +58,6 @@ func TestHalfSentFrame(t *testing.T) {
 	})
 }
 
-// Brokers advertise Produce 0–2 but don't serve them. Oncegate answers them with
-// UNSUPPORTED_VERSION.
-func TestOldProduceIsRefused(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	for version := range int16(3) {
-		c := r.dial(t)
-		req := produceRequest(version, 1, testBatch{partition: 0, pid: -1, epoch: -1, first: -1, count: 1})
-		expect(t, "answer", c.produce(req), []answerOf{{0, 35, -1}})
-		c.ask(kmsg.NewPtrMetadataRequest()) // the connection stays open
-	}
-}
-
 // A request with an unknown api key is forwarded unchanged, and so is its answer.
 func TestUnknownKeyPasses(t *testing.T) {
 	t.Parallel()

@@ -44,6 +44,7 @@ var promises = map[roster.How]struct {
 	roster.NotAnswered:   {Nothing, "wants no answer (acks=0)"},
 	roster.StampIsOff:    {Nothing, "sends no producer id, and STAMP is off"},
 	roster.NoneIsGiven:   {Nothing, "sends no producer id, and the brokers give none to Oncegate"},
+	roster.OldProtocol:   {Nothing, "sends Produce v0 to v2"},
 }
 
 // ProducerStates returns who writes, in no order, and whether there are more: it stops at some

@@ -35,8 +35,8 @@ func highest(key int16) (version int16, ok bool) {
 // others, also unknown ones, stay as they are. If no version of an API is left, the API is
 // removed.
 //
-// The lowest versions stay as the upstream offers them. Brokers offer Produce from version
-// 0, though they no longer serve it: without that, librdkafka would not compress.
+// The lowest versions stay as the upstream offers them. Kafka 4 offers Produce from version
+// 0, though it no longer serves it: without that, librdkafka would not compress.
 //
 // If nothing has to change, it returns the frame itself. If the upstream doesn't know the
 // version of the request, its response has format 0 and the error UNSUPPORTED_VERSION

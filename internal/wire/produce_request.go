@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The Produce versions that are read in place. Version 9 is the first flexible one
-// (KIP-482). Version 13 identifies topics by id (KIP-516).
+// The Produce versions that carry record batches (KIP-98). Version 9 is the first flexible
+// one (KIP-482). Version 13 identifies topics by id (KIP-516).
 const (
 	MinProduce = 3
 	MaxProduce = 13
@@ -78,9 +78,10 @@ const (
 	keptPartitions = 4096
 )
 
-// Peek reads a Produce request of version 3 to 13. The view aliases the frame. If a
-// partition's records are not one valid batch, its Problem says why. An error means that
-// the request itself can't be read; the view must not be used then.
+// Peek reads a Produce request of version 0 to 13. The view aliases the frame. If a
+// partition's records are not one valid batch, its Problem says why. Before MinProduce, all
+// records count as message sets. An error means that the request itself can't be read; the
+// view must not be used then.
 func (p *Produce) Peek(frame []byte) error {
 	h, err := ParseRequestHeader(frame)
 	if err != nil {
@@ -89,26 +90,9 @@ func (p *Produce) Peek(frame []byte) error {
 	if h.Key != int16(kmsg.Produce) {
 		return fmt.Errorf("api key %d is not Produce", h.Key)
 	}
-	if h.Version < MinProduce || h.Version > MaxProduce {
-		return fmt.Errorf("version %d is not between %d and %d", h.Version, MinProduce, MaxProduce)
+	if h.Version < 0 || h.Version > MaxProduce {
+		return fmt.Errorf("version %d is not between 0 and %d", h.Version, MaxProduce)
 	}
-	return p.peek(h, frame)
-}
-
-// PeekOld reads a Produce request of version 0 to 2, so that it can be answered. Each of
-// its partitions has a Problem, since message sets are not batches.
-func (p *Produce) PeekOld(frame []byte) error {
-	h, err := ParseRequestHeader(frame)
-	if err != nil {
-		return err
-	}
-	if h.Key != int16(kmsg.Produce) || h.Version < 0 || h.Version >= MinProduce {
-		return fmt.Errorf("api key %d version %d is not Produce 0 to 2", h.Key, h.Version)
-	}
-	return p.peek(h, frame)
-}
-
-func (p *Produce) peek(h RequestHeader, frame []byte) error {
 	p.Header = h
 	p.reset()
 	flexible := h.Version >= produceFlexible
@@ -161,6 +145,9 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 		records := r.bytes(flexible)
 		part.Start, part.End = r.at-len(records), r.at
 		part.Batch, part.Problem = PeekBatch(records)
+		if p.Header.Version < MinProduce {
+			part.Batch, part.Problem = BatchHeader{}, BatchOldMagic
+		}
 		if !named {
 			part.Problem = BatchBadTopic
 		}

@@ -29,7 +29,7 @@ type ProduceResponsePartition struct {
 	Index          int32    // partition number
 	ErrorCode      int16
 	BaseOffset     int64
-	LogAppendTime  int64 // milliseconds, −1 on topics with CreateTime
+	LogAppendTime  int64 // milliseconds, −1 on topics with CreateTime, and before version 2
 	LogStartOffset int64 // from version 5, −1 before
 	BlamesRecords  bool  // it has record errors (version 8 and later, KIP-467)
 	Tagged         bool  // it has tagged fields
@@ -37,11 +37,11 @@ type ProduceResponsePartition struct {
 	start, end int // the whole partition entry
 }
 
-// Peek reads the response to a Produce request of this version, 3 to 13. The view aliases
+// Peek reads the response to a Produce request of this version, 0 to 13. The view aliases
 // the frame. After an error it must not be used.
 func (p *ProduceResponse) Peek(version int16, frame []byte) error {
-	if version < MinProduce || version > MaxProduce {
-		return fmt.Errorf("version %d is not between %d and %d", version, MinProduce, MaxProduce)
+	if version < 0 || version > MaxProduce {
+		return fmt.Errorf("version %d is not between 0 and %d", version, MaxProduce)
 	}
 	flexible := version >= produceFlexible
 	r := reader{b: frame}
@@ -55,7 +55,10 @@ func (p *ProduceResponse) Peek(version int16, frame []byte) error {
 		p.peekTopic(&r, version)
 	}
 	p.tail = r.at
-	p.ThrottleMillis = r.int32()
+	p.ThrottleMillis = 0
+	if version >= 1 {
+		p.ThrottleMillis = r.int32()
+	}
 	p.NodeEndpoints = false
 	if flexible {
 		p.NodeEndpoints = r.tags(nodeEndpointsTag) != nil && CarriesAddresses(0, version)
@@ -89,11 +92,13 @@ func (p *ProduceResponse) peekTopic(r *reader, version int16) {
 		name, _ = asKafkaReads(r.name(flexible))
 	}
 	for n := r.count(flexible); n > 0 && r.fault == nil; n-- {
-		part := ProduceResponsePartition{Topic: name, TopicID: id, TopicIndex: len(p.topics), LogStartOffset: -1, start: r.at}
+		part := ProduceResponsePartition{Topic: name, TopicID: id, TopicIndex: len(p.topics), LogAppendTime: -1, LogStartOffset: -1, start: r.at}
 		part.Index = r.int32()
 		part.ErrorCode = r.int16()
 		part.BaseOffset = r.int64()
-		part.LogAppendTime = r.int64()
+		if version >= 2 {
+			part.LogAppendTime = r.int64()
+		}
 		if version >= 5 {
 			part.LogStartOffset = r.int64()
 		}

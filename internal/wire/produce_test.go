@@ -106,7 +106,7 @@ func TestOtherFramesAreRefused(t *testing.T) {
 	if p.Peek(encodeRequest(metadata)) == nil {
 		t.Error("a Metadata request is taken for Produce")
 	}
-	for _, version := range []int16{-1, 0, 2, MaxProduce + 1, 1<<15 - 1} {
+	for _, version := range []int16{-1, MaxProduce + 1, 1<<15 - 1} {
 		req := kmsg.NewPtrProduceRequest()
 		req.Version = version
 		if p.Peek(encodeRequest(req)) == nil || r.Peek(version, make([]byte, 64)) == nil {

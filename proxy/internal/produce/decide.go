@@ -9,9 +9,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// FirstVersion is the first Produce version with record batches of magic 2 (KIP-98).
-const FirstVersion = 3
-
 // Read reads a request. The methods in this file then refer to it.
 func (s *Pipeline) Read(h *wire.RequestHeader, request []byte) (wantsAnswer bool, err error) {
 	if err := s.view.Read(request); err != nil {
@@ -51,6 +48,9 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	err := s.conn.Connect()
 	if err == nil {
 		err = s.ask.ConfirmLogin()
+	}
+	if err == nil && s.IsOld() {
+		return s.decideOld(p)
 	}
 	if err == nil {
 		s.watchWritten()

@@ -1,29 +1,88 @@
 package produce
 
 import (
-	"fmt"
-
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
-// RefuseOld answers Produce 0–2 with UNSUPPORTED_VERSION. Brokers advertise these
-// versions only because librdkafka expects it, and don't serve them. Their messages have
-// neither a producer id nor a sequence.
-func (s *Pipeline) RefuseOld(p *step.Request, h *wire.RequestHeader, request []byte) error {
-	s.view.Forget()
-	if err := s.view.PeekOld(request[frame.LengthPrefix:]); err != nil {
-		return unreadable(h, err)
+// Produce 0 to 2 carries message sets, which have no room for a producer id. No step takes them, and they
+// go to the broker unprotected. Kafka serves them before 4.0. Later it still advertises them, and closes
+// the connection. Only the broker knows which it does, so Oncegate refuses nothing in its place.
+//
+// Oncegate does not read the ids in a message set. So a rule with a reject option refuses them all.
+
+var (
+	oldProtocol = notices.Notice{
+		What:   "a client is not protected: it sends Produce v0 to v2, so its messages can be stored twice",
+		Remedy: "update the client, or set its protocol version to Kafka 0.11 or later; Kafka 4 closes such a client's connections",
 	}
-	s.client.Log().Warn(fmt.Sprintf("refused a Produce v%d request: the client must use version %d or later (Kafka 0.11, 2017)", h.Version, FirstVersion))
-	if s.view.Acks == 0 {
-		return &frame.Error{Reason: fmt.Sprintf("a Produce v%d request with acks=0 can't be answered", h.Version)}
+	oldWithoutRule = notices.Notice{
+		What:   "a topic's rule is not applied to a client that sends Produce v0 to v2",
+		Remedy: "update the client, or set its protocol version to Kafka 0.11 or later",
 	}
-	p.AddBatches(&s.view)
+	oldRejected = notices.Notice{
+		What:   "a topic's rule rejects all messages of a client that sends Produce v0 to v2, since their ids can't be checked",
+		Remedy: "update the client, or take conflict=reject and missing=reject out of the rule",
+	}
+)
+
+// IsOld reports whether the request has version 0 to 2.
+func (s *Pipeline) IsOld() bool { return s.view.Header.Version < wire.MinProduce }
+
+// decideOld is Decide for a request that IsOld.
+func (s *Pipeline) decideOld(p *step.Request) error {
 	for i := range p.Batches {
-		p.Batches[i].AnswerLocally(step.Failure(wire.UnsupportedVersion))
+		if !s.admitOld(i) {
+			p.Batches[i].AnswerLocally(step.Failure(wire.InvalidRecord))
+		}
 	}
-	s.dispatch(p)
-	return nil
+	return s.dispatch(p)
+}
+
+// PassOld is for a request with acks=0 that IsOld. It returns what has to be forwarded, nil if nothing.
+func (s *Pipeline) PassOld(request []byte) []byte {
+	admitted := make([]bool, len(s.view.Partitions))
+	count := 0
+	for i := range admitted {
+		if admitted[i] = s.admitOld(i); admitted[i] {
+			count++
+		}
+	}
+	s.cfg.Stats.Refused.Add(uint64(len(admitted) - count))
+	if count == 0 {
+		return nil
+	}
+	s.cfg.Stats.Unprotected.Add(uint64(count))
+	s.notePassing(roster.OldProtocol)
+	if count == len(admitted) {
+		return request
+	}
+	rest := s.view.AppendSplit(make([]byte, frame.LengthPrefix), s.view.Body(), func(i int) bool { return admitted[i] })
+	frame.SetLength(rest)
+	return rest
+}
+
+// admitOld reports whether the messages for partition i may be forwarded. If so, the caller must do that.
+func (s *Pipeline) admitOld(i int) bool {
+	if s.cfg.Keys != nil {
+		topic := s.view.Partitions[i].Topic
+		rule := s.cfg.Keys.Rules().OfName(topic)
+		if rule.Enforced() && (rule.RejectConflicts || rule.RejectMissing) {
+			s.noticeTopic(oldRejected, topic)
+			return false
+		}
+		if rule != nil {
+			s.noticeTopic(oldWithoutRule, topic)
+		}
+	}
+	s.stamping.ReplaceValues(i)
+	return true
+}
+
+func (s *Pipeline) noticeTopic(n notices.Notice, topic []byte) {
+	n.Topic = string(topic)
+	s.client.NoticeOnce(n)
 }

@@ -51,6 +51,9 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 
 // unstamped returns why batches without a producer id pass as they are.
 func (s *Pipeline) unstamped() roster.How {
+	if s.IsOld() {
+		return roster.OldProtocol
+	}
 	if !s.cfg.Stamp {
 		return roster.StampIsOff
 	}
@@ -75,6 +78,8 @@ func (s *Pipeline) noticePassing(how roster.How) {
 			What:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",
 			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll",
 		}
+	case how == roster.OldProtocol:
+		n = oldProtocol
 	case how == roster.StampIsOff:
 		n = notices.Notice{
 			What:   "a client is not protected: it sends no producer id, and STAMP is off",

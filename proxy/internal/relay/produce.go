@@ -5,7 +5,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/together"
 )
 
@@ -13,20 +12,18 @@ import (
 // responsible for giving cost back.
 func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) error {
 	s := r.s
-	if h.Version < produce.FirstVersion {
-		s.memory.Release(cost)
-		p := s.newPending(h)
-		err := s.pipe.RefuseOld(&p.Request, h, request)
-		if err == nil {
-			r.enqueueAnswered(p)
-		}
-		return err
-	}
 	s.watch.Arrive(s.cfg.Clock)
 	wantsAnswer, err := s.pipe.Read(h, request)
 	if err != nil {
 		s.memory.Release(cost)
 		return err
+	}
+	if !wantsAnswer && s.pipe.IsOld() {
+		if rest := s.pipe.PassOld(request); rest != nil {
+			r.forward(nil, rest)
+		}
+		r.passed(cost)
+		return nil
 	}
 	if !wantsAnswer && s.pipe.Pass(len(request)) {
 		r.forward(nil, request)

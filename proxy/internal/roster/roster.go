@@ -22,6 +22,7 @@ const (
 	NotAnswered       // unprotected: acks=0
 	StampIsOff        // unprotected: they have no producer id, and none is added
 	NoneIsGiven       // the same, since the brokers give none to Oncegate
+	OldProtocol       // unprotected: Produce v0 to v2
 )
 
 // Owner is a client as the status page names it.

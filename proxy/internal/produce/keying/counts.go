@@ -50,7 +50,7 @@ func writtenOf(kb *keyed.Batch) []bool {
 // observes, or it has found no id. r is the broker's answer to p.
 func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 	k := s.cfg.Keys
-	if k == nil {
+	if k == nil || p.Version < wire.MinProduce {
 		return
 	}
 	concerned := k.Rules().Observes()

@@ -17,7 +17,7 @@ func (s *Step) ReplaceValues(i int) {
 	if s.writer.Plain() { // it may have closed such a connection just now
 		s.cfg.Ends.Look()
 	}
-	if receipts.Empty() || part.Problem != wire.BatchOK {
+	if receipts.Empty() || part.Problem != wire.BatchOK && part.Problem != wire.BatchOldMagic {
 		return
 	}
 	at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}

@@ -1,0 +1,195 @@
+package proxy
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/tap"
+)
+
+// oldBroker takes Produce 0 to 2, as Kafka does before 4.0. The embedded broker does not.
+type oldBroker struct {
+	mu     sync.Mutex
+	stored []string // each is "topic acks records"
+}
+
+func (o *oldBroker) handle(x *tap.Exchange) {
+	h, err := wire.ParseRequestHeader(x.Request)
+	if err != nil || x.Key != kmsg.Produce || h.Version >= wire.MinProduce {
+		x.Pass()
+		return
+	}
+	req := &kmsg.ProduceRequest{Version: h.Version}
+	if req.ReadFrom(x.Request[h.Len:]) != nil {
+		x.Cut()
+		return
+	}
+	resp := &kmsg.ProduceResponse{Version: h.Version}
+	o.mu.Lock()
+	for _, topic := range req.Topics {
+		told := kmsg.ProduceResponseTopicPartition{BaseOffset: int64(len(o.stored))}
+		resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{Topic: topic.Topic, Partitions: []kmsg.ProduceResponseTopicPartition{told}})
+		o.stored = append(o.stored, fmt.Sprintf("%s %d %x", topic.Topic, req.Acks, topic.Partitions[0].Records))
+	}
+	o.mu.Unlock()
+	if req.Acks != 0 {
+		x.Answer(wire.AppendResponse(nil, h.CorrelationID, resp))
+	}
+}
+
+// mustHave fails unless the broker has stored just these records, unchanged, once for each topic named.
+func (o *oldBroker) mustHave(t *testing.T, acks int16, records []byte, topics ...string) {
+	t.Helper()
+	var want []string
+	for _, topic := range topics {
+		want = append(want, fmt.Sprintf("%s %d %x", topic, acks, records))
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	expect(t, "stored", o.stored, want)
+}
+
+func newOldRig(t *testing.T, change ...func(*Config)) (*rig, *oldBroker) {
+	t.Helper()
+	broker, old := newBroker(t), new(oldBroker)
+	r := newRigBefore(t, broker, []string{listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(old.handle))}, change...)
+	r.addr = r.Addr().String()
+	return r, old
+}
+
+// oldRequest returns a request with the same records for partition 0 of each topic.
+func oldRequest(version, acks int16, records []byte, topics ...string) *kmsg.ProduceRequest {
+	req := &kmsg.ProduceRequest{Version: version, Acks: acks, TimeoutMillis: 5000}
+	for _, topic := range topics {
+		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}})
+	}
+	return req
+}
+
+// oldFormats has what a broker takes in such a request.
+var oldFormats = map[string][]byte{
+	"a message set":  (&kmsg.MessageV1{Magic: 1, Value: []byte("a")}).AppendTo(nil),
+	"a record batch": plain(0, "a", 7).encode(),
+}
+
+// Produce 0 to 2 goes to the broker as it came, and Oncegate says that it is not protected.
+func TestOldProduceIsForwarded(t *testing.T) {
+	t.Parallel()
+	for mode, change := range idempotences {
+		for format, records := range oldFormats {
+			t.Run(mode+", "+format, func(t *testing.T) {
+				r, broker := newOldRig(t, change)
+				c := r.dial(t)
+				for version := range int16(wire.MinProduce) {
+					expect(t, "answer", c.produce(oldRequest(version, 1, records, testTopic)), []answerOf{{0, 0, int64(version)}})
+				}
+				broker.mustHave(t, 1, records, testTopic, testTopic, testTopic)
+				expect(t, "unprotected", r.Stats().Unprotected.Load(), 3)
+				expect(t, "client", r.saidOnce(t, "it sends Produce v0 to v2", "update the client").ClientID, "test")
+				expect(t, "promise", r.stateOf(t).Why, "sends Produce v0 to v2")
+			})
+		}
+	}
+}
+
+// An old client does not get around a rule that rejects. The other topics of its request are stored.
+func TestOldProduceAndRules(t *testing.T) {
+	t.Parallel()
+	const free = "free"
+	for name, tc := range map[string]struct {
+		rule    keyed.Rule
+		rejects bool
+	}{
+		"missing=reject":  {keyed.Rule{Parts: "json:id", RejectMissing: true}, true},
+		"conflict=reject": {keyed.Rule{Parts: "json:id", RejectConflicts: true}, true},
+		"enforce":         {keyed.Rule{Parts: "json:id"}, false},
+		"observe":         {keyed.Rule{Parts: "json:id", RejectMissing: true, Observe: true}, false},
+	} {
+		for format, records := range oldFormats {
+			for version := range int16(wire.MinProduce) {
+				t.Run(fmt.Sprintf("%s, %s, v%d", name, format, version), func(t *testing.T) {
+					answers, stored := []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}}, []string{testTopic, testTopic, free}
+					notice := "a topic's rule is not applied to a client that sends Produce v0 to v2"
+					if tc.rejects {
+						answers, stored = []answerOf{{0, wire.InvalidRecord, -1}, {0, wire.InvalidRecord, -1}, {0, 0, 0}}, []string{free}
+						notice = "a topic's rule rejects all messages"
+					}
+					for _, acks := range []int16{1, 0} {
+						r, broker := newOldRig(t, ruled(tc.rule))
+						c := r.dial(t)
+						alone, mixed := oldRequest(version, acks, records, testTopic), oldRequest(version, acks, records, testTopic, free)
+						if acks == 0 {
+							c.send(alone)
+							c.send(mixed)
+							c.ask(kmsg.NewPtrMetadataRequest())
+						} else {
+							expect(t, "answers", append(c.produce(alone), c.produce(mixed)...), answers)
+						}
+						broker.mustHave(t, acks, records, stored...)
+						expect(t, "topic", r.saidOnce(t, notice, "update the client").Topic, testTopic)
+						for _, n := range r.Notices() {
+							if !strings.Contains(n.What, "Produce v0 to v2") {
+								t.Errorf("it also says: %s", n.What)
+							}
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+// A client gets no answer for k=1, writes a message set, and then k=1 again. The message set may have held
+// k=2, so k=1 is stored again.
+func TestOldProduceReplacesValues(t *testing.T) {
+	t.Parallel()
+	r, _ := newOldRig(t)
+	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
+	c := r.dial(t)
+	c.produce(oldRequest(2, 1, oldFormats["a message set"], testTopic))
+	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 1}})
+}
+
+// A broker that does not serve these versions closes the connection, and so does Oncegate.
+func TestOldProduceBeforeANewBroker(t *testing.T) {
+	t.Parallel()
+	r := newQuirkyRig(t, func(_ net.Conn, request []byte) bool {
+		h, err := wire.ParseRequestHeader(request)
+		return err != nil || h.Key != int16(kmsg.Produce)
+	})
+	c := r.dial(t)
+	c.send(oldRequest(2, 1, oldFormats["a message set"], testTopic))
+	c.mustBeClosed()
+	expect(t, "sent again", r.Stats().Resent.Load(), 0)
+	r.saidOnce(t, "it sends Produce v0 to v2", "Kafka 4")
+}
+
+// A client that has to log in can't write with an old request instead.
+func TestOldProduceBeforeLogin(t *testing.T) {
+	t.Parallel()
+	r := loginRig(t)
+	c := r.dial(t)
+	c.send(oldRequest(2, 1, oldFormats["a message set"], testTopic))
+	c.mustBeClosed()
+	r.logged(t, "came before authentication")
+	expect(t, "forwarded", r.Stats().Unprotected.Load(), 0)
+}
+
+// Nothing can hide behind the end of an old request.
+func TestOldProduceWithMoreBytes(t *testing.T) {
+	t.Parallel()
+	r, broker := newOldRig(t)
+	c := r.dial(t)
+	request := wire.AppendRequest(nil, 1, c.name, oldRequest(2, 1, oldFormats["a message set"], testTopic))
+	writeFrame(c.conn, append(request, tap.Prefixed(wire.AppendRequest(nil, 2, c.name, createTopic("new")))...))
+	c.mustBeClosed()
+	r.logged(t, "a Produce v2 request can't be read")
+	broker.mustHave(t, 1, nil)
+}
