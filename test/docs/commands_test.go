@@ -98,6 +98,9 @@ func TestCommands(t *testing.T) {
 	}
 	environ := standInEnviron(t, w.environ("NOT_RUN="+notRun, "REAL_HELM="+filepath.Join(strings.TrimSpace(string(chartTools)), "helm")))
 	for _, b := range blocks(t, "sh", "console") {
+		if strings.HasPrefix(b.name, tutorial) { // TestTutorial runs these
+			continue
+		}
 		t.Run(b.name, func(t *testing.T) {
 			for _, tool := range tools {
 				if regexp.MustCompile(`\b` + tool + ` `).MatchString(b.text) {

@@ -26,6 +26,7 @@ type block struct {
 	name     string // page and line
 	language string
 	text     string
+	note     string // the line before the block
 }
 
 // languages are what a block can hold. Commands are run: sh has nothing else, and
@@ -60,13 +61,13 @@ func readPage(t *testing.T, path string) page {
 	}
 	p := page{path: path}
 	var open *block
-	var indent string
+	var indent, previous string
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
 		switch m := fence.FindStringSubmatch(line); {
 		case m != nil && open == nil:
-			open, indent = &block{name: fmt.Sprintf("%s:%d", path, n), language: m[2]}, m[1]
+			open, indent = &block{name: fmt.Sprintf("%s:%d", path, n), language: m[2], note: previous}, m[1]
 		case m != nil:
 			if open.language == "" {
 				open.language = "sh"
@@ -81,6 +82,7 @@ func readPage(t *testing.T, path string) page {
 		default:
 			p.text += line
 		}
+		previous = strings.TrimSpace(line)
 	}
 	if open != nil {
 		t.Fatalf("%s: the code block does not end", open.name)
