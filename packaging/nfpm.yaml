@@ -1,5 +1,5 @@
-# The Debian package. release.sh sets VERSION, GOARCH and ROOT, a folder with the
-# binary, the manual, the man page and the licences.
+# The Debian package. release.sh sets VERSION, GOARCH and two folders. ROOT has the
+# binary, the man page and the licences. MANUAL has what manual.sh copies.
 name: oncegate
 version: ${VERSION}
 arch: ${GOARCH}
@@ -15,16 +15,13 @@ contents:
   - src: ${ROOT}/oncegate
     dst: /usr/bin/oncegate
     expand: true
+  - src: ${MANUAL}
+    dst: /usr/share/doc/oncegate
+    type: tree
+    expand: true
   - src: ${ROOT}/licenses
     dst: /usr/share/doc/oncegate/licenses
     type: tree
-    expand: true
-  - src: ${ROOT}/docs
-    dst: /usr/share/doc/oncegate/docs
-    type: tree
-    expand: true
-  - src: ${ROOT}/*.md
-    dst: /usr/share/doc/oncegate/
     expand: true
   - src: ${ROOT}/oncegate.1
     dst: /usr/share/man/man1/oncegate.1

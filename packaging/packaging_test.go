@@ -103,7 +103,7 @@ func TestDebianPackage(t *testing.T) {
 		files[s] = "../" + s
 	}
 	for _, from := range files {
-		if _, err := os.Stat(from); err != nil && !strings.HasPrefix(from, "../${ROOT}/") {
+		if _, err := os.Stat(from); err != nil && !strings.HasPrefix(from, "../${") {
 			t.Error(err)
 		}
 	}

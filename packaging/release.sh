@@ -37,6 +37,9 @@ go build -C packaging/tools -o "$work/tools/" tool
 chart_tools=$(test/chart/tools.sh)
 go build -o "$work/tools/oncegate" ./cmd/oncegate # for this machine
 packaging/man.sh "$work/tools/oncegate" >"$work/oncegate.1"
+export MANUAL=$work/manual
+packaging/manual.sh "$MANUAL"
+find "$MANUAL" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 
 # Prints a tar file that does not depend on who made it, or when.
 archive() { tar --sort=name --owner=0 --group=0 --numeric-owner --mode=u+w,go=rX --mtime="@$SOURCE_DATE_EPOCH" -c "$@"; }
@@ -51,7 +54,7 @@ for platform in $platforms; do
   echo "== $name"
   packaging/build.sh "$ROOT/oncegate" "$VERSION" "$commit"
   CGO_ENABLED=0 packaging/licenses.sh "$ROOT/licenses"
-  cp -r "$work/oncegate.1" packaging/completion README.md CHANGELOG.md docs "$ROOT/"
+  cp -r "$work/oncegate.1" packaging/completion "$MANUAL"/* "$ROOT/"
   "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "dist/$name.cdx.json" "$ROOT/oncegate"
   find "$ROOT" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
   pack "$name" "$name.tar.gz"

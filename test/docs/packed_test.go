@@ -1,0 +1,26 @@
+package docs
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The manual in the archives and in the Debian package has every file that its pages link to.
+func TestPackedManualHasNoDeadLinks(t *testing.T) {
+	t.Parallel()
+	folder := filepath.Join(t.TempDir(), "manual")
+	if out, err := exec.Command(root+"packaging/manual.sh", folder).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for path := range linked(pages(t)...) {
+		if strings.Contains(path, ":/") { // on the web
+			continue
+		}
+		if _, err := os.Stat(filepath.Join(folder, path)); err != nil {
+			t.Errorf("the packed manual lacks %s", path)
+		}
+	}
+}
