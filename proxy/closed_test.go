@@ -17,8 +17,9 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	c := r.dial(t)
 	release := make(chan struct{})
 	r.holdProduce(release)
-	c.sendTogether(strings.Split(letters, ""))
+	c.sendTogether(strings.Split(letters[:ownids.Most], ""))
 	eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == ownids.Most })
+	c.sendTogether(strings.Split(letters[ownids.Most:], ""))
 	client := r.theSession(t).Client().Digest()
 	r.receipts.Ending(client) // recording the end takes a while
 	c.conn.Close()

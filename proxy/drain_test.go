@@ -19,12 +19,14 @@ func TestShutdownUnderABacklog(t *testing.T) {
 	const drainTimeout = 20 * time.Second
 	for name, tc := range map[string]struct {
 		perRequest time.Duration
+		joined     bool // otherwise each request has another timeout, and goes by itself
 		all        bool // there is time for the whole backlog
 	}{
-		"there is time for all":       {100 * time.Millisecond, true},
-		"there is time for some":      {time.Second, false},
-		"only for those in flight":    {3 * time.Second, false},
-		"only just for the forwarded": {3900 * time.Millisecond, false},
+		"there is time for all":       {100 * time.Millisecond, false, true},
+		"there is time for some":      {time.Second, false, false},
+		"only for those in flight":    {3 * time.Second, false, false},
+		"only just for the forwarded": {3900 * time.Millisecond, false, false},
+		"the backlog is joined":       {3900 * time.Millisecond, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bubble) {
@@ -44,7 +46,11 @@ func TestShutdownUnderABacklog(t *testing.T) {
 				const backlog = 30
 				var requests []byte
 				for id := range int32(backlog) {
-					request := wire.AppendRequest(nil, id, c.name, produceRequest(9, 1, plain(0, "a", int64(id))))
+					req := produceRequest(9, 1, plain(0, "a", int64(id)))
+					if !tc.joined {
+						req.TimeoutMillis += id
+					}
+					request := wire.AppendRequest(nil, id, c.name, req)
 					requests = append(requests, tap.Prefixed(request)...)
 				}
 				if _, err := c.conn.Write(requests); err != nil {

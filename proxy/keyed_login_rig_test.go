@@ -116,27 +116,33 @@ func (r loginsRig) failOnce(user string, b testBatch) {
 func (r loginsRig) holds(first, second string, unchecked uint64) {
 	r.t.Helper()
 	for partition, want := range []string{first, second} {
-		leader := r.broker.ListenAddrs()[r.broker.LeaderFor(testTopic, int32(partition))]
-		req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		req.Version, req.MaxBytes, req.SessionEpoch = 10, 1<<20, -1
-		part.Partition, part.PartitionMaxBytes = int32(partition), 1<<20
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: testTopic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-		raw := r.dialAs(r.t, leader, "direct").as("root", "secret").ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
-		var got strings.Builder
-		for len(raw) > 0 {
-			var batch kmsg.RecordBatch
-			expect(r.t, "a batch", batch.ReadFrom(raw), nil)
-			for rest := batch.Records; len(rest) > 0; {
-				var record kmsg.Record
-				expect(r.t, "a record", record.ReadFrom(rest), nil)
-				got.Write(record.Value)
-				rest = rest[len(record.AppendTo(nil)):]
-			}
-			raw = raw[12+batch.Length:]
-		}
-		expect(r.t, fmt.Sprint("partition ", partition), got.String(), want)
+		expect(r.t, fmt.Sprint("partition ", partition), r.valuesOf(int32(partition)), want)
 	}
 	expect(r.t, "unchecked records", r.Stats().KeysUnchecked.Load(), unchecked)
+}
+
+// valuesOf returns the values in a partition.
+func (r loginsRig) valuesOf(partition int32) string {
+	r.t.Helper()
+	leader := r.broker.ListenAddrs()[r.broker.LeaderFor(testTopic, partition)]
+	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, req.MaxBytes, req.SessionEpoch = 10, 1<<20, -1
+	part.Partition, part.PartitionMaxBytes = partition, 1<<20
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: testTopic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	raw := r.dialAs(r.t, leader, "direct").as("root", "secret").ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+	var got strings.Builder
+	for len(raw) > 0 {
+		var batch kmsg.RecordBatch
+		expect(r.t, "a batch", batch.ReadFrom(raw), nil)
+		for rest := batch.Records; len(rest) > 0; {
+			var record kmsg.Record
+			expect(r.t, "a record", record.ReadFrom(rest), nil)
+			got.Write(record.Value)
+			rest = rest[len(record.AppendTo(nil)):]
+		}
+		raw = raw[12+batch.Length:]
+	}
+	return got.String()
 }
 
 // revoke takes all rights from a user.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -202,7 +202,7 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	r := newRig(t, byHeader)
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if r.broker.KeepControl(); len(r.Notices()) == 0 {
-			time.Sleep(produce.BehindFor / 20) // the broker is far away
+			time.Sleep(coalesce.BehindFor / 20) // the broker is far away
 		}
 		return nil, nil, false
 	})

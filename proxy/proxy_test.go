@@ -239,7 +239,7 @@ type testBatch struct {
 	count     int32
 	older     int64  // by how much the records behind the first are older
 	values    string // one record for each letter; replaces count
-	ids       string // words: one record for each, with this header "id", and an equal value if values is empty
+	ids       string // words: one record for each, with this header "id" unless it is "-", and an equal value if values is empty
 	keyed     bool   // every record has the key "k"
 	timestamp int64
 }
@@ -284,7 +284,7 @@ func (b testBatch) encode() []byte {
 		if b.keyed {
 			r.Key = []byte("k")
 		}
-		if len(ids) > 0 {
+		if len(ids) > 0 && ids[i] != "-" {
 			r.Headers = []kmsg.Header{{Key: "id", Value: []byte(ids[i])}}
 			if b.values == "" {
 				r.Value = []byte("same")

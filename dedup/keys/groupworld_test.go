@@ -29,7 +29,7 @@ const (
 	errorForAll             // each part gets the refusal of the joined batch
 	successForAll           // a part that was put off gets a success
 	gapJoined               // batches are joined whatever their sequences
-	withoutIDs              // batches without ids are joined
+	withoutIDs              // values without ids are joined, though there is no backlog
 	overtakes               // a group goes on behind a batch that can't join
 	anyFirst                // of two partitions with the same key, the first in the group stays
 	offsetOfJoined          // a part's offset is counted from that of the joined batch, whatever was left out
@@ -105,7 +105,7 @@ func (w *groupWorld) actions() (all []model.Action) {
 
 func (w *groupWorld) arrives(i int) {
 	partition, first, words := w.batch(i)
-	b := grouping.Batch{Request: len(w.of), Place: int(partition), Kind: grouping.Kind{ProducerID: -1}, First: first, Records: int32(len(words)), Most: 8}
+	b := grouping.Batch{Request: len(w.of), Place: int(partition), Kind: grouping.Kind{ProducerID: -1}, First: first, Records: int32(len(words)), Most: 8, HasIDs: true}
 	if w.idempotent && w.bug != gapJoined {
 		b.Kind.ProducerID = lent
 	}
@@ -118,7 +118,7 @@ func (w *groupWorld) route(trouble int16) {
 	rest := w.waiting[at:]
 	seen := slices.Clone(rest)
 	for i := range seen {
-		seen[i].NoRule = w.bug == overtakes && i > 0 && seen[i].Most < 2
+		seen[i].Independent = w.bug == overtakes && i > 0 && seen[i].Most < 2
 	}
 	g := grouping.Next(seen, grouping.Limits{Records: 8})
 	then := w.apart(g, at)
@@ -326,7 +326,7 @@ func TestModelCheckOfGroupsFindsPlantedBugs(t *testing.T) {
 		"a refusal fails the neighbours":       {requests: []string{"0a", "0!"}, bug: errorForAll},
 		"a batch that is put off is answered":  {requests: []string{"0a", "1ab"}, bug: successForAll},
 		"a gap in the sequences is joined":     {requests: []string{"0a", "0b", "0c"}, idempotent: true, troubles: 1, bug: gapJoined},
-		"batches without ids are joined":       {requests: []string{"0a", "0X"}, troubles: 1, bug: withoutIDs},
+		"values without ids are joined":        {requests: []string{"0a", "0X"}, troubles: 1, bug: withoutIDs},
 		"a group overtakes a batch":            {requests: []string{"0b", "1Xa", "0" + r}, bug: overtakes},
 		"the order of partitions decides":      {requests: []string{"0b", "1a", "0" + r}, bug: anyFirst},
 		"offsets count records that are known": {requests: []string{"0a", "0a", "0b"}, bug: offsetOfJoined},

@@ -20,6 +20,7 @@ type small struct {
 	shared                    bool   // each client has an Oncegate of its own, which may stop at any step; they share a store
 	left                      string // with a store: these are pending in a slot that holds only b
 	whole, ordered            bool   // as in world
+	order                     string // as in world
 	apart                     bool   // each client sends to a partition of its own
 	exact                     bool   // as in world
 }
@@ -28,7 +29,7 @@ func (s small) start() *world {
 	w := newWorld(s.clients...)
 	w.deaths, w.refusals, w.leaders, w.bug = s.deaths, s.refusals, s.leaders, s.bug
 	w.whole, w.ordered, w.failures, w.misread = s.whole, s.ordered, s.failures, s.misread
-	w.exact = s.exact
+	w.exact, w.order = s.exact, s.order
 	for i, c := range w.clients {
 		if s.apart {
 			c.partition = int32(i)
@@ -55,11 +56,14 @@ func TestModelCheck(t *testing.T) {
 		{name: "one record, three clients", clients: []string{"a", "a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "records with and without a key", clients: []string{"aX", "a"}, deaths: 1, refusals: 1},
+		{name: "records without a key keep their place", clients: []string{"XaYb"}, order: "XaYb", whole: true, deaths: 1, refusals: 1},
 	}
 	shared := []small{
 		{name: "shared: one record, two clients", clients: []string{"a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "shared: two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1},
 		{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}},
+		{name: "shared: records without a key keep their place", clients: []string{"XaYb"}, order: "XaYb", whole: true, deaths: 1},
+		{name: "shared: the same, beside another slot", clients: []string{"XaYcZ"}, order: "XaYcZ", whole: true, left: "bc"},
 		{name: "shared: two equal jobs keep the order", clients: []string{"ab", "ab"}, ordered: true},
 		{name: "shared: a refused record comes for another partition", clients: []string{"a", "a"}, apart: true, refusals: 2},
 	}
@@ -71,6 +75,7 @@ func TestModelCheck(t *testing.T) {
 			{name: "shared: two records, then a part", clients: []string{"ab", "b", "a"}, deaths: 1},
 			{name: "shared: a key comes twice in a batch", clients: []string{"aba", "a"}, deaths: 1},
 			{name: "shared: two equal jobs keep the order", clients: []string{"abc", "abc"}, ordered: true},
+			{name: "shared: records without a key, beside another slot", clients: []string{"XaYcZd"}, order: "XaYcZd", whole: true, left: "bc"},
 			{name: "shared: two records look the same", clients: []string{"abe", "abe"}, ordered: true},
 			{name: "shared: the same, and an Oncegate has died", clients: []string{"abe", "abe"}, whole: true, left: "abe"},
 			{name: "shared: a refused record comes for another partition", clients: []string{"a", "a"}, apart: true, deaths: 1, refusals: 2, leaders: 1},

@@ -22,6 +22,7 @@ type Held struct {
 // written into it.
 func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 	t = NewTable(NewWindow(len(batch), 0))
+	t.shared = true
 	// If keys are pending in other slots, the records have to be written in turns, to keep their
 	// order. Then the slot mine is one like the others.
 	alone := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != mine && h.Slot != Slot{} })
@@ -57,15 +58,19 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 		c.records = append(c.records, r)
 		t.pending.set(r.Key, c)
 	}
+	t.mine = others[mine]
 	return t, claimed
 }
 
-// Continues reports whether the first record of a batch that is not stored is pending. Then the
+// Continues reports whether the first record of a batch that is not stored has a slot. Then the
 // batch can be submitted to the table from Shared once more, without a new claim. If each turn made a
 // claim, the records of a batch might never come together in one slot.
 func (t *Table) Continues(batch []Record) bool {
 	for _, r := range batch {
-		if _, stored := t.find(r.Key); !stored && r.Key != (Key{}) {
+		if r.Key == (Key{}) {
+			return t.mine != nil && !t.mine.over
+		}
+		if _, stored := t.find(r.Key); !stored {
 			return t.pending.get(r.Key) != nil
 		}
 	}

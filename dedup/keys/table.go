@@ -65,6 +65,11 @@ type Table struct {
 	stored  *Window // nil if there is a memory
 	memory  *Memory
 	loans   map[lender]*loan // see Borrow
+
+	// These are for a table from Shared.
+	shared  bool
+	mine    *Claim // what the batch has claimed, if it has to be written in turns
+	settled bool   // a claim is over
 }
 
 // NewTable returns a table with no pending keys.
@@ -182,8 +187,10 @@ type place struct {
 }
 
 // Submit decides on a batch. If nothing is known of some keys, it claims them for the slot
-// fresh. That may only happen if all other records are stored, so a claim never waits for
-// another one. Nothing else may have been written into fresh, and nothing else ever may be.
+// fresh. Nothing else may have been written into fresh, and nothing else ever may be.
+//
+// If other keys of the batch are pending, their slots come first, so a claim never waits for another
+// one. But records without a key keep their place, and Submit may give them a key; see keyless.go.
 func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 	return t.LookUp(batch).Submit(fresh)
 }
@@ -191,8 +198,13 @@ func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 // submit is Submit for a batch that is not refused. unknown says that none of its keys is stored.
 func (t *Table) submit(batch []Record, fresh Slot, unknown bool) Verdict {
 	if c := t.claimOf(batch); c != nil {
-		return t.fill(c, batch)
+		return t.submitInTurns(c, batch, fresh)
 	}
+	return t.claimAll(batch, fresh, unknown)
+}
+
+// claimAll is submit for records of which none is pending.
+func (t *Table) claimAll(batch []Record, fresh Slot, unknown bool) Verdict {
 	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
@@ -260,6 +272,7 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	written := make(map[Key]int32, len(c.records))
 	marks := make(map[uint64]bool) // of the written records
 	gap := false                   // a record of another slot comes next
+	keyless := false               // a record without a key does
 	for i := range batch {
 		r := &batch[i]
 		// A pending key may be stored, too: a restart with a longer window brings back old keys.
@@ -271,12 +284,13 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		}
 		if r.Key == (Key{}) || t.pending.get(r.Key) != c {
 			v.Last = false
-			gap = gap || r.Key != (Key{}) && len(v.Write) > 0
+			gap = gap || len(v.Write) > 0
+			keyless = keyless || r.Key == (Key{}) && len(v.Write) > 0
 			continue
 		}
-		// If the log has to be read anyway, records behind a gap wait for their turn. But those with
-		// equal marks stay together: the log could not tell which of them it holds.
-		if c.taken && gap && !marks[r.Mark] {
+		// Records after one without a key wait for their turn. If the log has to be read anyway, so do
+		// those after any gap. But those with equal marks stay together: the log could not tell which of them it holds.
+		if (keyless || c.taken && gap) && !marks[r.Mark] {
 			continue
 		}
 		marks[r.Mark] = true
@@ -330,6 +344,7 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 		return
 	}
 	v.Claim.end(len(v.Write))
+	t.settled = true
 	if v.Claim.mixed {
 		offset = -1
 	}
@@ -380,6 +395,7 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 		return
 	}
 	c.end(cmp.Or(len(marks), unknownSize))
+	t.settled = true
 	where := make(map[uint64][]int, len(marks)) // equal records may have equal marks
 	for rank, mark := range marks {
 		where[mark] = append(where[mark], rank)

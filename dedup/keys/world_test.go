@@ -24,6 +24,7 @@ type world struct {
 	misread   model.Misread
 	whole     bool   // clients send their batches whole
 	ordered   bool   // the same, and the log must keep their order
+	order     string // the first copies of these records must follow each other in the log
 	misplaced string // see join
 	exact     bool   // records that conflict are refused
 	wronged   string // a record that was refused, though it is in the log
@@ -249,7 +250,7 @@ func (w *world) decide(c *client) {
 		c.batch, c.records, c.verdict.Write = c.batch[:n], c.records[:n], c.verdict.Write[:n]
 	}
 	a := c.attempt()
-	if c.own = a.slot == fresh && c.verdict.Last; c.own {
+	if c.own = a.slot == fresh && c.verdict.Sure; c.own {
 		w.lane.busy = true
 		if w.bug == twoInLane {
 			w.lane.next = a.last() + 1
@@ -426,6 +427,9 @@ func (w *world) fault() string {
 	copies := make(map[rune]int)
 	for _, e := range w.log[:w.committed] {
 		for _, r := range e.words {
+			if at := strings.IndexRune(w.order, r); at > 0 && copies[rune(w.order[at-1])] == 0 {
+				return fmt.Sprintf("%c is stored before %c", r, w.order[at-1])
+			}
 			if w.ordered && r != 'a' && r != twin && copies[r-1] == 0 {
 				return fmt.Sprintf("%c is stored before %c", r, r-1)
 			}

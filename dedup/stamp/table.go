@@ -137,7 +137,7 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 	for at, r := range held {
 		where[r.Sum] = append(where[r.Sum], int32(at))
 	}
-	rank, all := make([]int32, len(c.Records)), true
+	rank, all := make([]int32, len(c.Records)), len(held) == len(c.Records)
 	for i, r := range c.Records {
 		if at := where[r.Sum]; len(at) > 0 {
 			rank[i], where[r.Sum] = at[0], at[1:]

@@ -1,9 +1,8 @@
 // Package grouping says which of a connection's waiting batches are written as one, and what the answer
 // for that one means for each of them.
 //
-// Only batches in which every record has an id are joined. Writing such a batch again does no harm. So
-// if a joined batch fails, and one of its parts may be to blame, the parts are written again in smaller
-// groups. In the end, a part that Kafka refuses goes alone, and gets Kafka's own answer.
+// If a joined batch fails, and one of its parts may be to blame, the parts are decided again in smaller
+// groups, as their client's retries would be. In the end, a part that Kafka refuses goes alone, and gets Kafka's own answer.
 //
 // It is a pure core. The rules are the dialogues in testdata, and dedup/keys has the model check.
 package grouping
@@ -19,23 +18,24 @@ type Batch struct {
 	Records int32
 	Bytes   int
 	// Most is the largest number of parts that a batch with it may have. Below 2, it goes with its own request.
-	Most      int
-	MostBytes int // of a joined batch with it
-	Answered  bool
-	NoRule    bool // its topic has no keys
+	Most        int
+	MostBytes   int // of a joined batch with it
+	Answered    bool
+	Compressed  bool
+	HasIDs      bool // its topic has a rule
+	Independent bool // it goes with its own request, and holds up no batch of another topic or partition
 }
 
 // Kind is what the parts of a joined batch have in common.
 type Kind struct {
 	ProducerID int64 // −1 for none
 	Epoch      int16
-	Codec      int8 // 0 for none
 }
 
 // Limits bound a group.
 type Limits struct {
-	Compressed int // bytes of a joined batch that is compressed
-	Records    int // of the group
+	Compressed int // bytes of a joined batch of which a part is compressed
+	Records    int // of the group, in topics with a rule
 }
 
 // Group is the batches that are decided together. It has an entry for each place: the indexes of the batches
@@ -46,7 +46,11 @@ type Group [][]int
 // has to go alone: a group always answers some of it, and has more than one request. It ends with the first
 // request that has a batch which can't join. So no batch overtakes another one with the same key.
 func Next(all []Batch, limits Limits) (g Group) {
-	type place struct{ at, bytes, most int } // at is the index in g plus 1
+	type place struct {
+		at, bytes, most int // at is the index in g plus 1
+		compressed      bool
+		passed          bool // an independent batch is left out here
+	}
 	var places []place
 	records, several, last := 0, false, all[len(all)-1].Request
 	for i := range all {
@@ -57,17 +61,21 @@ func Next(all []Batch, limits Limits) (g Group) {
 		if b.Request > last {
 			break
 		}
-		if b.Answered || b.NoRule {
+		if b.Answered {
 			continue
 		}
 		for len(places) <= b.Place {
 			places = append(places, place{})
 		}
 		p := &places[b.Place]
-		joins := b.Most >= 2 && (len(g) == 0 || records+int(b.Records) <= limits.Records)
+		if b.Independent {
+			p.passed = true
+			continue
+		}
+		joins := b.Most >= 2 && !p.passed && (len(g) == 0 || !b.HasIDs || records+int(b.Records) <= limits.Records)
 		if joins && p.at > 0 {
 			parts := g[p.at-1]
-			joins = b.follows(&all[parts[len(parts)-1]]) && len(parts) < min(p.most, b.Most) && p.bytes+b.Bytes <= limits.of(b)
+			joins = b.follows(&all[parts[len(parts)-1]]) && len(parts) < min(p.most, b.Most) && p.bytes+b.Bytes <= limits.of(b, p.compressed)
 		}
 		if !joins {
 			last = b.Request
@@ -78,7 +86,11 @@ func Next(all []Batch, limits Limits) (g Group) {
 			p.at, p.most = len(g), b.Most
 		}
 		g[p.at-1], p.bytes, p.most = append(g[p.at-1], i), p.bytes+b.Bytes, min(p.most, b.Most)
-		records, several = records+int(b.Records), several || b.Request != all[0].Request
+		p.compressed = p.compressed || b.Compressed
+		if b.HasIDs {
+			records += int(b.Records)
+		}
+		several = several || b.Request != all[0].Request
 	}
 	if !several {
 		return nil
@@ -86,8 +98,9 @@ func Next(all []Batch, limits Limits) (g Group) {
 	return g
 }
 
-func (l Limits) of(b *Batch) int {
-	if b.Kind.Codec != 0 {
+// of returns the limit of size for a batch with b. compressed says whether one of its other parts is.
+func (l Limits) of(b *Batch, compressed bool) int {
+	if compressed || b.Compressed {
 		return min(b.MostBytes, l.Compressed)
 	}
 	return b.MostBytes

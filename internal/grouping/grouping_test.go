@@ -54,7 +54,7 @@ func TestRules(t *testing.T) {
 func batchesOf(t *testing.T, text string) (all []Batch) {
 	for request, line := range strings.Split(text, "\n") {
 		for word := range strings.FieldsSeq(line) {
-			b := Batch{Request: request + 1, Place: int(word[0] - 'a'), Kind: Kind{ProducerID: -1}, Records: 1, Bytes: 10, Most: 100, MostBytes: 100}
+			b := Batch{Request: request + 1, Place: int(word[0] - 'a'), Kind: Kind{ProducerID: -1}, Records: 1, Bytes: 10, Most: 100, MostBytes: 100, HasIDs: true}
 			for _, option := range strings.Split(word, ":")[1:] {
 				name, value, _ := strings.Cut(option, "=")
 				n, _ := strconv.Atoi(value)
@@ -68,11 +68,13 @@ func batchesOf(t *testing.T, text string) (all []Batch) {
 				case "bytes":
 					b.Bytes = n
 				case "gzip":
-					b.Kind.Codec = 1
+					b.Compressed = true
 				case "alone":
 					b.Most = 0
 				case "no-rule":
-					b.Most, b.NoRule = 0, true
+					b.Most, b.Independent = 0, true
+				case "stamped":
+					b.HasIDs = false
 				default:
 					t.Fatalf("unknown option %s", name)
 				}

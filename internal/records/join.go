@@ -16,11 +16,11 @@ const mostJoined = 4 << 20
 var errNotJoined = errors.New("the batches can't be joined")
 
 // Join returns one batch with the records of several, each with its own timestamp. The batches must be
-// BatchOK, and have the same codec. The result has the stamp of the first. Join fails if a broker might refuse
+// BatchOK. The result has the stamp of the first, and the codec of the first that is compressed: some clients
+// compress only what gets smaller. Join fails if a broker might refuse
 // the framing of one of them: it could not see that in the result. The result lies in room, if it fits.
 func Join(room []byte, batches [][]byte) ([]byte, error) {
 	first, _ := wire.PeekBatch(batches[0])
-	codec := kgo.CompressionCodecType(first.Attributes & 7)
 	joined := kmsg.RecordBatch{
 		PartitionLeaderEpoch: first.LeaderEpoch, Magic: 2, Attributes: first.Attributes, FirstTimestamp: first.BaseTimestamp, MaxTimestamp: first.MaxTimestamp,
 		ProducerID: first.ProducerID, ProducerEpoch: first.ProducerEpoch, FirstSequence: first.BaseSequence,
@@ -35,9 +35,12 @@ func Join(room []byte, batches [][]byte) ([]byte, error) {
 		if out, err = appendMoved(out, &h, b[wire.BatchHeaderLen:], h.BaseTimestamp-first.BaseTimestamp, joined.NumRecords); err != nil {
 			return nil, err
 		}
+		if joined.Attributes&7 == 0 {
+			joined.Attributes |= h.Attributes & 7
+		}
 		joined.NumRecords, joined.MaxTimestamp = joined.NumRecords+h.RecordCount, max(joined.MaxTimestamp, h.MaxTimestamp)
 	}
-	if codec != 0 {
+	if codec := kgo.CompressionCodecType(joined.Attributes & 7); codec != 0 {
 		packed, err := compress(out[wire.BatchHeaderLen:], codec)
 		if err != nil {
 			return nil, err

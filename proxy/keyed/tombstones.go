@@ -67,6 +67,14 @@ func (kb *Batch) PassTombstones(k *Keys) (again int) {
 	if by.ProducerID >= 0 && k.order.IsStored(kb.Producer, kb.Epoch, kb.Last) {
 		return 0
 	}
+	first := int32(0)
+	for _, n := range kb.Parts { // the first ones may be retries
+		last := (kb.First + first + n - 1) & (1<<31 - 1)
+		if by.ProducerID >= 0 && k.order.IsStored(kb.Producer, kb.Epoch, last) {
+			clear(rows[first : first+n])
+		}
+		first += n
+	}
 	kb.passed = k.tombstones.Pass(kb.Table, kb.Records, rows, kb.Mine, by)
 	return kb.passed.Again
 }

@@ -59,11 +59,11 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	if err == nil {
 		err = s.keying.Decide(p)
 	}
-	if err == nil && p.Group != nil {
-		putOffOthers(p)
-	}
 	if err == nil {
 		err = s.stamping.Decide(p)
+	}
+	if err == nil && p.Group != nil {
+		putOffOthers(p)
 	}
 	if err == nil {
 		err = s.tracking.Decide(p)

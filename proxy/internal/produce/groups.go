@@ -2,43 +2,124 @@ package produce
 
 import (
 	"slices"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// Package together makes one request from several. This is what it needs of the pipeline.
+// Package coalesce makes one request from several. This is what it needs of the pipeline.
 
-// MayJoin returns the view of the request if it may be decided together with others, and nil otherwise.
-func (s *Pipeline) MayJoin() *wire.Produce {
-	if s.cfg.Keys == nil || s.view.TransactionalID != nil || len(s.view.Partitions) > fewPartitions {
-		return nil
+// Joining says whether a batch may be joined with others, as far as its header tells.
+type Joining uint8
+
+const (
+	Never     Joining = iota // it goes with its own request
+	InOrder                  // it goes with its own request, and no later batch with ids may overtake it
+	ByStamp                  // it gets a stamp, and is joined if its client has a backlog
+	ByIDs                    // its topic has an enforced rule
+	codecBits = 7            // of a batch's attributes
+)
+
+// MaxInFlight is how many batches of a partition are in flight without being joined.
+const MaxInFlight = ownids.Most
+
+// Joining returns the view of the request, and how its batches may be joined: Never, ByStamp or ByIDs.
+func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
+	if s.view.TransactionalID != nil {
+		return nil, Never
 	}
 	for i := range s.view.Partitions {
-		if may, _ := s.MayJoinBatch(&s.view.Partitions[i]); may {
-			return &s.view.Produce
+		one := s.JoiningOf(&s.view.Partitions[i])
+		if one != InOrder {
+			joining = max(joining, one)
+		}
+		if joining == ByIDs || joining == ByStamp && s.cfg.Keys == nil {
+			break
 		}
 	}
-	return nil
+	return &s.view.Produce, joining
 }
 
-// MayJoinBatch is MayJoin for one batch. It also reports whether its topic has an enforced rule.
-func (s *Pipeline) MayJoinBatch(part *wire.ProducePartition) (may, hasRule bool) {
-	return s.keying.Groups().MayJoin(part)
+// JoiningOf is Joining for one batch of a request with the current one's acks.
+func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
+	plain := part.Problem == wire.BatchOK && part.Batch.Attributes&^codecBits == 0
+	hasRule, keptApart := s.keying.Groups().Rule(part)
+	switch {
+	case hasRule && plain && !keptApart:
+		return ByIDs
+	case hasRule:
+		return InOrder
+	case plain && s.view.Acks != 0 && s.stamping.Takes(part):
+		return ByStamp
+	}
+	return Never
 }
 
-// AwaitTurn waits for the answers that Decide would wait for, and reports whether there were any.
-func (s *Pipeline) AwaitTurn() (waited bool, err error) { return s.keying.Groups().AwaitTurn() }
+// MayBeRetry reports whether a batch without a producer id may be a retry. Each of those costs questions.
+func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
-// ReadWaiting is Read, MayJoin and Memory.
+// AwaitTurn waits for the answers that Decide would wait for. It returns how long the broker took for them, and
+// 0 if there were none.
+func (s *Pipeline) AwaitTurn() (trip time.Duration, err error) {
+	since, queued := s.oldestInFlight()
+	if queued == 0 {
+		return 0, nil
+	}
+	waited, err := s.keying.Groups().AwaitTurn()
+	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
+		waited, err = true, s.ids.AwaitAnswer()
+	}
+	if waited {
+		trip = max(1, time.Duration(s.cfg.Clock.Now()-since))
+	}
+	return trip, err
+}
+
+// oldestInFlight returns when the oldest request without an answer came, and how many there are, up to MaxInFlight.
+func (s *Pipeline) oldestInFlight() (since int64, queued int) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for queued < MaxInFlight && s.conn.Queued(queued) != nil {
+		queued++
+	}
+	if queued > 0 {
+		since = s.conn.Queued(0).Since
+	}
+	return since, queued
+}
+
+// isFull reports whether a batch without a producer id would have to wait for one of Oncegate's own.
+func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
+	if part.Batch.ProducerID >= 0 || len(s.ids.All()) < MaxInFlight {
+		return false
+	}
+	topic, count := s.client.Topics.Known(part.Topic, part.TopicID), 0
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for i := 0; s.conn.Queued(i) != nil && count < MaxInFlight; i++ {
+		p := s.conn.Queued(i)
+		for j := range p.Stamps {
+			at := &p.Stamps[j].Place
+			if at.Partition == part.Index && at.Topic == topic && p.Batches[j].HasOwnID() {
+				count++
+				break
+			}
+		}
+	}
+	return count >= MaxInFlight
+}
+
+// ReadWaiting is Read, Joining and Memory.
 func (s *Pipeline) ReadWaiting(request []byte) (view *wire.Produce, memory int64, ok bool) {
 	if s.view.Read(request) != nil {
 		return nil, 0, false
 	}
-	view = s.MayJoin()
+	view, joining := s.Joining()
 	memory, err := s.Memory(int64(len(request)))
-	return view, memory, view != nil && err == nil
+	return view, memory, joining != Never && err == nil
 }
 
 // takeAnswers gives p's batches the answers that they have got in a group. It reports whether all have one.
@@ -51,8 +132,7 @@ func takeAnswers(p *step.Request) bool {
 	return p.Answers != nil && !slices.Contains(p.Answers, nil)
 }
 
-// putOffOthers takes the batches out of a group that keying has left for other steps. What those do depends on
-// which of the client's own answers arrive.
+// putOffOthers takes the batches out of a group that have got no producer id of Oncegate's own.
 func putOffOthers(p *step.Request) {
 	for i := range p.Batches {
 		if p.Batches[i].Fate == step.Untracked {

@@ -1,8 +1,6 @@
 package produce
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/topics"
@@ -61,33 +59,16 @@ func (s *Pipeline) askStarts(p *step.Request, all []ownSuccess) {
 	if len(all) == 0 {
 		return
 	}
-	const oldest = -2
-	type topicPartition struct {
-		topic string
-		index int32
+	partitions := make([]topics.Partition, len(all))
+	for n, one := range all {
+		partitions[n] = one.at
 	}
-	asked := make(map[topicPartition]ownSuccess, len(all))
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version = 1 // Kafka 0.10.1
+	starts := s.ask.LogStarts(partitions)
 	for _, one := range all {
-		name := s.client.Topics.NameOf(one.at.Topic)
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
-		}
-		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: one.at.Index, Timestamp: oldest})
-		asked[topicPartition{name, one.at.Index}] = one
-	}
-	resp, err := s.ask.SendIfOffered(s.client.Ctx, req)
-	if err != nil {
-		return
-	}
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, told := range t.Partitions {
-			if one, ok := asked[topicPartition{t.Topic, told.Partition}]; ok && told.ErrorCode == wire.None {
-				p.Batches[one.i].Answer.LogStartOffset = told.Offset
-				s.client.Topics.WithLog(one.at, func(l *topics.Log) { l.Start, l.StartAt = told.Offset, s.cfg.Clock.Seconds() })
-			}
+		start, ok := starts[one.at]
+		if ok && start.ErrorCode == wire.None {
+			p.Batches[one.i].Answer.LogStartOffset = start.Offset
+			s.client.Topics.WithLog(one.at, func(l *topics.Log) { l.Start, l.StartAt = start.Offset, s.cfg.Clock.Seconds() })
 		}
 	}
 }

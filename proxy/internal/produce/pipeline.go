@@ -70,8 +70,7 @@ type Pipeline struct {
 	keying   keying.Step
 
 	// Used by the goroutine that reads the requests.
-	view       step.View
-	aheadSince int64 // see noteBacklog
+	view step.View
 
 	// Used by the goroutine that reads the answers.
 	asked    step.View
@@ -93,7 +92,7 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
 	s.ids.Init(&cfg.ids, client, &s.view, &s.ask)
 	s.tracking.Init(&cfg.tracking, client, &s.view, &s.asked, &s.ask, replaceValues)
 	s.stamping.Init(&cfg.stamping, client, &s.view, &s.asked, &s.ask, &s.ids)
-	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues)
+	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues, s.stamping.MayBeRetry)
 }
 
 // Join is called before the first request of a client, and again after Leave.

@@ -58,6 +58,9 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		if err := s.settleBatch(p, i, told); err != nil {
 			return nil, err
 		}
+		if code != wire.None && sent.stamped && meaning.OfCode(code).Cause == meaning.NotLeader {
+			s.ask.DoubtLeader(sent.to)
+		}
 		s.setFields(p, i, sent, told, answer)
 		if b.Own {
 			reworded, code, offset = true, b.Answer.ErrorCode, b.Answer.BaseOffset

@@ -1,9 +1,6 @@
 package produce
 
 import (
-	"time"
-
-	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
@@ -22,10 +19,9 @@ func (s *Pipeline) Pass(size int) bool {
 }
 
 // StoreUnheard stores the batches of a request with acks=0 by their keys. It returns a request of the
-// others, which has to be forwarded; nil if there are none. isAhead says whether the client has a backlog.
+// others, which has to be forwarded; nil if there are none.
 // A group learns which of its batches are done.
-func (s *Pipeline) StoreUnheard(request []byte, g *step.Group, isAhead bool) (rest []byte, err error) {
-	s.noteBacklog(isAhead)
+func (s *Pipeline) StoreUnheard(request []byte, g *step.Group) (rest []byte, err error) {
 	if err := s.keying.Handover.Await(s.view.Partitions); err != nil {
 		return nil, err
 	}
@@ -43,26 +39,6 @@ func (s *Pipeline) StoreUnheard(request []byte, g *step.Group, isAhead bool) (re
 		s.pass()
 	}
 	return rest, err
-}
-
-var keysTooSlow = notices.Notice{
-	What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
-	Remedy: "let the client send larger batches (linger.ms)",
-}
-
-// BehindFor is how long such a client may be ahead before Oncegate says so.
-const BehindFor = 5 * time.Second
-
-// noteBacklog says if the client has been ahead for long. It gets no answers, so it can't notice.
-func (s *Pipeline) noteBacklog(isAhead bool) {
-	switch now := s.cfg.Clock.Now(); {
-	case !isAhead:
-		s.aheadSince = 0
-	case s.aheadSince == 0:
-		s.aheadSince = now
-	case now-s.aheadSince > int64(BehindFor):
-		s.client.NoticeOnce(keysTooSlow)
-	}
 }
 
 // pass notes that the batches in the view go upstream. Oncegate learns nothing, and promises nothing.

@@ -20,13 +20,16 @@ func (c conn) LookForEnd(now int64, mayProbe bool) { c.s.out.lookForEnd(now, may
 func (c conn) End()                                { c.s.out.clientEnds(anything) }
 func (c conn) Kill()                               { c.s.Kill() }
 func (c conn) Connect() error                      { return c.s.up.have() }
-func (c conn) Flush()                              { c.s.reader.flush() }
+func (c conn) FlushRequests()                      { c.s.reader.flush() }
+func (c conn) HasMore() bool                       { return c.s.reader.in.HasMore() }
 func (c conn) Reads() uint64                       { return c.s.reader.in.Reads() }
 func (c conn) StopReading()                        { c.s.reader.in.Stop() }
 func (c conn) StopWhenCaughtUp()                   { c.s.reader.stop.whenCaughtUp = true }
 func (c conn) Log() *zap.Logger                    { return c.s.client.Log() }
 func (c conn) SetUser(user string)                 { c.s.reader.setUser(user) }
 func (c conn) LogsInItself()                       { c.s.client.OwnLogin.Store(true) }
+
+func (c conn) Flush() { c.s.reader.block() }
 
 func (c conn) Question(req kmsg.Request) ([]byte, error) { return c.s.reader.question(req) }
 

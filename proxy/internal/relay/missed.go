@@ -56,7 +56,11 @@ func (o *outbox) clientEnds(arrived int64) {
 	arrived = min(arrived, o.written.Load())
 	var missed produce.Missed
 	for i := range o.told.size {
-		if p := o.told.at(i); p.upTo > arrived {
+		p := o.told.at(i)
+		if p.Group != nil {
+			p.Group.Delivered = p.Delivery.Within(arrived)
+		}
+		if p.end() > arrived {
 			missed = o.s.pipe.Miss(&p.Request, missed)
 		}
 	}

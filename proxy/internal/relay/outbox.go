@@ -68,6 +68,9 @@ func (o *outbox) gather(p *pending, answer []byte) {
 	if len(p.Batches) > 0 && !o.produced.Load() {
 		o.produced.Store(true)
 	}
+	if p.Delivery != nil {
+		p.Delivery.Add(o.nextAnswerAt(), answer)
+	}
 	if o.early && len(answer) > 0 {
 		if answer[0] != 0 { // it has 16 MiB, so it can't follow the early byte
 			o.noteEnd()
@@ -90,6 +93,14 @@ func (o *outbox) gather(p *pending, answer []byte) {
 		return
 	}
 	p.spent, o.spent = o.spent, p
+}
+
+// nextAnswerAt returns how many bytes come before the next answer; mu is held.
+func (o *outbox) nextAnswerAt() int64 {
+	if o.early {
+		return o.written.Load() + o.size - 1
+	}
+	return o.written.Load() + o.size
 }
 
 // emitReady gathers Oncegate's own answers at the head of the queue.
@@ -154,7 +165,7 @@ func (o *outbox) noteTold() {
 	}
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for i := o.told.size - 1; i >= 0 && o.told.at(i).upTo > o.written.Load(); i-- {
+	for i := o.told.size - 1; i >= 0 && o.told.at(i).end() > o.written.Load(); i-- {
 		o.s.pipe.Telling(&o.told.at(i).Request)
 	}
 }
@@ -190,7 +201,7 @@ func (o *outbox) forgetArrived() {
 func (o *outbox) letGoTold(upTo int64) {
 	var list *pending
 	o.s.mu.Lock()
-	for o.told.size > 0 && o.told.at(0).upTo <= upTo {
+	for o.told.size > 0 && o.told.at(0).end() <= upTo {
 		p := o.told.pop()
 		o.toldSize -= len(p.Frame)
 		p.spent, list = list, p

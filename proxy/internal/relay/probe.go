@@ -36,7 +36,7 @@ type Counts struct {
 // Counts returns how much the session holds. The caller must hold the lock of Client().Conn.
 func (p *Probe) Counts() Counts {
 	c := Counts{Queued: p.pending.size, Unwritten: p.up.renewal.unwritten, Unsent: len(p.up.unsent), RenewalWaits: p.up.renewal.quiet != nil}
-	for c.Told < p.out.told.size && p.out.told.at(c.Told).upTo <= p.Taken.Load() {
+	for c.Told < p.out.told.size && p.out.told.at(c.Told).end() <= p.Taken.Load() {
 		c.Told++
 	}
 	for _, free := range p.free {

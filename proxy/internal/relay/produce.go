@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/together"
+	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
 // routeProduce lets the pipeline decide on a Produce request, and forwards what is new. It is
@@ -33,15 +33,11 @@ func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 	if cost, err = r.reserveProduce(len(request), cost); err != nil {
 		return err
 	}
-	next := together.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsAnswer: wantsAnswer}
-	if view := s.pipe.MayJoin(); view != nil {
-		return r.gatherer.Gather(next, view)
-	}
-	return r.routeReserved(next)
+	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsAnswer: wantsAnswer})
 }
 
 // routeReserved is routeProduce for a request that has its memory.
-func (r *requests) routeReserved(next together.Request) (err error) {
+func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	s := r.s
 	if !next.WantsAnswer {
 		return r.routeUnheard(&next)
@@ -54,7 +50,7 @@ func (r *requests) routeReserved(next together.Request) (err error) {
 		s.out.forgetIfMany()
 	}
 	p := s.newPending(&next.Header)
-	p.reply, p.Group, p.Answers = replyProduce, next.Group, next.Answers
+	p.reply, p.Group, p.Answers, p.Delivery = replyProduce, next.Group, next.Answers, next.Delivery
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	switch err = s.pipe.Decide(&p.Request); {
 	case err != nil:
@@ -98,12 +94,12 @@ func (r *requests) forwardProduce(p *pending) error {
 }
 
 // routeUnheard handles a Produce request with acks=0 that has keys.
-func (r *requests) routeUnheard(next *together.Request) (err error) {
+func (r *requests) routeUnheard(next *coalesce.Request) (err error) {
 	s := r.s
 	s.mu.Lock()
 	s.serving, s.up.renewal.withoutAcks, s.up.standsIn = true, true, true
 	s.mu.Unlock()
-	rest, err := s.pipe.StoreUnheard(next.Frame, next.Group, s.out.hasBacklog(s.cfg.Clock.Now()))
+	rest, err := s.pipe.StoreUnheard(next.Frame, next.Group)
 	if rest != nil {
 		r.forward(nil, rest)
 	}

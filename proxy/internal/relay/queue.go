@@ -57,6 +57,14 @@ func (p *pending) keep(request []byte, c *frame.Chunk, cost int64) {
 	p.Chunk, p.Frame, p.Sent, p.cost = c, request, request, cost
 }
 
+// end returns how many bytes the client must receive to have all answers that depend on p. The session's mu is held.
+func (p *pending) end() int64 {
+	if p.Group != nil {
+		return p.Delivery.End(p.Group.Last)
+	}
+	return p.upTo
+}
+
 // silent reports whether the client gets no answer to p.
 func (p *pending) silent() bool { return p.asked != nil }
 

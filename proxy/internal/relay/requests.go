@@ -10,17 +10,17 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/login"
-	"github.com/oncegate/oncegate/proxy/internal/produce/together"
+	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
 // requests is the half of a session that reads the client's requests. Its fields are used by
 // its own goroutine only.
 type requests struct {
-	s        *Session
-	in       *frame.Reader
-	login    login.Login
-	stop     stopping
-	gatherer together.Gatherer
+	s      *Session
+	in     *frame.Reader
+	login  login.Login
+	stop   stopping
+	writer coalesce.Writer
 
 	joined     bool // the pipeline knows the client under its present name
 	localReady bool // one of Oncegate's own answers may be next
@@ -116,7 +116,7 @@ var errGaveUp = errors.New("waited too long")
 
 // await waits until the session is woken, changed is closed, or giveUp fires.
 func (r *requests) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
-	r.flush()
+	r.block()
 	select {
 	case <-r.s.wake:
 		return nil
@@ -244,6 +244,12 @@ func (r *requests) flush() {
 	}
 }
 
+// block is flush before a wait for something other than the client.
+func (r *requests) block() {
+	r.s.client.Blocked = true
+	r.flush()
+}
+
 // answerWith queues one of Oncegate's own answers.
 func (r *requests) answerWith(h *wire.RequestHeader, answer kmsg.Response) {
 	p := r.s.newPending(h)
@@ -274,7 +280,7 @@ func (r *requests) question(req kmsg.Request) ([]byte, error) {
 	p.reply, p.asked = replyAsked, answer
 	p.keep(request, nil, 0)
 	r.forward(p, request)
-	r.flush()
+	r.block()
 	select {
 	case a := <-answer:
 		return a, nil

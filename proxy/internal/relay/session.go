@@ -15,8 +15,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/intake"
 	"github.com/oncegate/oncegate/proxy/internal/login"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/produce/together"
 	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
 )
 
@@ -77,7 +77,7 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
 	r.in.AfterStop, r.in.Short = r.afterStop, r.isTokenDue
 	s.memory = intake.Reader{Ctx: ctx, Frames: r.in, Budget: cfg.Budget, Share: from.Share, Flush: r.flush, Waits: &cfg.Stats.BudgetWaits}
-	r.gatherer = together.Gatherer{Route: r.routeReserved, In: r.in, Memory: &s.memory, Pipe: &s.pipe, Client: &s.client}
+	r.writer = coalesce.Writer{Route: r.routeReserved, In: r.in, Memory: &s.memory, Pipe: &s.pipe, Client: &s.client}
 	r.login.Init(ctx, cfg.Login, conn{s}, from.Host)
 	return s
 }

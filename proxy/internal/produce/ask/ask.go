@@ -43,6 +43,7 @@ type Broker struct {
 	doubts         atomic.Bool         // see Doubt
 	loginConfirmed bool
 	unstampable    atomic.Bool
+	former         formerLeader
 }
 
 // Init prepares b for a client, whose requests are read into view.

@@ -6,13 +6,14 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
-// A request may stand for several of the client's; see package together. Its batches are decided like any
+// A request may stand for several of the client's; see package coalesce. Its batches are decided like any
 // other, unless that could differ from what their parts would get.
 
 // Groups is the part of a step that deals with such requests.
@@ -21,12 +22,12 @@ type Groups struct{ step *Step }
 // Groups returns that part.
 func (s *Step) Groups() Groups { return Groups{s} }
 
-// MayJoin reports whether a batch may be a part of a group, as far as its header tells, and whether its
-// topic has an enforced rule.
-func (g Groups) MayJoin(part *wire.ProducePartition) (may, hasRule bool) {
-	const codec = 7
-	hasRule = g.step.keyRule(part.Topic, part.TopicID).Enforced()
-	return hasRule && part.Problem == wire.BatchOK && part.Batch.Attributes&^codec == 0 && !g.step.login.KeepsApart(part), hasRule
+// Rule reports whether a batch's topic has an enforced rule, and whether the batch can't be joined for want of a right.
+func (g Groups) Rule(part *wire.ProducePartition) (enforced, keptApart bool) {
+	if g.step.cfg.Keys == nil || !g.step.keyRule(part.Topic, part.TopicID).Enforced() {
+		return false, false
+	}
+	return true, g.step.login.KeepsApart(part)
 }
 
 // AwaitTurn waits until the earlier batches of an idempotent producer are answered, as Decide would for the
@@ -34,7 +35,7 @@ func (g Groups) MayJoin(part *wire.ProducePartition) (may, hasRule bool) {
 func (g Groups) AwaitTurn() (waited bool, err error) {
 	s := g.step
 	for i := range s.view.Partitions {
-		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 {
+		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 && s.cfg.Keys != nil {
 			by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
 			same := func(other *keyed.Batch) bool { return other.Producer == by }
 			if s.hasInFlight(same) {
@@ -47,16 +48,49 @@ func (g Groups) AwaitTurn() (waited bool, err error) {
 	return waited, err
 }
 
-// admits reports whether a batch of a group can be decided as one. It must be safe to decide on its parts
-// again. So each record needs an id, and no tombstone may change its key. With acks=0 that is not needed: no
-// client retries, and the parts are decided again only if nothing of them is stored.
+// admits reports whether a batch of a group can be decided as one.
 func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
 	kb.Parts = p.Group.Joined[kb.Index].Counts
-	if got.Declared == 0 || len(got.Lacking) > 0 && (!p.WithoutAcks || kb.Rule.RejectMissing) {
+	idempotent := g.step.view.Partitions[kb.Index].Batch.ProducerID >= 0
+	hasValues := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) // without an id
+	switch {
+	case got.Batch == nil: // it can't be read
+		return false
+	case len(got.Lacking) == 0:
+	case kb.Rule.RejectMissing && hasValues:
+		return false
+	case idempotent:
+		if kb.Identity.Shared && hasEqualMarks(got) { // their keys depend on the bounds of their batch
+			return false
+		}
+	case p.WithoutAcks:
+		if got.Declared == 0 {
+			return false
+		}
+	case hasValues && (!p.Group.Backlog || got.Declared > 0 && g.step.hasReceipts(&g.step.view.Partitions[kb.Index])):
+		// Among records with ids, no receipt protects one without. So a batch without ids is better off alone.
 		return false
 	}
-	kb.ReadRows(g.step.cfg.Keys, &got.Keyed, got.Batch)
-	return (p.WithoutAcks || !kb.MeetsTombstone(g.step.cfg.Keys)) && g.step.checkOrder(kb.Index, kb) == keys.InOrder
+	return g.step.checkOrder(kb.Index, kb) == keys.InOrder
+}
+
+// hasEqualMarks reports whether two records without an id are equal.
+func hasEqualMarks(got *keyed.Reading) bool {
+	met := make(map[uint64]bool, len(got.Lacking))
+	for _, l := range got.Lacking {
+		met[got.Records[l.Record].Mark] = true
+	}
+	return len(met) < len(got.Lacking)
+}
+
+// putOffUntaken takes batch i out of a group if it has got no keys, unless it can be stamped like a batch without a rule.
+func (g Groups) putOffUntaken(p *step.Request, i int) {
+	if p.Group == nil || p.Batches[i].Fate != step.Untracked {
+		return
+	}
+	if !p.Group.Backlog || !p.Group.Joined[i].NoIDs || p.WithoutAcks {
+		p.PutOff(i, grouping.Smaller)
+	}
 }
 
 // apart puts off the batches of a group that can't be decided now, and returns the others. These are all of
@@ -65,14 +99,8 @@ func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	if p.Group == nil {
 		return all
 	}
-	untaken := 0
-	for i := range p.Batches {
-		if p.Batches[i].Fate == step.Untracked {
-			untaken++
-		}
-	}
 	var then []grouping.Then
-	if untaken > len(all) {
+	if slices.ContainsFunc(p.Group.Joined, func(j *step.Joined) bool { return j.Then == grouping.Smaller }) {
 		then = slices.Repeat([]grouping.Then{grouping.Later}, len(all))
 	} else if len(all) > 1 {
 		then = grouping.Apart(len(all), func(n int, yield func(grouping.Use)) {
@@ -117,12 +145,27 @@ func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 	return true
 }
 
-// noteStored tells a group what became of each part of a stored batch, whose own offset is whole.
-func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole int64) {
-	if p.Group != nil {
-		j := p.Group.Joined[kb.Index]
-		j.Offsets = kb.Offsets(g.step.cfg.Keys, whole)
-		j.Known, _ = knownParts(kb)
+// noteStored tells a group what became of each part of a stored batch, whose own offset is whole. The records of
+// its last verdict lie from written on.
+func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int64) {
+	if p.Group == nil {
+		return
+	}
+	j := p.Group.Joined[kb.Index]
+	j.Offsets = kb.Offsets(g.step.cfg.Keys, whole)
+	j.Known, _ = knownParts(kb)
+	if whole >= 0 || written < 0 || kb.Verdict.Claim != kb.Made {
+		return
+	}
+	// No table knows where records without a key lie.
+	first, write := 0, kb.Verdict.Write
+	for n, count := range kb.Parts {
+		rank, _ := slices.BinarySearch(write, first)
+		first += int(count)
+		last := rank + int(count) - 1
+		if last < len(write) && write[last] == first-1 {
+			j.Offsets[n] = written + int64(rank)
+		}
 	}
 }
 
@@ -144,11 +187,22 @@ func (g Groups) StoreUnheard(request []byte, group *step.Group) (rest []byte, er
 	return r.rest(g.step)
 }
 
-// skip is skipKeys for batch i. A part of a group is counted when it goes alone.
+// skip is skipKeys for batch i.
 func (g Groups) skip(p *step.Request, i int, why notices.Notice) {
+	part := &g.step.view.Partitions[i]
+	g.countKeyless(p, i, int(part.Batch.RecordCount))
+	g.step.noticeRule(part, why)
+}
+
+// countKeyless counts n records of batch i as stored without a look at an id. A group counts them later, since its
+// parts may be decided again.
+func (g Groups) countKeyless(p *step.Request, i, n int) {
 	if p.Group == nil {
-		g.step.skipKeys(&g.step.view.Partitions[i], why)
+		g.step.cfg.Stats.Keyless.Add(uint64(max(0, n)))
+		return
 	}
+	j := p.Group.Joined[i]
+	j.Keyless, j.NoIDs = n, n == int(g.step.view.Partitions[i].Batch.RecordCount)
 }
 
 // knownParts reports for each part of a batch whether none of its records is written; nil if all are. It also

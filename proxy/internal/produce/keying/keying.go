@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -34,6 +35,7 @@ type Config struct {
 
 	changed, values, repeats, rejected notices.Once
 	registry                           registryTrouble
+	compacted                          sync.Map // see isCompacted; by topic id
 	sent                               ownlogin.Sent
 	moves                              handover.Board
 }
@@ -53,13 +55,15 @@ type Step struct {
 
 	flush         func() // sends what is gathered for the broker
 	replaceValues func(i int)
+	hasReceipts   func(*wire.ProducePartition) bool
 	unheardOf     func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
 	askedFor      []string             // the topics whose ids were asked for since the request came
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
-// its record keys.
-func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
+// its record keys. hasReceipts reports whether the client has open copies without ids in a partition.
+func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int), hasReceipts func(*wire.ProducePartition) bool) {
+	s.hasReceipts = hasReceipts
 	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
 	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
 	s.Handover = handover.Seat{Board: &cfg.moves, Client: client}
@@ -100,15 +104,22 @@ func (s *Step) Decide(p *step.Request) error {
 			s.checkOrder(i, &keyed.Batch{Rule: rule})
 			continue
 		}
+		if !p.WithoutAcks && s.ask.HasMoved(part) {
+			p.Batches[i].AnswerLocally(step.Failure(wire.NotLeaderOrFollower))
+			s.checkOrder(i, &keyed.Batch{Rule: rule})
+			continue
+		}
 		p.HaveStamps()
 		kb, err := s.openBatch(p, i, topic, rule)
 		if err := s.decided(p, i, rule, err); err != nil {
 			return err
 		}
-		if kb != nil { // otherwise the batch may still be recognised as a retry
-			s.replaceValues(i)
-			all = append(all, kb)
+		if kb == nil { // the batch may still be recognised as a retry
+			s.Groups().putOffUntaken(p, i)
+			continue
 		}
+		s.replaceValues(i)
+		all = append(all, kb)
 	}
 	if all = s.Groups().apart(p, all); len(all) == 0 {
 		return nil
@@ -233,6 +244,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	written := 0 // records that went into new slots, and were read back
 	g := gate{s: s, p: p}
 	var turns ownlogin.Turns
+	var noKeys keyless
 	for sure := false; ; {
 		if !kb.Looked {
 			err := s.look(p, kb)
@@ -246,6 +258,9 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 		passTombstones(s, kb)
+		if k.Store != nil && noKeys == nil {
+			noKeys.note(kb)
+		}
 		if kb.Borrows && len(kb.Parts) > 1 {
 			kb.Joined = s.view.RecordsOf(kb.Index)
 		}
@@ -266,7 +281,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
-				kb = attemptsOn(s, kb.Index).Resume(k, kb)
+				kb, noKeys = attemptsOn(s, kb.Index).Resume(k, kb), nil
 				continue
 			}
 		}
@@ -297,6 +312,9 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		}
 		s.noteLoan(kb)
 		v := &kb.Verdict
+		if v.Claim != nil && v.Claim.Slot == kb.Mine {
+			st.Keyed = kb // so that its slot is not used again
+		}
 		if v.Claim == nil || v.Claim.Slot != kb.Mine || !v.Last {
 			st.Leave()
 		}
@@ -308,12 +326,17 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			a := step.Failure(wire.None)
 			a.BaseOffset = v.Offset(part.Index, step.UnknownOffset)
 			b.AnswerLocally(a)
-			s.Groups().noteStored(p, kb, a.BaseOffset)
+			s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
 			return nil, nil
 		}
 		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
 		if v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
 			return s.sendKeyed(p, kb)
+		}
+		if overtakes(kb) { // a duplicate is better than a wrong last value
+			s.cfg.Stats.KeysUnchecked.Add(uint64(kb.Abandon(k)))
+			kb.Looked = kb.Continues()
+			continue
 		}
 		switch refusal, err := takeTurn(s, &turns, kb, deadline); {
 		case err != nil:
@@ -333,6 +356,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine || attemptsOn(s, kb.Index).Doubts(v.Claim.Slot) {
 			written += len(v.Write)
 		}
+		noKeys.reset(k, kb)
 		kb.Looked = k.Store != nil && !turns.Stale && kb.Continues()
 	}
 }

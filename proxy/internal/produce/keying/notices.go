@@ -116,7 +116,7 @@ func (s *Step) skipKeys(part *wire.ProducePartition, why notices.Notice) {
 func (s counting) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
 	part := &s.view.Partitions[kb.Index]
 	kb.Lacking = lacking
-	s.cfg.Stats.Keyless.Add(uint64(len(lacking)))
+	s.Groups().countKeyless(p, kb.Index, len(lacking))
 	s.noticeLacking(part, kb.Rule, lacking)
 	switch {
 	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // it gets a slot

@@ -80,8 +80,8 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
 	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
-	if p.Group == nil {
-		kb.ReadRows(s.cfg.Keys, &got.Keyed, decoded)
+	if err := s.readRows(kb, &got); err != nil {
+		return nil, err
 	}
 	kb.Counters = decoded.Counters(&kb.Identity)
 	counting{s}.noteLacking(p, kb, got.Lacking)

@@ -47,7 +47,8 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 		counting{s}.countAnswered(kb)
 		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
 		offset := k.Offset(kb, b.Partition, written)
-		if s.Groups().noteStored(p, kb, offset); offset != written || len(kb.Verdict.Write) < len(kb.Records) {
+		s.Groups().noteStored(p, kb, offset, written)
+		if offset != written || len(kb.Verdict.Write) < len(kb.Records) {
 			b.Reword(wire.None)
 			b.Answer.BaseOffset = offset
 		}

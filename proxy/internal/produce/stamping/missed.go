@@ -2,6 +2,7 @@ package stamping
 
 import (
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/outcome"
 )
@@ -14,6 +15,7 @@ type Missed []opened
 type opened struct {
 	outcome.Unread
 	batch []byte
+	skip  int          // so many of its first records are no part of the copy
 	chunk *frame.Chunk // the memory in which batch lies; nil for none
 }
 
@@ -28,6 +30,7 @@ func (s *Step) Miss(p *step.Request, all Missed) Missed {
 
 // missOne is Miss for one batch.
 func (s *Step) missOne(p *step.Request, i int) Missed {
+	delivered := s.dropDelivered(p, i)
 	u, isNew := s.cfg.Receipts.Missed(&p.Stamps[i].Batch)
 	if !isNew {
 		return nil
@@ -40,17 +43,30 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 	if p.Chunk != nil {
 		p.Chunk.Retain()
 	}
-	return Missed{{u, batch, p.Chunk}}
+	return Missed{{u, batch, delivered, p.Chunk}}
 }
 
 // ReadMissed reads the records of copies. That takes time, so the connection must not be locked.
 func (s *Step) ReadMissed(all Missed) {
 	for _, u := range all {
-		s.cfg.Receipts.Read(u.Unread, u.batch)
+		s.cfg.Receipts.Read(u.Unread, withoutFirst(u.batch, u.skip))
 		if u.chunk != nil {
 			u.chunk.Release()
 		}
 	}
+}
+
+// withoutFirst returns a batch without its first n records. The result is nil if the batch can't be read.
+func withoutFirst(batch []byte, n int) []byte {
+	if n == 0 {
+		return batch
+	}
+	decoded, err := records.Decode(batch)
+	if err != nil {
+		return nil
+	}
+	rest, _ := decoded.Subset(func(i int) bool { return i >= n })
+	return rest
 }
 
 // Queued is called when p has entered the queue. If its client has closed the connection meanwhile,

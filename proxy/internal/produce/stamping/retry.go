@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
@@ -53,6 +54,10 @@ func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, 
 			st.Records = digests
 			return nil, nil
 		case stamp.Drop:
+			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
+				p.PutOff(i, grouping.Smaller)
+				return nil, nil
+			}
 			p.Batches[i].AnswerLocally(step.Failure(wire.RequestTimedOut))
 			return nil, nil
 		case stamp.Wait:
@@ -204,13 +209,18 @@ func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digest
 		a := step.Failure(wire.None)
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].AnswerLocally(a)
+		if p.Group != nil {
+			s.placeParts(p.Group.Joined[i], claims, step.UnknownOffset)
+		}
 		return nil, nil
 	}
 	st.Records = left
-	s.cfg.Stats.PartlyLeftOut.Add(1)
-	s.cfg.Stats.Clients.Retried(s.client.Name())
 	part := &s.view.Partitions[i]
-	s.client.NoteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, step.UnknownOffset)
+	for range countPartial(p, i, claims) {
+		s.cfg.Stats.PartlyLeftOut.Add(1)
+		s.cfg.Stats.Clients.Retried(s.client.Name())
+		s.client.NoteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, step.UnknownOffset)
+	}
 	decoded, err := records.Decode(s.view.RecordsOf(i))
 	if err != nil {
 		return nil, err

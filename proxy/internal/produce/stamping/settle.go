@@ -27,6 +27,9 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	s.record(p, i, m)
+	if p.Group != nil && st.IsPartial() {
+		s.placeParts(p.Group.Joined[i], st.Claims, m.Offset)
+	}
 	if told.ErrorCode != wire.None || st.IsPartial() {
 		b.Reword(wire.None)
 		if b.Answer.BaseOffset = m.Offset; st.IsPartial() && m.Offset >= 0 {

@@ -85,6 +85,9 @@ func (s *Step) Decide(p *step.Request) error {
 	if s.ask.Unstampable() || !s.Wants(p) {
 		return nil
 	}
+	if s.refuseMoved(p) && !s.Wants(p) {
+		return nil
+	}
 	p.HaveStamps()
 	if s.findPlaces(p); !s.isNewest(p) {
 		return ErrOvertaken
@@ -138,6 +141,17 @@ func (s *Step) Decide(p *step.Request) error {
 		return ErrOvertaken
 	}
 	return nil
+}
+
+// refuseMoved answers the batches whose partitions the broker no longer leads, and reports whether there were any.
+func (s *Step) refuseMoved(p *step.Request) (refused bool) {
+	for i := range s.view.Partitions {
+		if part := &s.view.Partitions[i]; part.Batch.ProducerID < 0 && s.ask.HasMoved(part) && s.stampable(p, i) {
+			p.Batches[i].AnswerLocally(step.Failure(wire.NotLeaderOrFollower))
+			refused = true
+		}
+	}
+	return refused
 }
 
 // withoutStamps answers the batches that can't be stamped now with a retriable error.

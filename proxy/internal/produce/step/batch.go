@@ -29,6 +29,9 @@ func (b *Batch) Reword(code int16) { b.Own, b.Answer = true, Failure(code) }
 // AnswerLocally gives b an answer of Oncegate's own. It does not go upstream.
 func (b *Batch) AnswerLocally(a wire.PartitionAnswer) { b.Fate, b.Own, b.Answer = Local, true, a }
 
+// HasOwnID reports whether b is in flight with a producer id of Oncegate's own.
+func (b *Batch) HasOwnID() bool { return b.Tracked.Link == 0 && (b.Fate == Stamped || b.Fate == Keyed) }
+
 // Fate says who answers a batch, and what is known of it.
 type Fate uint8
 
@@ -80,6 +83,11 @@ func (st *Stamp) Leave() {
 		st.Turn.Free(false)
 	}
 	*st = Stamp{}
+}
+
+// TellsOfSuccess reports whether the batch's answer tells the client that records are stored.
+func (st *Stamp) TellsOfSuccess() bool {
+	return st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil
 }
 
 // IsPartial reports whether only some of the client's records were sent.

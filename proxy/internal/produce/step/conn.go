@@ -32,6 +32,10 @@ type Conn interface {
 	Connect() error
 	// Flush writes what is gathered, in both directions. Call it before anything that takes time.
 	Flush()
+	// FlushRequests is Flush for a caller that does not wait afterwards.
+	FlushRequests()
+	// HasMore reports whether further requests have arrived.
+	HasMore() bool
 	// Wait flushes, and waits until Wake is called, changed is closed, or giveUp fires. The last is an
 	// error, and so is the end of the connection.
 	Wait(changed <-chan struct{}, giveUp <-chan time.Time) error

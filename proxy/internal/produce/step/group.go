@@ -5,10 +5,16 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// Group belongs to a request that was made from several of the client's. Only keying decides on its batches.
+// Group belongs to a request that was made from several of the client's.
 type Group struct {
 	Joined []*Joined // for each batch
 	Parts  int       // of all batches
+	// Backlog is set if more requests wait than could be in flight one by one. Only then are records without an
+	// id joined: it takes the right to read to settle the retry of a part.
+	Backlog bool
+	// Last is the number of its last request. Delivered is set when the connection has ended: the client has the
+	// answers to the requests before that one.
+	Last, Delivered int
 	// Split turns the answer to the request into the answers to the client's requests, as far as they are
 	// complete. It is called once.
 	Split func(p *Request, answer []byte) ([]byte, error)
@@ -23,6 +29,10 @@ type Joined struct {
 	Code int16 // the refusal of a batch with acks=0
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool
+	// Keyless is how many of its records are stored without a look at an id. They are counted once its parts have
+	// their answers. NoIDs is set if these are all.
+	Keyless int
+	NoIDs   bool
 	// After a success, these say where each part is stored, and whether nothing of it had to be written.
 	// Known is nil if all was written.
 	Offsets []int64
@@ -34,7 +44,7 @@ func (g *Group) Some(indexes []int) *Group {
 	if g == nil {
 		return nil
 	}
-	some := &Group{Parts: g.Parts}
+	some := &Group{Parts: g.Parts, Backlog: g.Backlog}
 	for _, i := range indexes {
 		some.Joined = append(some.Joined, g.Joined[i])
 	}

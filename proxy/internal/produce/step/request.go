@@ -6,7 +6,6 @@
 package step
 
 import (
-	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
 )
@@ -43,6 +42,8 @@ type Request struct {
 	// were parts of a group: it holds their answers, and nil for the others.
 	Group   *Group
 	Answers []*wire.PartitionAnswer
+	// Delivery is set if the request was gathered with others, or stands for some of them.
+	Delivery *Delivery
 
 	records [][]byte // the bytes of each batch; see Records
 }
@@ -125,7 +126,7 @@ func (p *Request) HasKeys() bool {
 // stored.
 func (p *Request) TellsOfStamps() bool {
 	for i := range p.Stamps {
-		if st := &p.Stamps[i]; st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil {
+		if p.Stamps[i].TellsOfSuccess() {
 			return true
 		}
 	}

@@ -1,4 +1,4 @@
-package together
+package coalesce
 
 import (
 	"slices"
@@ -11,15 +11,20 @@ import (
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
 // waiting holds requests that were taken together, until each is answered or on its own way.
 type waiting struct {
-	*Gatherer
+	*Writer
 	requests []*member
-	batches  []grouping.Batch // those of all requests, also of the ones that are done
+	batches  []grouping.Batch  // those of all requests, also of the ones that are done
+	joining  []produce.Joining // of each batch
 	places   map[place]int
+	serial   bool // it would take round trips to decide the requests one by one
+	backlog  bool // see step.Group
+	delivery step.Delivery
 	done     int   // requests at the beginning that need nothing more
 	lent     int64 // memory for a frame that was not taken
 
@@ -47,8 +52,12 @@ type place struct {
 	partition int32
 }
 
-// add appends a request that can be read.
+// add appends a request that the pipeline has just read, and retains its chunk.
 func (w *waiting) add(r Request) {
+	if r.Chunk != nil {
+		r.Chunk.Retain()
+	}
+	r.Delivery = &w.delivery
 	m := &member{Request: r, at: len(w.batches)}
 	m.view.Peek(r.Frame[frame.LengthPrefix:])
 	if w.places == nil {
@@ -62,19 +71,51 @@ func (w *waiting) add(r Request) {
 		}
 		b := grouping.Batch{
 			Request: len(w.requests), Place: w.places[at], First: h.BaseSequence, Records: h.RecordCount, Bytes: part.End - part.Start,
-			Kind: grouping.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, Codec: int8(h.Attributes & 7)},
+			Kind: grouping.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&7 != 0,
 		}
-		b.MostBytes = mostBytes
+		b.MostBytes = maxBytes
 		if size := w.tooLarge[topicOf(part)]; size > 0 {
-			b.MostBytes = min(size/2, mostBytes)
+			b.MostBytes = min(size/2, maxBytes)
 		}
-		may, hasRule := w.Pipe.MayJoinBatch(part)
-		if b.NoRule = !hasRule; may {
-			b.Most = mostRequests
-		}
-		w.batches = append(w.batches, b)
+		w.batches, w.joining = append(w.batches, b), append(w.joining, w.Pipe.JoiningOf(part))
 	}
 	w.requests = append(w.requests, m)
+}
+
+// chooseBatches says which batches may be joined, once all requests are there. full is as in gather.
+func (w *waiting) chooseBatches(full bool) {
+	w.backlog = full || w.hasBacklog()
+	for i, joining := range w.joining {
+		b := &w.batches[i]
+		switch {
+		case joining == produce.ByIDs && (w.serial || w.backlog), joining == produce.ByStamp && w.backlog:
+			b.Most = maxRequests
+		case joining == produce.ByStamp, joining == produce.Never:
+			b.Independent = true
+		}
+		b.HasIDs = joining == produce.ByIDs
+	}
+}
+
+// hasBacklog reports whether more requests wait than a client with Kafka's usual limit has in flight, and some of them
+// would have to wait for each other: for a slot in their partition, or for the questions that each costs.
+func (w *waiting) hasBacklog() bool {
+	if len(w.requests) <= produce.MaxInFlight {
+		return false
+	}
+	counts := make([]int, len(w.places))
+	for i, joining := range w.joining {
+		if joining != produce.ByIDs && joining != produce.ByStamp {
+			continue
+		}
+		count := &counts[w.batches[i].Place]
+		*count++
+		m, at := w.of(i)
+		if joining == produce.ByIDs || *count > produce.MaxInFlight || *count == 1 && w.Pipe.MayBeRetry(&m.view.Partitions[at]) {
+			return true
+		}
+	}
+	return false
 }
 
 // of returns the request of a batch, and the batch's index there.
@@ -87,9 +128,10 @@ func (w *waiting) of(batch int) (*member, int) {
 func (w *waiting) routeAll() (err error) {
 	tried := false
 	for err == nil && w.done < len(w.requests) {
+		w.noteDelay(w.requests[0].WantsAnswer)
 		at := w.requests[w.done].at
 		g := grouping.Next(w.batches[at:], w.limits())
-		if g == nil {
+		if g == nil || !w.serial && !w.isWorthWaitingFor(g, at) {
 			err = w.routeFirst()
 			continue
 		}
@@ -104,6 +146,20 @@ func (w *waiting) routeAll() (err error) {
 		w.rests = restFor
 	}
 	return err
+}
+
+// isWorthWaitingFor reports whether a group does more in its round trip than its requests would do in flight together.
+// Its indexes count from the batch at.
+func (w *waiting) isWorthWaitingFor(g grouping.Group, at int) bool {
+	last := 0
+	for _, parts := range g {
+		b := &w.batches[at+parts[len(parts)-1]]
+		if b.Most < maxRequests { // it is a part of a refused batch, and must not be overtaken either
+			return true
+		}
+		last = max(last, b.Request)
+	}
+	return last-w.done >= produce.MaxInFlight || last == len(w.requests)-1
 }
 
 // routeFirst sends the first request on its own way, with the answers that groups have got for it.
@@ -139,8 +195,9 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 		return nil // the next group is smaller
 	}
 	defer chunk.Release()
-	defer w.Client.Conn.Flush()
-	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsAnswer: w.requests[0].WantsAnswer, Group: new(step.Group)}
+	defer w.Client.Conn.FlushRequests()
+	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsAnswer: w.requests[0].WantsAnswer, Delivery: &w.delivery}
+	r.Group = &step.Group{Backlog: w.backlog}
 	if !w.Memory.TakeIfPlenty(r.Cost) {
 		return w.routeFirst()
 	}
@@ -150,6 +207,7 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 			j.Counts[n], j.Requests[n] = w.batches[i].Records, w.batches[i].Request
 		}
 		r.Group.Joined, r.Group.Parts = append(r.Group.Joined, j), r.Group.Parts+len(parts)
+		r.Group.Last = max(r.Group.Last, j.Requests[len(parts)-1])
 	}
 	if _, err := w.Pipe.Read(&r.Header, request); err != nil {
 		w.Memory.Release(r.Cost)
@@ -172,6 +230,7 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 		return err
 	}
 	if !r.WantsAnswer {
+		w.trip = time.Since(began)
 		w.noteUnheard(r.Group, sent)
 		return nil
 	}
@@ -233,7 +292,7 @@ func (w *waiting) join(g grouping.Group) (request []byte, chunk *frame.Chunk, se
 
 // letGo gives the memory back.
 func (w *waiting) letGo() {
-	w.Client.Conn.Flush() // the reader may have let go of the chunks
+	w.Client.Conn.FlushRequests() // the reader may have let go of the chunks
 	w.mu.Lock()
 	w.ended = true
 	w.mu.Unlock()

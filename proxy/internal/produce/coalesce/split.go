@@ -1,4 +1,4 @@
-package together
+package coalesce
 
 import (
 	"cmp"
@@ -20,17 +20,20 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 	if err != nil {
 		return nil, &step.ProtocolError{Fault: "the broker's answer can't be read: " + err.Error()}
 	}
+	answers := answersIn(told.(*kmsg.ProduceResponse))
 	for i, parts := range sent {
 		m, at := w.of(parts[0])
-		a, j := answerFor(told.(*kmsg.ProduceResponse), &m.view.Partitions[at]), p.Group.Joined[i]
+		part, j := &m.view.Partitions[at], p.Group.Joined[i]
+		a, ok := answers[place{topicOf(part), part.Index}]
+		if !ok {
+			a = step.Failure(wire.RequestTimedOut)
+		}
 		then := cmp.Or(j.Then, grouping.After(a.ErrorCode, len(parts)))
 		if then.Apply(w.batches, parts); then != grouping.Answer {
 			w.noteRefusal(a.ErrorCode, parts)
 			continue
 		}
-		for n, batch := range parts {
-			w.answerPart(batch, a, &p.Batches[i], j, n)
-		}
+		w.answerParts(parts, a, &p.Batches[i], j)
 	}
 	for ; w.done < len(w.requests); w.done++ {
 		m := w.requests[w.done]
@@ -55,7 +58,7 @@ func (w *waiting) noteRefusal(code int16, parts []int) {
 	for _, i := range parts {
 		size += w.batches[i].Bytes
 	}
-	if w.tooLarge == nil || len(w.tooLarge) >= mostTopics {
+	if w.tooLarge == nil || len(w.tooLarge) >= maxTopics {
 		w.tooLarge = make(map[topic]int)
 	}
 	m, i := w.of(parts[0])
@@ -67,25 +70,31 @@ func (w *waiting) noteRefusal(code int16, parts []int) {
 	}
 }
 
-// answerFor returns what a response says of a partition.
-func answerFor(r *kmsg.ProduceResponse, part *wire.ProducePartition) wire.PartitionAnswer {
+// answersIn returns what a response says of each partition.
+func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionAnswer {
+	all := make(map[place]wire.PartitionAnswer)
 	for _, t := range r.Topics {
-		if t.Topic != string(part.Topic) || t.TopicID != part.TopicID {
-			continue
-		}
 		for i := range t.Partitions {
-			told := &t.Partitions[i]
-			if told.Partition != part.Index {
-				continue
+			p := &t.Partitions[i]
+			a := wire.PartitionAnswer{ErrorCode: p.ErrorCode, BaseOffset: p.BaseOffset, LogAppendTime: p.LogAppendTime, LogStartOffset: p.LogStartOffset}
+			if p.ErrorCode != wire.None || r.ThrottleMillis > 0 || p.UnknownTags.Len() > 0 {
+				a.Details = &wire.Details{Partition: p, Brokers: r.Brokers, ThrottleMillis: r.ThrottleMillis}
 			}
-			a := wire.PartitionAnswer{ErrorCode: told.ErrorCode, BaseOffset: told.BaseOffset, LogAppendTime: told.LogAppendTime, LogStartOffset: told.LogStartOffset}
-			if told.ErrorCode != wire.None || r.ThrottleMillis > 0 || told.UnknownTags.Len() > 0 {
-				a.Details = &wire.Details{Partition: told, Brokers: r.Brokers, ThrottleMillis: r.ThrottleMillis}
-			}
-			return a
+			all[place{topic{t.Topic, t.TopicID}, p.Partition}] = a
 		}
 	}
-	return step.Failure(wire.RequestTimedOut)
+	return all
+}
+
+// answerParts gives each part of the joined batch b its share of the answer.
+func (w *waiting) answerParts(parts []int, a wire.PartitionAnswer, b *step.Batch, j *step.Joined) {
+	w.Client.Common.Stats.Keyless.Add(uint64(j.Keyless))
+	for n, batch := range parts {
+		w.answerPart(batch, a, b, j, n)
+		if a.ErrorCode == wire.None && a.BaseOffset >= 0 {
+			a.BaseOffset += int64(j.Counts[n])
+		}
+	}
 }
 
 // answerPart gives part n of the joined batch b its share of the answer, and counts it.
@@ -137,8 +146,6 @@ func (w *waiting) noteUnheard(g *step.Group, sent grouping.Group) {
 			w.noteRefusal(j.Code, parts)
 			continue
 		}
-		for n, batch := range parts {
-			w.answerPart(batch, step.Failure(wire.None), new(step.Batch), j, n)
-		}
+		w.answerParts(parts, step.Failure(wire.None), new(step.Batch), j)
 	}
 }

@@ -1,0 +1,240 @@
+package proxy
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/tap"
+)
+
+func withoutRules(c *Config) { c.Keys.Rules = nil }
+
+// backlog has more requests than are in flight one by one. On a new connection, the first one waits for a producer
+// id. So it goes alone, and the others have arrived by then.
+const backlog = "a b cd e f g h ij k l"
+
+// offsetsOf returns the offsets in some answers, or the negative code for an error.
+func offsetsOf(all [][]answerOf) (offsets []int64) {
+	for _, a := range slices.Concat(all...) {
+		if a.code != 0 {
+			a.offset = -100 - int64(a.code)
+		}
+		offsets = append(offsets, a.offset)
+	}
+	return offsets
+}
+
+func TestABacklogWithoutProducerIDsIsJoined(t *testing.T) {
+	t.Parallel()
+	r := newStrictRig(t, 1<<20, withoutRules)
+	expect(t, "offsets", offsetsOf(r.dial(t).burst(singles(1, -1, backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
+	expect(t, "requests upstream", r.produces.Load(), 2)
+	expect(t, "batches that were written", r.Stats().Stamped.Load(), 10)
+
+	// The retry of a part needs the right to read. A client with five requests in flight never depends on that.
+	r.produces.Store(0)
+	r.dial(t).burst(singles(1, -1, "m n o p q")...)
+	expect(t, "requests upstream for five", r.produces.Load(), 5)
+	expect(t, "log", r.values(t), "abcdefghijklmnopq")
+}
+
+// Five batches are in flight, and the broker takes its time. What arrives meanwhile goes as one.
+func TestWhatWaitsForASlotIsJoined(t *testing.T) {
+	t.Parallel()
+	r := newStrictRig(t, 1<<20, withoutRules)
+	c, all, release := r.dial(t), singles(1, -1, "a b c d e f g h"), make(chan struct{})
+	r.holdProduce(release)
+	for i, req := range all[:6] {
+		c.send(req)
+		eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.theSession(t).Pipeline().OwnIDs().Awaits() })
+	}
+	c.send(all[6])
+	c.send(all[7])
+	eventually(t, "the last two have arrived", func() bool {
+		return peer.Unread(r.theSession(t).Socket) == 2*len(tap.Prefixed(wire.AppendRequest(nil, 0, c.name, all[7])))
+	})
+	close(release)
+	for i, req := range all {
+		expect(t, "answer", answersOf(c.receive(req, c.next-int32(7-i))), []answerOf{{0, 0, int64(i)}})
+	}
+	expect(t, "requests upstream", r.produces.Load(), 6)
+}
+
+func TestAJoinedBacklogIsAsOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(6) {
+		var results [2]string
+		var produces [2]int32
+		for way := range results {
+			r := newStrictRig(t, 100+50*int(seed), withoutRules)
+			c := r.dial(t)
+			var got [][]answerOf
+			for some := range slices.Chunk(randomRequests(rand.New(rand.NewPCG(seed, 0)), -1), []int{1, 45}[way]) {
+				got = append(got, c.burst(some...)...)
+			}
+			results[way] = fmt.Sprintln(got, r.describeLog(t), r.Stats().Stamped.Load(), r.Stats().Duplicates.Load(), r.OpenCopies())
+			produces[way] = r.produces.Load()
+		}
+		expect(t, fmt.Sprint("seed ", seed), results[1], results[0])
+		expect(t, fmt.Sprint("fewer requests upstream: ", produces), seed < 3 || produces[1] < produces[0], true)
+	}
+}
+
+// librdkafka compresses only the batches that get smaller.
+func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
+	t.Parallel()
+	for _, acks := range []int16{0, 1} {
+		r, all := newStrictRig(t, 1<<20), singles(acks, -1, backlog)
+		compressor, _ := kgo.DefaultCompressor(kgo.Lz4Compression())
+		for i := 1; i < len(all); i += 2 {
+			var b kmsg.RecordBatch
+			b.ReadFrom(all[i].Topics[0].Partitions[0].Records)
+			packed, used := compressor.Compress(new(bytes.Buffer), b.Records)
+			b.Attributes = int16(used)
+			all[i].Topics[0].Partitions[0].Records = batches.Encode(b, int(b.NumRecords), packed)
+		}
+		c := r.dial(t)
+		c.burst(all...)
+		c.caughtUp()
+		expect(t, "requests upstream", r.produces.Load(), 1)
+		expect(t, "log", r.values(t), "abcdefghijkl")
+	}
+}
+
+func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		for _, idempotent := range []bool{false, true} {
+			r := newStrictRig(t, 1<<20, store)
+			c, pid := r.dial(t), int64(-1)
+			if idempotent {
+				pid = c.producerID()
+			}
+			expect(t, "offsets", offsetsOf(c.burst(singles(-1, pid, "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
+			expect(t, "requests upstream", r.produces.Load(), 1)
+			expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
+			expect(t, "log", r.values(t), "aXbYcZdefXYghi")
+			expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
+		}
+	})
+}
+
+// The joined batch gets an error. Its parts come again: one by one, in pairs, or as a backlog with new ones.
+func TestPartsOfAJoinedBacklogAreStoredOnce(t *testing.T) {
+	t.Parallel()
+	for _, stored := range []bool{false, true} {
+		for _, size := range []int{1, 2, 20} {
+			var produces atomic.Int32
+			r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+				if produces.Add(1) == 2 && stored {
+					return errorInstead(answer, wire.RequestTimedOut), false
+				}
+				return nil, false
+			})
+			l.tellProduce(l.f)
+			var seen atomic.Int32
+			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				if seen.Add(1) == 2 && !stored {
+					return refusal(req, wire.RequestTimedOut), nil, true
+				}
+				return nil, nil, false
+			})
+			all := singles(1, -1, backlog+" m n")
+			got := r.dial(t).burst(all[:10]...)
+			expect(t, "the first and the last code", []int16{got[0][0].code, got[9][0].code}, []int16{0, wire.RequestTimedOut})
+			c := r.dial(t)
+			got = nil
+			for some := range slices.Chunk(all[1:], size) {
+				got = append(got, c.burst(some...)...)
+			}
+			what := fmt.Sprintf("stored %t, %d at a time: ", stored, size)
+			expect(t, what+"offsets", offsetsOf(got), []int64{1, 2, 4, 5, 6, 7, 8, 10, 11, 12, 13})
+			expect(t, what+"log", r.values(t), "abcdefghijklmn")
+		}
+	}
+}
+
+// The client closes its connection when it has only some of the answers for a joined batch. Only the others are
+// retries if they come again. Otherwise an equal message would be lost.
+func TestOnlyPartsWithoutASuccessAreRetries(t *testing.T) {
+	t.Parallel()
+	for received, want := range map[int]string{1: "a", 4: "abcde", 9: "abcdefghijk", 10: "abcdefghijkl"} {
+		r := newRig(t)
+		c := r.dial(t)
+		c.caughtUp()
+		s := r.theSession(t)
+		s.Unwatch()
+		s.UplinkMu.Lock() // the reader is the first to see the end, and only after this
+		before := s.Written.Load()
+		*s.Arrived = func() int64 { return before + (s.Written.Load()-before)/10*int64(received) + 3 }
+		s.UplinkMu.Unlock()
+		all := singles(1, -1, backlog)
+		c.burst(all...)
+		c.conn.Close()
+		r.awaitSessions(t, 0)
+
+		for _, got := range r.dial(t).burst(all...) {
+			expect(t, "code", got[0].code, 0)
+		}
+		expect(t, fmt.Sprint("log after ", received, " answers"), r.values(t), "abcdefghijkl"+want)
+	}
+}
+
+// Each batch that is sent to a former leader costs a producer id, and leaves a copy in doubt.
+func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
+	t.Parallel()
+	for name, rules := range map[string]func(*Config){"no rule": withoutRules, "ids": byHeader} {
+		broker := newBroker(t, kfake.NumBrokers(2))
+		r := newRigBefore(t, broker, broker.ListenAddrs()[:1], rules)
+		r.addr = r.Addr().String()
+		expect(t, "leader", broker.MoveTopicPartition(testTopic, 0, 0), nil)
+		expect(t, "leader", broker.MoveTopicPartition(testTopic, 1, 0), nil)
+		c, all := r.dial(t), singles(1, -1, "a b c d e")
+		expect(t, name+": before", c.produce(all[0])[0].code, 0)
+
+		expect(t, "move", broker.MoveTopicPartition(testTopic, 0, 1), nil)
+		produces := r.countProduces()
+		for _, req := range all[1:] {
+			expect(t, name+": at the former leader", c.produce(req)[0].code, wire.NotLeaderOrFollower)
+		}
+		expect(t, name+": requests upstream", produces(), 1)
+		both := c.produce(produceRequest(9, 1, lettered(0, "f"), lettered(1, "g")))
+		expect(t, name+": beside another partition", []int16{both[0].code, both[1].code}, []int16{wire.NotLeaderOrFollower, 0})
+
+		expect(t, "move back", broker.MoveTopicPartition(testTopic, 0, 0), nil)
+		for i, req := range all[1:] {
+			expect(t, name+": once it leads again", c.produce(req), []answerOf{{0, 0, int64(1 + i)}})
+		}
+	}
+}
+
+// Each batch is too large to be joined with another, and the broker is slow.
+func TestAClientThatFallsBehindIsNamed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if len(r.Notices()) == 0 {
+			time.Sleep(coalesce.BehindFor / 20)
+		}
+		return nil, nil, false
+	})
+	c, large := r.dial(t), plain(0, "", recent)
+	large.ids = strings.Repeat("x", 200_000)
+	for range 50 {
+		c.send(produceRequest(9, 1, large))
+	}
+	r.saidOnce(t, "sends faster than Oncegate can write for it", "more partitions")
+}

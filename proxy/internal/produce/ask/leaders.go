@@ -1,0 +1,130 @@
+package ask
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it costs a producer id,
+// and its retry has to be settled. After the first one, Oncegate therefore asks the broker before it sends more of
+// that partition. A batch that is never sent leaves nothing in doubt.
+
+// formerLeader holds the partitions that the broker may no longer lead.
+type formerLeader struct {
+	any atomic.Bool
+
+	mu sync.Mutex
+	// until has the last step.Client.Round for which the broker's word holds. That is the round of the requests
+	// that had arrived by then.
+	until map[topics.Partition]uint64
+}
+
+// maxMoved is how many such partitions a connection remembers.
+const maxMoved = 10_000
+
+// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it.
+func (b *Broker) DoubtLeader(at topics.Partition) {
+	f := &b.former
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.until == nil || len(f.until) >= maxMoved {
+		f.until = make(map[topics.Partition]uint64)
+	}
+	f.until[at] = 0
+	f.any.Store(true)
+}
+
+// HasMoved reports whether the broker says that it does not lead a batch's partition. It asks only after
+// DoubtLeader.
+func (b *Broker) HasMoved(part *wire.ProducePartition) bool {
+	f := &b.former
+	if !f.any.Load() {
+		return false
+	}
+	at := topics.Partition{Topic: b.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
+	until, doubted := f.lookUp(at)
+	if doubted && until < b.client.Round {
+		b.askDoubted()
+		_, doubted = f.lookUp(at)
+	}
+	return doubted
+}
+
+func (f *formerLeader) lookUp(at topics.Partition) (until uint64, doubted bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	until, doubted = f.until[at]
+	return until, doubted
+}
+
+// askDoubted asks about all doubted partitions at once. It forgets those that the broker does not disown.
+func (b *Broker) askDoubted() {
+	f := &b.former
+	var all []topics.Partition
+	f.mu.Lock()
+	for at := range f.until {
+		all = append(all, at)
+	}
+	f.mu.Unlock()
+
+	offsets := b.LogStarts(all)
+	round := b.client.Round
+	if b.conn.HasMore() {
+		round++
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, at := range all {
+		if offsets[at].ErrorCode == wire.NotLeaderOrFollower {
+			f.until[at] = round
+		} else {
+			delete(f.until, at)
+		}
+	}
+	f.any.Store(len(f.until) > 0)
+}
+
+// LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that. The
+// result lacks the partitions for which there is no answer.
+func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition {
+	const earliest = -2
+	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version = 1 // Kafka 0.10.1
+	handles := make(map[string]uint32)
+	for _, at := range all {
+		name := b.client.Topics.NameOf(at.Topic)
+		if name == "" {
+			continue
+		}
+		if handles[name] == 0 {
+			handles[name] = at.Topic
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
+		}
+		last := &req.Topics[len(req.Topics)-1]
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: earliest})
+	}
+	if len(req.Topics) == 0 {
+		return nil
+	}
+	resp, err := b.SendIfOffered(b.client.Ctx, req)
+	if err != nil {
+		return nil
+	}
+	offsets := make(map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition, len(all))
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			offsets[topics.Partition{Topic: handles[t.Topic], Index: p.Partition}] = p
+		}
+	}
+	return offsets
+}

@@ -1,0 +1,193 @@
+// Package coalesce joins the Produce requests of a connection that have had to wait.
+//
+// Oncegate has only a few batches of a partition in flight, and a request may cost round trips of its own:
+// to the store, for a producer id, or for a question about a retry. Some clients send hundreds of requests
+// without waiting for an answer. One after the other, these would fall further and further behind. So the
+// requests that have arrived meanwhile become one request, with one batch for each partition, and that takes
+// the usual way. Its answer is split into theirs. internal/grouping has the rules.
+//
+// A request that need not wait is forwarded as it is. Nothing is sent while a joined request is in flight:
+// if the broker refuses it, its parts are written again, and no later batch may overtake them.
+//
+// The times in this package only say how many requests are taken. No answer depends on them.
+package coalesce
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/intake"
+	"github.com/oncegate/oncegate/proxy/internal/produce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// Request is a Produce request that has not been decided yet.
+type Request struct {
+	Header      wire.RequestHeader
+	Frame       []byte
+	Chunk       *frame.Chunk // holds Frame, unless it is nil
+	Cost        int64        // what it has of the memory budget
+	WantsAnswer bool
+
+	Group    *step.Group // see step.Request
+	Answers  []*wire.PartitionAnswer
+	Delivery *step.Delivery
+}
+
+const (
+	maxRequests = 8192
+	maxRecords  = 8192      // with ids; a store has two seconds to answer for them
+	maxBytes    = 256 << 10 // of a joined batch; Kafka's default limit is four times as much
+	// It is quicker to have larger requests in flight one by one than to wait for a few that are joined.
+	maxSmall    = maxBytes / produce.MaxInFlight
+	maxGathered = 4 << 20 // bytes of all requests
+	// Compressing again must take less time than it saves. So a joined batch may have minCompressed bytes,
+	// or as many as the slowest codec makes within a round trip.
+	minCompressed  = 4 << 10
+	bytesPerSecond = 4 << 20
+	// restFor is how many requests go alone after a gathering in which no group has answered anything.
+	restFor   = 32
+	maxTopics = 100 // whose limits of size a connection remembers
+)
+
+// Writer takes the Produce requests of one connection.
+type Writer struct {
+	// Route sends a request on its way that the pipeline has read, and gives its Cost back in the end.
+	Route  func(Request) error
+	Memory *intake.Reader
+	In     *frame.Reader
+	Pipe   *produce.Pipeline
+	Client *step.Client
+
+	tooLarge map[topic]int // bytes of the last joined batch that was too large
+	decision time.Duration // how long the last request with ids took until it went upstream
+	trip     time.Duration // how long the broker took for the last request that was waited for
+	spare    time.Duration // what is left of a group's trip, less the decisions since; so one slow answer doesn't count for ever
+	answered time.Time     // when the client last got answers for which it has had to wait
+	rests    int
+	lag      lag
+}
+
+// Write routes the request that the pipeline has read, and perhaps those that wait after it.
+func (c *Writer) Write(first Request) error {
+	blocked := c.Client.Blocked
+	c.Client.Blocked = false
+	c.Client.Round++
+	view, joining := c.Pipe.Joining()
+	if joining == produce.Never {
+		c.lag = lag{}
+		return c.Route(first)
+	}
+	if c.rests > 0 {
+		c.rests--
+		c.watchLag(blocked, first.WantsAnswer)
+		return c.alone(first)
+	}
+	trip, err := c.Pipe.AwaitTurn()
+	if err != nil {
+		c.Memory.Release(first.Cost)
+		return err
+	}
+	if trip > 0 {
+		c.trip, c.answered = trip, time.Now()
+	}
+	c.watchLag(blocked || trip > 0, first.WantsAnswer)
+	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
+	idempotent := view.Partitions[0].Batch.ProducerID >= 0
+	serial := joining == produce.ByIDs && (idempotent || !first.WantsAnswer || c.decision >= c.spare/8)
+	switch {
+	case serial, (blocked || trip > 0) && len(first.Frame) <= maxSmall:
+		return c.gather(first, idempotent, serial, trip > 0 && !idempotent)
+	case joining == produce.ByIDs:
+		return c.alone(first)
+	}
+	return c.Route(first)
+}
+
+// gather routes a request and those that have arrived after it. full says that the first has waited since too
+// many batches of its partition were in flight.
+func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
+	var until time.Time
+	patience := min(c.trip/16, 2*time.Millisecond)
+	if idempotent && patience > 250*time.Microsecond {
+		// Such a client has few requests in flight. It sends the next as soon as it has an answer.
+		until = c.answered.Add(patience)
+	}
+	if first.Chunk != nil {
+		first.Chunk.Retain()
+		defer first.Chunk.Release()
+	}
+	if c.In.Ahead(frame.LengthPrefix, until) == nil {
+		c.lag = lag{}
+		defer c.Client.Conn.FlushRequests() // the reader may have let go of the chunk
+		return c.alone(first)
+	}
+	w := &waiting{Writer: c, serial: serial}
+	defer w.letGo()
+	w.add(first)
+	size := len(first.Frame)
+	for len(w.requests) < maxRequests && size < maxGathered {
+		reads := c.In.Reads()
+		next, ok := w.take(until)
+		if !ok {
+			break
+		}
+		size += len(next.Frame)
+		if c.In.Reads() != reads && len(w.requests) > 2 {
+			until = time.Time{}
+		}
+		w.add(next)
+	}
+	if size <= maxBytes && !c.In.HasMore() { // one round trip catches up
+		c.lag = lag{since: c.Client.Common.Clock.Now()}
+	}
+	w.chooseBatches(full)
+	return w.routeAll()
+}
+
+// alone routes a request that the pipeline has read, and measures how long that takes.
+func (c *Writer) alone(r Request) error {
+	began := time.Now()
+	err := c.Route(r)
+	c.decision = time.Since(began)
+	c.spare -= c.decision
+	return err
+}
+
+// take returns the next request if it has arrived, and may join.
+func (w *waiting) take(until time.Time) (next Request, ok bool) {
+	head := w.In.Ahead(frame.LengthPrefix+4, until)
+	first := w.requests[0]
+	if head == nil || [4]byte(head[frame.LengthPrefix:]) != [4]byte(first.Frame[frame.LengthPrefix:]) { // api key and version
+		return next, false
+	}
+	size := int(binary.BigEndian.Uint32(head))
+	if size < wire.MinFrame || size > min(maxBytes, w.In.Most()) || !w.Memory.TakeIfPlenty(int64(size)) {
+		return next, false
+	}
+	w.lent = int64(size) // the reader keeps what it has of the frame
+	request := w.In.Ahead(frame.LengthPrefix+size, time.Time{})
+	if request == nil {
+		return next, false
+	}
+	view, more, ok := w.Pipe.ReadWaiting(request)
+	if !ok || !isAlike(view, &first.view) || !w.Memory.TakeIfPlenty(more) {
+		return next, false
+	}
+	next = Request{Header: view.Header, Cost: w.lent + more, WantsAnswer: first.WantsAnswer}
+	w.lent = 0
+	next.Frame, next.Chunk, _ = w.In.Whole(size)
+	return next, true
+}
+
+// isAlike reports whether two requests differ only in their batches.
+func isAlike(a, b *wire.Produce) bool {
+	return a.Acks == b.Acks && a.TimeoutMillis == b.TimeoutMillis && string(a.Header.ClientID) == string(b.Header.ClientID)
+}
+
+func (c *Writer) limits() grouping.Limits {
+	return grouping.Limits{Records: maxRecords, Compressed: max(minCompressed, int(c.trip.Seconds()*bytesPerSecond))}
+}

@@ -1,0 +1,59 @@
+package coalesce
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+)
+
+// BehindFor is how long a client's requests may wait without a break before Oncegate says so.
+const BehindFor = 5 * time.Second
+
+// minDelays is how many requests must have been held up by then. One slow answer is no backlog.
+const minDelays = 10
+
+var (
+	fallsBehind = notices.Notice{
+		What:   "a client sends faster than Oncegate can write for it, and its messages wait longer and longer; each round trip to Kafka or the store takes only so many batches of a partition",
+		Remedy: "if Kafka itself keeps up, use more partitions, or let the client send larger batches (linger.ms, batch.size)",
+	}
+	fallsBehindUnheard = notices.Notice{
+		What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
+		Remedy: "let the client send larger batches (linger.ms)",
+	}
+)
+
+// lag is how long a client has been ahead.
+type lag struct {
+	since  int64 // when no request waited any more, by Clock.Now; 0 if it is not ahead
+	delays int   // requests that were held up since
+	last   int64 // when the last of them was
+}
+
+// watchLag is called before a request is routed. blocked reports whether the last one was held up.
+func (c *Writer) watchLag(blocked, wantsAnswer bool) {
+	switch {
+	case !blocked:
+	case c.lag.since == 0 || !c.In.HasMore():
+		c.lag = lag{since: c.Client.Common.Clock.Now()}
+	default:
+		c.noteDelay(wantsAnswer)
+	}
+}
+
+// noteDelay counts a request that has waited for others, and says so if the client has been ahead for long.
+func (c *Writer) noteDelay(wantsAnswer bool) {
+	now := c.Client.Common.Clock.Now()
+	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(BehindFor) { // a single hang is no backlog, and neither is a pause
+		c.lag = lag{since: now}
+	}
+	c.lag.last = now
+	c.lag.delays++
+	switch {
+	case c.lag.delays < minDelays || now-c.lag.since < int64(BehindFor):
+	case wantsAnswer:
+		c.Client.NoticeOnce(fallsBehind)
+	default:
+		c.Client.NoticeOnce(fallsBehindUnheard)
+	}
+}

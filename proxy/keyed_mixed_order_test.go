@@ -1,0 +1,117 @@
+package proxy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
+)
+
+// mixed returns a batch with a record for each letter. Only the small ones have an id.
+func mixed(letters string) testBatch {
+	b := plain(0, letters, recent)
+	for _, r := range letters {
+		if unicode.IsUpper(r) {
+			r = '-'
+		}
+		b.ids += " " + string(r)
+	}
+	return b
+}
+
+// A batch with and without ids is in doubt, and not stored. Its retry has further records.
+func TestARetryKeepsRecordsWithoutIDsInTheirPlace(t *testing.T) {
+	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
+		for _, c := range []struct{ first, retry string }{{"Xa", "Xa"}, {"XaYb", "XaYbZc"}, {"b", "XaYbZc"}, {"ab", "aXb"}} {
+			r := start(t)
+			r.failOnce("both", mixed(c.first))
+			expect(t, "the retry", r.write("both", mixed(c.retry)).code, 0)
+			r.holds(c.retry, "", 0)
+		}
+	})
+}
+
+// Without the right to read, some are stored twice. The last copy of each is in its place.
+func TestARetryThatCanNotReadEndsInOrder(t *testing.T) {
+	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
+		for _, c := range []struct{ first, retry string }{{"Xa", "Xa"}, {"XaYb", "XaYbZc"}, {"b", "XaYbZc"}, {"ab", "aXb"}} {
+			r := start(t)
+			r.failOnce("writer", mixed(c.first))
+			expect(t, "the retry", r.write("writer", mixed(c.retry)).code, 0)
+			log := r.valuesOf(0)
+			for i := 1; i < len(c.retry); i++ {
+				before, at := strings.LastIndexByte(log, c.retry[i-1]), strings.LastIndexByte(log, c.retry[i])
+				expect(t, fmt.Sprintf("%s, then %s: in %s, %c is stored before the next", c.first, c.retry, log, c.retry[i-1]), before >= 0 && before < at, true)
+			}
+		}
+	})
+}
+
+// rows returns a request with a record for each word. "k" is a tombstone, "k=v" a value without an id, and "k=v#1"
+// one with an id.
+func rows(words string) *kmsg.ProduceRequest {
+	var all []kmsg.Record
+	for word := range strings.FieldsSeq(words) {
+		row, id, hasID := strings.Cut(word, "#")
+		key, value, hasValue := strings.Cut(row, "=")
+		r := kmsg.Record{Key: []byte(key)}
+		if hasValue {
+			r.Value = []byte(value)
+		}
+		if hasID {
+			r.Headers = []kmsg.Header{{Key: "id", Value: []byte(id)}}
+		}
+		all = append(all, r)
+	}
+	header := batches.Plain()
+	header.FirstTimestamp, header.MaxTimestamp = recent, recent
+	req := produceRequest(9, 1, plain(0, "a", recent))
+	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
+	return req
+}
+
+func (r *rig) lastValues(t *testing.T) map[string]string {
+	last := make(map[string]string)
+	for _, record := range r.readLog(t, int(r.direct(t).end(0))) {
+		last[string(record.Key)] = string(record.Value)
+	}
+	return last
+}
+
+// Rows are deleted and written again. One batch gets an error, and its retry is grouped with the next rows.
+func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		for _, stored := range []bool{false, true} {
+			r, l := newLyingRig(t, withCode(wire.NotLeaderOrFollower), byHeader, store)
+			c := r.dial(t)
+			r.failNext(l, wire.NotLeaderOrFollower, stored)
+			expect(t, "first attempt", c.produce(rows("o=0#0 a a=1#1"))[0].code, wire.NotLeaderOrFollower)
+			expect(t, "retry", c.produce(rows("o=0#0 a a=1#1 b b=2#2 c=3#3 c"))[0].code, 0)
+			expect(t, fmt.Sprint("last values; stored ", stored), r.lastValues(t), map[string]string{"o": "0", "a": "1", "b": "2", "c": ""})
+		}
+	})
+}
+
+// A value without an id is stored again with its retry. On a compacted topic, the next value must be, too.
+func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		for policy, want := range map[string]int64{"compact": 4, "delete": 3} {
+			broker := fake.Start(t)
+			r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, store)
+			_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, testTopic)
+			expect(t, "creating the topic", err, nil)
+			for range 2 {
+				expect(t, "code", r.dial(t).produce(rows("k=old k=new#1"))[0].code, 0)
+			}
+			expect(t, policy+": log end", r.direct(t).end(0), want)
+			expect(t, policy+": the new value is the last", r.lastValues(t)["k"] == "new", policy == "compact")
+		}
+	})
+}
