@@ -162,6 +162,9 @@ func runBench(what string, args []string) (err error) {
 	case waits:
 		rounds, duration = 1, time.Minute
 		b.twins.define(flags, "librdkafka,kafkajs,sarama,Java", "2,20,70,200", "none,lz4")
+		flags.IntVar(&b.twins.rate, "rate", 400, "messages a second of each producer, to one partition")
+		flags.IntVar(&b.twins.together, "together", 4, "how many cells run side by side")
+		flags.BoolVar(&b.twins.hot, "hot", true, "first let the JVM optimise Kafka, so that it keeps up with several cells; takes half a minute")
 	case cold:
 		rounds = 3
 		b.twins.define(flags, "Java,librdkafka", "5", "none")

@@ -23,7 +23,8 @@ const alone = "Kafka alone"
 type twinChoices struct {
 	libraries, distances, codecs, rules string
 	storeAway                           time.Duration
-	together                            int
+	together, rate                      int
+	hot                                 bool
 }
 
 func (c *twinChoices) define(flags *flag.FlagSet, libraries, distances, codecs string) {
@@ -32,7 +33,6 @@ func (c *twinChoices) define(flags *flag.FlagSet, libraries, distances, codecs s
 	flags.StringVar(&c.codecs, "codecs", codecs, "some of none,gzip,lz4")
 	flags.StringVar(&c.rules, "rules", "none,memory,store", "the Oncegates beside each twin: without a rule, with ids in memory, with ids in a store")
 	flags.DurationVar(&c.storeAway, "store-away", 5*time.Millisecond, "round trip to the store")
-	flags.IntVar(&c.together, "together", 4, "for waits: how many cells run side by side")
 }
 
 // cell is a situation in which a twin is compared with Oncegates.
@@ -141,7 +141,7 @@ func (b *bench) withTwins(measure func(*twinRun) error) error {
 // startKafka starts a broker with a listener for each distance.
 func (r *twinRun) startKafka() (err error) {
 	listener := func(away int) string { return fmt.Sprint("AWAY", away) }
-	options := kafka.Options{Version: kafka.V44, Brokers: 1, Steady: true}
+	options := kafka.Options{Version: kafka.V44, Brokers: 1, Steady: true, Optimised: r.twins.hot}
 	for _, c := range r.cells {
 		if r.ways[c.Away] == nil {
 			r.ways[c.Away] = &way{}

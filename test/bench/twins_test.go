@@ -33,6 +33,7 @@ func TestWaitsAreJudgedBesideTheirTwin(t *testing.T) {
 		{with(twin, func(l *waitLine) { l.Last.P99 = 85 }), twin, "**missed**: grows"},
 		{with(twin, func(l *waitLine) { l.Failed = 2 }), twin, "**missed**: 2 without a success"},
 		{with(twin, func(l *waitLine) { l.Surplus = -1 }), twin, "**missed**: -1 records stored"},
+		{twin, steady(900, 1000), "not judged, the twin: has a backlog"},
 		{twin, growing, "not judged, the twin: grows"},
 	} {
 		if got := c.line.judge(c.twin); got != c.want {

@@ -17,8 +17,7 @@ import (
 const (
 	waits = "waits"
 
-	steadyRate = 400 // records per second, on one partition
-	warmUp     = 3   // seconds
+	warmUp = 3 // seconds
 	// edge is the time at either end of a measurement whose waits are compared, at most half of it.
 	edge = 10 * time.Second
 	// patience is how long a producer may take for its answers after the last record.
@@ -39,10 +38,15 @@ type trial struct {
 // runWaits measures how long the messages of a steady producer wait for a distant Kafka. A cell
 // that fails doesn't end the run.
 func (b *bench) runWaits() error {
-	if b.twins.together < 1 || b.rounds != 1 {
-		return errors.New("-together must be at least 1, and waits has only one round")
+	if b.twins.together < 1 || b.twins.rate < repeats || b.rounds != 1 {
+		return fmt.Errorf("-together must be at least 1, -rate at least %d, and -rounds 1", repeats)
 	}
 	return b.withTwins(func(r *twinRun) error {
+		if b.twins.hot {
+			if err := r.heatKafka(); err != nil {
+				return err
+			}
+		}
 		var failures []error
 		for cells := range slices.Chunk(r.cells, b.twins.together) {
 			trials, err := r.measureTogether(cells)
@@ -128,20 +132,20 @@ func (r *twinRun) warmUp(t *trial) error {
 	if _, err := t.pacer.send(job{count: 1, patience: patience}); err != nil {
 		return err
 	}
-	_, err := t.pacer.send(job{first: 1, count: warmUp*steadyRate - 1, rate: steadyRate, patience: patience})
+	_, err := t.pacer.send(job{first: 1, count: warmUp*r.twins.rate - 1, rate: r.twins.rate, patience: patience})
 	return err
 }
 
 func (r *twinRun) measureTrial(t *trial) error {
-	count := int(r.measure.Seconds() * steadyRate)
+	count := int(r.measure.Seconds() * float64(r.twins.rate))
 	cpu := make([]time.Duration, len(t.targets))
 	for i, target := range t.targets {
 		cpu[i] = target.cpu()
 	}
 	before := readMachineTime()
-	all, err := t.pacer.send(job{first: warmUp * steadyRate, count: count, rate: steadyRate, patience: patience})
+	all, err := t.pacer.send(job{first: warmUp * r.twins.rate, count: count, rate: r.twins.rate, patience: patience})
 	busy := readMachineTime().busySince(before)
-	atEdge := min(count/2, int(edge.Seconds()*steadyRate))
+	atEdge := min(count/2, int(edge.Seconds())*r.twins.rate)
 	for i, w := range all {
 		target := t.targets[i]
 		l := waitLine{
@@ -169,7 +173,7 @@ func (r *twinRun) countStored(t *trial) error {
 		return err
 	}
 	for i, target := range t.targets {
-		want := warmUp*steadyRate + t.lines[i].Records
+		want := warmUp*r.twins.rate + t.lines[i].Records
 		if !target.hasRule() {
 			want += repeats
 		}

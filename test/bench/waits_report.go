@@ -53,7 +53,11 @@ func (l waitLine) misses(twin waitLine) (all []string) {
 
 // judge says whether the line meets its goals.
 func (l waitLine) judge(twin waitLine) string {
-	if misses := twin.misses(twin); len(misses) > 0 { // beside a backlog, anything is fast
+	// Beside a backlog, anything is fast. Without one, no library's median reaches three round trips.
+	if twin.All.P50 > 3*float64(twin.Away)+50 {
+		return "not judged, the twin: has a backlog"
+	}
+	if misses := twin.misses(twin); len(misses) > 0 {
 		return "not judged, the twin: " + strings.Join(misses, ", ")
 	}
 	if misses := l.misses(twin); len(misses) > 0 {

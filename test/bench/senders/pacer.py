@@ -2,6 +2,7 @@
 
 import json
 import sys
+import threading
 import time
 from functools import partial
 
@@ -26,10 +27,20 @@ def answered(
         waits[index] = (message.latency() or 0) * 1e3
 
 
+def serve(producer: Producer, ended: threading.Event) -> None:
+    """Takes each answer at once. A message's latency runs until then."""
+    while not ended.is_set():
+        producer.poll(0.1)
+
+
 def send(
     targets: list[Target], first: int, count: int, rate: int, patience: int
 ) -> None:
     waits = [[0.0] * count for _ in targets]
+    ended = threading.Event()
+    servers = [threading.Thread(target=serve, args=(p, ended)) for p, _ in targets]
+    for server in servers:
+        server.start()
     start = time.monotonic()
     for i in range(count):
         if rate:
@@ -45,11 +56,12 @@ def send(
                 headers=[("id", str(number))],
                 on_delivery=partial(answered, waits[t], i),
             )
-            if i % 20 == 0:  # the library measures the wait, so a late poll adds nothing
-                producer.poll(0)
     deadline = time.monotonic() + patience
-    for producer, _ in targets:
-        producer.flush(max(0, deadline - time.monotonic()))
+    while any(len(p) for p, _ in targets) and time.monotonic() < deadline:
+        time.sleep(0.01)
+    ended.set()
+    for server in servers:
+        server.join()
     print(json.dumps(waits), flush=True)
 
 
