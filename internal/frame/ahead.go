@@ -34,7 +34,10 @@ func (f *Reader) Ahead(n int, until time.Time) []byte {
 }
 
 // HasMore reports whether bytes have arrived that are not consumed yet.
-func (f *Reader) HasMore() bool { return f.w > f.r || hasArrived(f.conn) }
+func (f *Reader) HasMore() bool { return f.w > f.r || f.HasUnread() }
+
+// HasUnread reports whether bytes wait in the kernel. Any goroutine may call it.
+func (f *Reader) HasUnread() bool { return hasArrived(f.conn) }
 
 // restOfRecord is how long Ahead waits for the rest of a TLS record that has begun to arrive.
 const restOfRecord = time.Millisecond

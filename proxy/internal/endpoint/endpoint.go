@@ -42,6 +42,16 @@ type Versions struct {
 	Newest map[kmsg.Key]int16
 }
 
+// NoteVersions records the broker's answer to ApiVersions, and returns it. leader is as in Versions.
+func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *Versions {
+	known := &Versions{Leader: leader, Newest: make(map[kmsg.Key]int16)}
+	for _, k := range resp.ApiKeys {
+		known.Newest[kmsg.Key(k.ApiKey)] = k.MaxVersion
+	}
+	e.Versions.Store(known)
+	return known
+}
+
 // leaderships counts up for all endpoints, so that no two ever have the same leader.
 var leaderships atomic.Uint32
 

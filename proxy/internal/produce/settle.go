@@ -60,6 +60,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		}
 		if code != wire.None && sent.stamped && meaning.OfCode(code).Cause == meaning.NotLeader {
 			s.ask.DoubtLeader(sent.to)
+			s.ids.LeaseAhead(p.Version)
 		}
 		s.setFields(p, i, sent, told, answer)
 		if b.Own {

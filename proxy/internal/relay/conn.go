@@ -22,6 +22,7 @@ func (c conn) Kill()                               { c.s.Kill() }
 func (c conn) Connect() error                      { return c.s.up.have() }
 func (c conn) FlushRequests()                      { c.s.reader.flush() }
 func (c conn) HasMore() bool                       { return c.s.reader.in.HasMore() }
+func (c conn) HasUnread() bool                     { return c.s.reader.in.HasUnread() }
 func (c conn) Reads() uint64                       { return c.s.reader.in.Reads() }
 func (c conn) StopReading()                        { c.s.reader.in.Stop() }
 func (c conn) StopWhenCaughtUp()                   { c.s.reader.stop.whenCaughtUp = true }

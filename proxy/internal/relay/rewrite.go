@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -14,6 +15,7 @@ func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err erro
 	body := answer[frame.LengthPrefix:]
 	switch kmsg.Key(key) {
 	case kmsg.ApiVersions:
+		s.learnVersions(version, body)
 		body, err = s.cfg.Login.Offer(version, body)
 	case kmsg.Metadata, kmsg.DescribeCluster:
 		s.cfg.Listeners.Observe(key, version, body, s.client.Digest(), s.client.Topics)
@@ -25,6 +27,19 @@ func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err erro
 		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's %s v%d answer can't be rewritten: %v", kmsg.NameForKey(key), version, err)}
 	}
 	return withLength(body, answer), nil
+}
+
+// learnVersions learns from the answer to a client's ApiVersions request. That spares its first batch a question.
+func (s *Session) learnVersions(version int16, body []byte) {
+	e := s.client.Endpoint
+	leader, known := e.Leader(), e.Versions.Load()
+	if known != nil && known.Leader == leader {
+		return
+	}
+	resp, err := wire.DecodeResponse(int16(kmsg.ApiVersions), version, body)
+	if versions, ok := resp.(*kmsg.ApiVersionsResponse); ok && err == nil && versions.ErrorCode == wire.None {
+		e.NoteVersions(leader, versions)
+	}
 }
 
 func (s *Session) rewriteProduced(version int16, answer []byte) ([]byte, error) {

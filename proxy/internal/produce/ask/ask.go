@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/upstream"
@@ -41,6 +40,7 @@ type Broker struct {
 	confirmed      map[uint32]struct{} // see ConfirmTopics; by handle
 	rights         map[uint32]access   // by handle
 	doubts         atomic.Bool         // see Doubt
+	justConfirmed  []string            // see JustConfirmed
 	loginConfirmed bool
 	unstampable    atomic.Bool
 	former         formerLeader
@@ -90,11 +90,7 @@ func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 		if err != nil {
 			return -1, err
 		}
-		known = &endpoint.Versions{Leader: leader, Newest: make(map[kmsg.Key]int16)}
-		for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-			known.Newest[kmsg.Key(k.ApiKey)] = k.MaxVersion
-		}
-		b.client.Endpoint.Versions.Store(known)
+		known = b.client.Endpoint.NoteVersions(leader, resp.(*kmsg.ApiVersionsResponse))
 	}
 	if v, ok := known.Newest[key]; ok {
 		return v, nil

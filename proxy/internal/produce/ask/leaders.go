@@ -13,8 +13,9 @@ import (
 )
 
 // NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it costs a producer id,
-// and its retry has to be settled. After the first one, Oncegate therefore asks the broker before it sends more of
-// that partition. A batch that is never sent leaves nothing in doubt.
+// and its retry has to be settled. Oncegate therefore sends nothing more of that partition. The batches that have
+// arrived by then get the same answer at once, so that their client can retry them all in order. For later ones, it
+// asks the broker first. A batch that is never sent leaves nothing in doubt.
 
 // formerLeader holds the partitions that the broker may no longer lead.
 type formerLeader struct {
@@ -29,15 +30,20 @@ type formerLeader struct {
 // maxMoved is how many such partitions a connection remembers.
 const maxMoved = 10_000
 
-// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it.
+// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. It is for the goroutine that
+// reads the answers, before the client can have that one.
 func (b *Broker) DoubtLeader(at topics.Partition) {
+	round := b.client.Round.Load()
+	if b.conn.HasUnread() {
+		round++
+	}
 	f := &b.former
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.until == nil || len(f.until) >= maxMoved {
 		f.until = make(map[topics.Partition]uint64)
 	}
-	f.until[at] = 0
+	f.until[at] = round
 	f.any.Store(true)
 }
 
@@ -50,7 +56,7 @@ func (b *Broker) HasMoved(part *wire.ProducePartition) bool {
 	}
 	at := topics.Partition{Topic: b.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
 	until, doubted := f.lookUp(at)
-	if doubted && until < b.client.Round {
+	if doubted && until < b.client.Round.Load() {
 		b.askDoubted()
 		_, doubted = f.lookUp(at)
 	}
@@ -75,7 +81,7 @@ func (b *Broker) askDoubted() {
 	f.mu.Unlock()
 
 	offsets := b.LogStarts(all)
-	round := b.client.Round
+	round := b.client.Round.Load()
 	if b.conn.HasMore() {
 		round++
 	}

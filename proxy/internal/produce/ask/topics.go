@@ -3,6 +3,7 @@ package ask
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/IBM/sarama"
@@ -18,6 +19,7 @@ import (
 // another log. As long as a topic is not confirmed, only the broker answers retries. missing is set if
 // the broker has just said that it does not know a topic.
 func (b *Broker) ConfirmTopics() (missing bool, _ error) {
+	b.justConfirmed = nil
 	if !b.client.OwnLogin.Load() && b.cfg.Cluster.Guarded() {
 		return false, nil
 	}
@@ -60,7 +62,13 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 		return false, err
 	}
 	b.confirm(names)
+	b.justConfirmed = names
 	return false, nil
+}
+
+// JustConfirmed reports whether ConfirmTopics has asked about a batch's topic for the current request.
+func (b *Broker) JustConfirmed(part *wire.ProducePartition) bool {
+	return b.justConfirmed != nil && slices.Contains(b.justConfirmed, b.client.Topics.Name(part.Topic, part.TopicID))
 }
 
 // IsConfirmed reports whether the broker has confirmed the topic with this handle.

@@ -75,7 +75,7 @@ type Writer struct {
 func (c *Writer) Write(first Request) error {
 	blocked := c.Client.Blocked
 	c.Client.Blocked = false
-	c.Client.Round++
+	c.Client.Round.Add(1)
 	view, joining := c.Pipe.Joining()
 	if joining == produce.Never {
 		c.lag = lag{}

@@ -23,6 +23,8 @@ type Config struct {
 	*step.Common
 	Pool    *lanes.Pool
 	Contact *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
+
+	leasing atomic.Bool // see LeaseAhead
 }
 
 // Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
@@ -128,6 +130,28 @@ func (s *Producers) newProducer() (*lanes.Producer, error) {
 		return nil, s.noProducer(err)
 	}
 	return lanes.New(id, epoch, &need, 0), nil
+}
+
+// LeaseAhead puts a producer into the pool, unless one is there. It is for a client that is about to turn to another
+// leader, and does not wait. version is that of its requests. Any goroutine may call it.
+func (s *Producers) LeaseAhead(version int16) {
+	cfg, known := s.cfg, s.client.Topics
+	if s.client.OwnLogin.Load() || cfg.Dialer.Emulates() || cfg.leasing.Swap(true) {
+		return
+	}
+	need := lanes.Need{Topics: known, Version: known.Version(), Contact: cfg.Contact.Load(), ByID: version >= NamesByID}
+	go func() {
+		defer cfg.leasing.Store(false)
+		p := cfg.Pool.Take(&need)
+		if p == nil {
+			id, epoch, err := cfg.Cluster.LeaseProducerID(known.ClusterID())
+			if err != nil || known != cfg.Kafka.Topics() {
+				return // whoever needs an id asks again, and reports the error
+			}
+			p = lanes.New(id, epoch, &need, 0)
+		}
+		cfg.Pool.Put(p)
+	}()
 }
 
 // newProducerOfClient returns a producer whose id the client's own login gets.

@@ -109,6 +109,9 @@ func (s *Step) Decide(p *step.Request) error {
 	var shorter step.Replacements
 	var policy policyOf
 	s.sureOf = -1
+	if first := &s.view.Partitions[0]; s.ask.JustConfirmed(first) && s.hasTopicID(0) {
+		s.sureOf = first.TopicIndex
+	}
 	for i := range s.view.Partitions {
 		if !s.stampable(p, i) {
 			continue

@@ -74,10 +74,11 @@ type Client struct {
 	Addr     net.Addr
 	User     string // the user that the client has logged in as, or its certificate's subject
 
-	// These two are for the goroutine that reads the requests. Blocked is set when it waits for something other than
-	// the client. Round counts how often it has begun on a Produce request, and on those that had arrived after it.
+	// Blocked is set when the goroutine that reads the requests waits for something other than the client. Only
+	// that goroutine may use it.
 	Blocked bool
-	Round   uint64
+	// Round counts how often that goroutine has begun on a Produce request, and on those that had arrived after it.
+	Round atomic.Uint64
 
 	OwnLogin atomic.Bool // the client has logged in to the broker itself
 	Gone     atomic.Bool // it has closed its connection

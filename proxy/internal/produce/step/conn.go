@@ -21,6 +21,8 @@ type Conn interface {
 	// LookForEnd notes the client's end if the news waits behind a backlog. mayProbe allows sending
 	// the first byte of an answer for that.
 	LookForEnd(now int64, mayProbe bool)
+	// HasUnread reports whether requests wait in the kernel.
+	HasUnread() bool
 	// End notes now that the client gets no more answers.
 	End()
 	// Kill ends the connection.

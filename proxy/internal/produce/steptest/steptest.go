@@ -129,6 +129,7 @@ func (c *Conn) Connect() error         { return nil }
 func (c *Conn) Flush()                 {}
 func (c *Conn) FlushRequests()         {}
 func (c *Conn) HasMore() bool          { return false }
+func (c *Conn) HasUnread() bool        { return false }
 func (c *Conn) Reads() uint64          { return 0 }
 func (c *Conn) StopReading()           { c.Stopped = true }
 func (c *Conn) StopWhenCaughtUp()      { c.Stopped = true }
