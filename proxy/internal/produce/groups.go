@@ -61,21 +61,25 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 // MayBeRetry reports whether a batch without a producer id may be a retry. Each of those costs questions.
 func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
+// IsSerial reports whether batches with ids wait for each other just now, though they have no producer id.
+func (s *Pipeline) IsSerial() bool { return s.keying.Groups().EndsTombstones() }
+
 // AwaitTurn waits for the answers that Decide would wait for. It returns how long the broker took for them, and
-// 0 if there were none.
-func (s *Pipeline) AwaitTurn() (trip time.Duration, err error) {
+// 0 if there were none. full reports whether it has waited since too many batches were in flight.
+func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	since, queued := s.oldestInFlight()
 	if queued == 0 {
-		return 0, nil
+		return 0, false, nil
 	}
 	waited, err := s.keying.Groups().AwaitTurn()
 	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
-		waited, err = true, s.ids.AwaitAnswer()
+		full = true
+		err = s.ids.AwaitAnswer()
 	}
-	if waited {
+	if waited || full {
 		trip = max(1, time.Duration(s.cfg.Clock.Now()-since))
 	}
-	return trip, err
+	return trip, full, err
 }
 
 // oldestInFlight returns when the oldest request without an answer came, and how many there are, up to MaxInFlight.

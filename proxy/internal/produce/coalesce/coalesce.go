@@ -86,7 +86,7 @@ func (c *Writer) Write(first Request) error {
 		c.watchLag(blocked, first.WantsAnswer)
 		return c.alone(first)
 	}
-	trip, err := c.Pipe.AwaitTurn()
+	trip, full, err := c.Pipe.AwaitTurn()
 	if err != nil {
 		c.Memory.Release(first.Cost)
 		return err
@@ -97,10 +97,10 @@ func (c *Writer) Write(first Request) error {
 	c.watchLag(blocked || trip > 0, first.WantsAnswer)
 	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
-	serial := joining == produce.ByIDs && (idempotent || !first.WantsAnswer || c.decision >= c.spare/8)
+	serial := joining == produce.ByIDs && (idempotent || !first.WantsAnswer || c.Pipe.IsSerial() || c.decision >= c.spare/8)
 	switch {
 	case serial, (blocked || trip > 0) && len(first.Frame) <= maxSmall:
-		return c.gather(first, idempotent, serial, trip > 0 && !idempotent)
+		return c.gather(first, idempotent, serial, full)
 	case joining == produce.ByIDs:
 		return c.alone(first)
 	}
@@ -189,5 +189,5 @@ func isAlike(a, b *wire.Produce) bool {
 }
 
 func (c *Writer) limits() grouping.Limits {
-	return grouping.Limits{Records: maxRecords, Compressed: max(minCompressed, int(c.trip.Seconds()*bytesPerSecond))}
+	return grouping.Limits{Records: maxRecords, Compressed: max(minCompressed, int(max(c.trip, c.decision).Seconds()*bytesPerSecond))}
 }

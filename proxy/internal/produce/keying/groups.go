@@ -30,12 +30,25 @@ func (g Groups) Rule(part *wire.ProducePartition) (enforced, keptApart bool) {
 	return true, g.step.login.KeepsApart(part)
 }
 
-// AwaitTurn waits until the earlier batches of an idempotent producer are answered, as Decide would for the
-// current request. It reports whether there were any.
+// EndsTombstones reports whether the last request with ids had new values for deleted record keys. The next one
+// may have to wait for its answer; see inOrder.
+func (g Groups) EndsTombstones() bool { return g.step.endsTombstones }
+
+// AwaitTurn waits for the earlier batches that Decide may have to wait for: those of the same idempotent producer,
+// and those that end tombstones. It reports whether there were any.
 func (g Groups) AwaitTurn() (waited bool, err error) {
 	s := g.step
+	if s.cfg.Keys == nil {
+		return false, nil
+	}
+	if s.endsTombstones && s.hasInFlight((*keyed.Batch).EndsTombstones) {
+		waited = true
+		if err := s.awaitKeyed((*keyed.Batch).EndsTombstones); err != nil {
+			return waited, err
+		}
+	}
 	for i := range s.view.Partitions {
-		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 && s.cfg.Keys != nil {
+		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 {
 			by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
 			same := func(other *keyed.Batch) bool { return other.Producer == by }
 			if s.hasInFlight(same) {

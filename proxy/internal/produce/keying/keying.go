@@ -53,11 +53,12 @@ type Step struct {
 	ids    *ownids.Producers
 	login  ownlogin.Login
 
-	flush         func() // sends what is gathered for the broker
-	replaceValues func(i int)
-	hasReceipts   func(*wire.ProducePartition) bool
-	unheardOf     func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
-	askedFor      []string             // the topics whose ids were asked for since the request came
+	flush          func() // sends what is gathered for the broker
+	replaceValues  func(i int)
+	hasReceipts    func(*wire.ProducePartition) bool
+	unheardOf      func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
+	endsTombstones bool                 // see Groups.EndsTombstones
+	askedFor       []string             // the topics whose ids were asked for since the request came
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -145,6 +146,7 @@ func (s *Step) Decide(p *step.Request) error {
 		}
 		shorter.Add(kb.Index, rest)
 	}
+	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).EndsTombstones)
 	return s.view.Replace(p, shorter)
 }
 
