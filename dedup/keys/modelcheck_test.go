@@ -127,7 +127,7 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"shared: a writer is not counted":                             {clients: []string{"a", "a", "a"}, shared: true, apart: true, refusals: 1, bug: notCounted},
 		"shared: a closed slot is written into":                       {clients: []string{"a", "a"}, shared: true, apart: true, refusals: 1, bug: intoClosed},
 		"shared: a refused slot takes a record for another partition": {clients: []string{"a", "a"}, shared: true, apart: true, refusals: 1, bug: neverClosed},
-		"shared: a parked lane goes on at the wrong sequence":         {clients: []string{"bcd", "c"}, shared: true, whole: true, left: "ab", bug: behindOwn},
+		"shared: a parked lane goes on at the wrong sequence":         {clients: []string{"cdbg", "c"}, shared: true, whole: true, left: "ab", bug: behindOwn},
 		"shared: a success for a part is believed":                    {clients: []string{"ab", "b"}, shared: true, bug: notRead},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -46,9 +46,9 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 		}
 		c := others[h.Slot]
 		if c == nil {
-			// Nobody knows which other keys are pending in the slot. So only the log tells what
-			// it holds.
-			c = &Claim{Slot: h.Slot, At: h.At, taken: true}
+			// Nobody knows which other keys are pending in another batch's slot. So only the log tells
+			// what it holds.
+			c = &Claim{Slot: h.Slot, At: h.At, taken: h.Slot != mine}
 			if others == nil {
 				others = make(map[Slot]*Claim)
 			}

@@ -288,9 +288,9 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 			keyless = keyless || r.Key == (Key{}) && len(v.Write) > 0
 			continue
 		}
-		// Records after one without a key wait for their turn. If the log has to be read anyway, so do
-		// those after any gap. But those with equal marks stay together: the log could not tell which of them it holds.
-		if (keyless || c.taken && gap) && !marks[r.Mark] {
+		// Records after one without a key wait for their turn. If the log has to be read anyway, or the slot
+		// is new, so do those after any gap. But those with equal marks stay together: the log could not tell which of them it holds.
+		if (keyless || (c.taken || c == t.mine) && gap) && !marks[r.Mark] {
 			continue
 		}
 		marks[r.Mark] = true

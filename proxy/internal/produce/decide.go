@@ -42,6 +42,7 @@ func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 // Decide gives each batch of p its fate, and may wait for that. Afterwards either p.Answer is set, or
 // p.Sent has to go upstream. After an error, the caller must call Undo.
 func (s *Pipeline) Decide(p *step.Request) error {
+	s.ask.NextRequest()
 	if p.AddBatches(&s.view); takeAnswers(p) {
 		return s.dispatch(p)
 	}

@@ -59,8 +59,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 			return nil, err
 		}
 		if code != wire.None && sent.stamped && meaning.OfCode(code).Cause == meaning.NotLeader {
-			s.ask.DoubtLeader(sent.to)
-			s.ids.LeaseAhead(p.Version)
+			s.ids.LeaderMoved(sent.to, p.Version)
 		}
 		s.setFields(p, i, sent, told, answer)
 		if b.Own {

@@ -30,8 +30,8 @@ type formerLeader struct {
 // maxMoved is how many such partitions a connection remembers.
 const maxMoved = 10_000
 
-// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. It is for the goroutine that
-// reads the answers, before the client can have that one.
+// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it,
+// before the client can have that answer.
 func (b *Broker) DoubtLeader(at topics.Partition) {
 	round := b.client.Round.Load()
 	if b.conn.HasUnread() {

@@ -76,6 +76,7 @@ func (b *Broker) Doubt() { b.doubts.Store(true) }
 func (b *Broker) MayWrite(i int) error {
 	if b.doubts.Load() && b.doubts.Swap(false) {
 		clear(b.rights)
+		b.justConfirmed = nil
 	}
 	part := &b.view.Partitions[i]
 	if topic := b.client.Topics.Known(part.Topic, part.TopicID); b.rights[topic].write == granted && b.IsConfirmed(topic) {
@@ -89,8 +90,11 @@ func (b *Broker) MayWrite(i int) error {
 // does not tell.
 func (b *Broker) Verify(i int) error {
 	part := &b.view.Partitions[i]
-	b.conn.Flush()
-	err := b.Topics(b.client.Topics.Name(part.Topic, part.TopicID))
+	var err error
+	if !b.JustConfirmed(part) {
+		b.conn.Flush()
+		err = b.Topics(b.client.Topics.Name(part.Topic, part.TopicID))
+	}
 	topic := b.client.Topics.Known(part.Topic, part.TopicID)
 	switch r := b.rights[topic].write; {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):

@@ -66,6 +66,9 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	return false, nil
 }
 
+// NextRequest is called before a request is decided on.
+func (b *Broker) NextRequest() { b.justConfirmed = nil }
+
 // JustConfirmed reports whether ConfirmTopics has asked about a batch's topic for the current request.
 func (b *Broker) JustConfirmed(part *wire.ProducePartition) bool {
 	return b.justConfirmed != nil && slices.Contains(b.justConfirmed, b.client.Topics.Name(part.Topic, part.TopicID))

@@ -144,6 +144,10 @@ func (s *Step) Decide(p *step.Request) error {
 		if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
 			return err
 		}
+		if p.Batches[kb.Index].Fate != step.Keyed {
+			p.Stamps[kb.Index].Leave()
+		}
+		s.ids.NoteOwnAnswer(p, kb.Index)
 		shorter.Add(kb.Index, rest)
 	}
 	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).EndsTombstones)
@@ -314,12 +318,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		}
 		s.noteLoan(kb)
 		v := &kb.Verdict
-		if v.Claim != nil && v.Claim.Slot == kb.Mine {
-			st.Keyed = kb // so that its slot is not used again
-		}
-		if v.Claim == nil || v.Claim.Slot != kb.Mine || !v.Last {
-			st.Leave()
-		}
+		leaveSlot(kb, st)
 		if v.Claim == nil {
 			k.Stored(kb)
 			counting{s}.countAnswered(kb)
@@ -360,6 +359,20 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		}
 		noKeys.reset(k, kb)
 		kb.Looked = k.Store != nil && !turns.Stale && kb.Continues()
+	}
+}
+
+// leaveSlot gives a batch's new slot up, unless the client's request will go into it: now, or after this turn.
+func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
+	v := &kb.Verdict
+	switch {
+	case v.Claim == nil:
+		st.Leave()
+	case v.Claim.Slot == kb.Mine && !v.Last:
+		st.Keyed = kb // so that the slot is not used again
+		st.Leave()
+	case v.Claim.Slot != kb.Mine && (v.Last || !kb.Claimed):
+		st.Leave()
 	}
 }
 

@@ -11,10 +11,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -24,7 +26,7 @@ type Config struct {
 	Pool    *lanes.Pool
 	Contact *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
 
-	leasing atomic.Bool // see LeaseAhead
+	leasing atomic.Bool // see leaseAhead
 }
 
 // Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
@@ -132,9 +134,23 @@ func (s *Producers) newProducer() (*lanes.Producer, error) {
 	return lanes.New(id, epoch, &need, 0), nil
 }
 
-// LeaseAhead puts a producer into the pool, unless one is there. It is for a client that is about to turn to another
-// leader, and does not wait. version is that of its requests. Any goroutine may call it.
-func (s *Producers) LeaseAhead(version int16) {
+// LeaderMoved records that a client gets NOT_LEADER_OR_FOLLOWER for a batch with a producer id of Oncegate's. version
+// is that of its request. Any goroutine may call it.
+func (s *Producers) LeaderMoved(at topics.Partition, version int16) {
+	s.ask.DoubtLeader(at)
+	s.leaseAhead(version)
+}
+
+// NoteOwnAnswer calls LeaderMoved if that is the answer to batch i after a write beside the request.
+func (s *Producers) NoteOwnAnswer(p *step.Request, i int) {
+	b, part := &p.Batches[i], &s.view.Partitions[i]
+	if b.Fate == step.Local && b.Answer.ErrorCode == wire.NotLeaderOrFollower && !p.WithoutAcks {
+		s.LeaderMoved(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, p.Version)
+	}
+}
+
+// leaseAhead puts a producer into the pool for the next leader's connection, unless one is there. It does not wait.
+func (s *Producers) leaseAhead(version int16) {
 	cfg, known := s.cfg, s.client.Topics
 	if s.client.OwnLogin.Load() || cfg.Dialer.Emulates() || cfg.leasing.Swap(true) {
 		return

@@ -120,6 +120,7 @@ func (s *Step) Decide(p *step.Request) error {
 		if err != nil {
 			return s.withoutStamps(p, err)
 		}
+		s.ids.NoteOwnAnswer(p, i)
 		shorter.Add(i, rest)
 	}
 	if err := s.view.Replace(p, shorter); err != nil {
