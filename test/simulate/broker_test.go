@@ -59,6 +59,10 @@ func (b *broker) serve(c *conn, frame []byte) {
 		b.w.violate("a broker can't parse a request: %s v%d: %v", kmsg.NameForKey(h.Key), h.Version, err)
 		return
 	}
+	if !b.admits(c, req) {
+		b.w.net.reset(c, false)
+		return
+	}
 	if produce, ok := req.(*kmsg.ProduceRequest); ok {
 		b.produce(c, &h, produce)
 		return
@@ -70,7 +74,12 @@ func (b *broker) serve(c *conn, frame []byte) {
 		b.w.violate("a broker got an unexpected request: %s", kmsg.NameForKey(h.Key))
 		return
 	}
-	b.answered(c, wire.AppendResponse(nil, h.CorrelationID, resp), 0)
+	answer := wire.AppendResponse(nil, h.CorrelationID, resp)
+	if b.w.book != nil && !b.w.clientsDone() {
+		b.w.tracef("broker %d: %s: %s, %d bytes", b.id, c.name, kmsg.NameForKey(h.Key), len(answer))
+		b.w.book.questions += len(answer)
+	}
+	b.answered(c, answer, 0)
 }
 
 // answerNow answers the proxy's own requests immediately, in the goroutine that sends them. sarama
@@ -83,7 +92,7 @@ func (w *world) answerNow(c *conn, frame []byte) []byte {
 	}
 	req := kmsg.RequestForKey(h.Key)
 	req.SetVersion(h.Version)
-	if req.ReadFrom(frame[h.Len:]) != nil {
+	if req.ReadFrom(frame[h.Len:]) != nil || !w.takesNoTime(req) {
 		return nil
 	}
 	w.log.mu.Lock()
@@ -109,10 +118,10 @@ func (b *broker) reply(req kmsg.Request) kmsg.Response {
 		b.w.log.nextPID++
 		r.ProducerID, r.ProducerEpoch = b.w.log.nextPID, 0
 		return r
-	case *kmsg.SASLHandshakeRequest: // the proxy sends it to find out whether the broker requires SASL
-		r := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-		r.ErrorCode = 34 // ILLEGAL_SASL_STATE
-		return r
+	case *kmsg.SASLHandshakeRequest:
+		return b.handshake(req)
+	case *kmsg.SASLAuthenticateRequest:
+		return authenticate(req)
 	case *kmsg.ListOffsetsRequest:
 		return b.listOffsets(req)
 	case *kmsg.FetchRequest:
@@ -120,19 +129,22 @@ func (b *broker) reply(req kmsg.Request) kmsg.Response {
 	case *kmsg.DescribeProducersRequest:
 		return b.describeProducers(req)
 	case *kmsg.DescribeConfigsRequest:
-		return describeConfigs(req)
+		return b.describeConfigs(req)
 	}
 	return nil
 }
 
-// describeConfigs says that no topic is compacted.
-func describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
+// describeConfigs says whether the topic is compacted.
+func (b *broker) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 	for _, asked := range req.Resources {
 		one := kmsg.NewDescribeConfigsResponseResource()
 		one.ResourceType, one.ResourceName = asked.ResourceType, asked.ResourceName
 		policy := kmsg.NewDescribeConfigsResponseResourceConfig()
 		policy.Name, policy.Value = "cleanup.policy", kmsg.StringPtr("delete")
+		if b.w.plan.setting.compacted {
+			policy.Value = kmsg.StringPtr("compact")
+		}
 		one.Configs = append(one.Configs, policy)
 		r.Resources = append(r.Resources, one)
 	}
@@ -177,6 +189,11 @@ func (b *broker) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 		one := kmsg.NewApiVersionsResponseApiKey()
 		one.ApiKey, one.MinVersion, one.MaxVersion = int16(k.key), k.min, k.max
 		r.ApiKeys = append(r.ApiKeys, one)
+	}
+	if b.w.plan.setting.logins {
+		for _, key := range []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate} {
+			r.ApiKeys = append(r.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key), MaxVersion: 1})
+		}
 	}
 	return r
 }
@@ -230,7 +247,7 @@ func (b *broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceRequest) {
 	w := b.w
 	client := w.sender(h)
-	w.after(w.latency(c.name, 2, c.sent[fromProxy]), func() {
+	w.after(w.halfOfWork(req, c.name, 2, c.sent[fromProxy]), func() {
 		if !b.up {
 			return
 		}
@@ -249,6 +266,9 @@ func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceReques
 				one.Partition, one.LogAppendTime, one.BaseOffset, one.LogStartOffset = part.Partition, -1, -1, 0
 				if strike.code != 0 {
 					one.ErrorCode = strike.code
+					if w.book != nil && !isProbe(part.Records) {
+						w.book.refused(part.Partition, part.Records)
+					}
 				} else {
 					one.ErrorCode, one.BaseOffset = b.append(c, client, t.Topic, t.TopicID, &part)
 				}
@@ -276,7 +296,7 @@ func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceReques
 				one.answer.ErrorCode, one.answer.BaseOffset = strike.code, -1
 			}
 		}
-		w.after(w.latency(c.name, 3, c.sent[fromProxy])+strike.delay, func() {
+		w.after(w.halfOfWork(req, c.name, 3, c.sent[fromProxy])+strike.delay, func() {
 			for _, one := range pending {
 				one.p.waiting = slices.DeleteFunc(one.p.waiting, func(x *waiting) bool { return x == one })
 			}
@@ -313,10 +333,14 @@ func (b *broker) append(c *conn, client, topic string, id [16]byte, part *kmsg.P
 		return codeNotLeader, -1
 	}
 	b.w.log.mu.Lock()
+	end := len(p.log)
 	code, offset = p.append(part.Records)
 	p.tried = append(p.tried, part.Records)
 	b.w.log.mu.Unlock()
 	b.w.tracef("broker %d: %s: partition %d: %s: code %d offset %d", b.id, c.name, p.index, describeBatch(part.Records), code, offset)
+	if b.w.book != nil && len(p.log) > end {
+		b.w.book.stored(p.index, offset, part.Records)
+	}
 	return code, offset
 }
 
@@ -356,8 +380,8 @@ func (b *broker) start(forgetful bool) {
 	}
 }
 
-// listOffsets returns the end of the log, its start, or the offset of a time. In a plan without keys,
-// the records' timestamps have nothing to do with the clock, so each time is at the start.
+// listOffsets returns the end of the log, its start, or the offset of a time. In a plan without keys
+// or streams, the records' timestamps have nothing to do with the clock, so each time is at the start.
 func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, t := range req.Topics {
@@ -370,7 +394,7 @@ func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 			case part.ErrorCode != 0:
 			case asked.Timestamp == -1:
 				part.Offset = int64(len(p.log))
-			case asked.Timestamp >= 0 && b.w.ledger != nil:
+			case asked.Timestamp >= 0 && (b.w.ledger != nil || b.w.hasStreams()):
 				part.Offset = p.offsetAt(asked.Timestamp)
 			}
 			topic.Partitions = append(topic.Partitions, part)
@@ -380,7 +404,8 @@ func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	return r
 }
 
-// fetch returns one batch of each partition: a reader must send further requests for the rest.
+// fetch returns one batch of each partition: a reader must send further requests for the rest. With
+// streams these take time, so it returns as much as the reader asks for.
 func (b *broker) fetch(req *kmsg.FetchRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.FetchResponse)
 	for _, t := range req.Topics {
@@ -394,8 +419,10 @@ func (b *broker) fetch(req *kmsg.FetchRequest) kmsg.Response {
 				part.HighWatermark, part.LastStableOffset = int64(len(p.log)), int64(len(p.log))
 				for _, batch := range p.batches {
 					if h, _ := wire.PeekBatch(batch); h.BaseOffset+int64(h.LastOffsetDelta) >= asked.FetchOffset {
-						part.RecordBatches = b.w.bug.fetched(p, batch)
-						break
+						part.RecordBatches = append(part.RecordBatches, b.w.bug.fetched(p, batch)...)
+						if !b.w.hasStreams() || len(part.RecordBatches) >= int(asked.PartitionMaxBytes) {
+							break
+						}
 					}
 				}
 			}

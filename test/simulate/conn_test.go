@@ -36,17 +36,18 @@ type conn struct {
 	timer      *time.Timer
 
 	// Only the simulation's goroutine uses these:
-	peer    peer
-	partial []byte           // the beginning of a frame from the proxy
-	sent    [2]int           // number of frames, by direction
-	has     int              // bytes that the peer's kernel has received
-	parcel  *parcel          // the latest one to the proxy
-	coming  int              // number of parcels on their way to the proxy
-	over    func()           // to be called after the last of them, if the peer has closed the connection
-	last    [2]time.Duration // when the latest frame arrives, by direction
-	cut     bool             // the proxy's side is closed
-	gone    bool             // the peer's side is closed
-	silent  bool             // nothing arrives any more, but no side notices
+	peer     peer
+	partial  []byte           // the beginning of a frame from the proxy
+	sent     [2]int           // number of frames, by direction
+	has      int              // bytes that the peer's kernel has received
+	parcel   *parcel          // the latest one to the proxy
+	coming   int              // number of parcels on their way to the proxy
+	over     func()           // to be called after the last of them, if the peer has closed the connection
+	last     [2]time.Duration // when the latest frame arrives, by direction
+	cut      bool             // the proxy's side is closed
+	gone     bool             // the peer's side is closed
+	silent   bool             // nothing arrives any more, but no side notices
+	loggedIn bool             // to a broker: it has accepted a SASL login
 }
 
 // peer is the model's side of a connection.

@@ -52,14 +52,42 @@
 //     whose keys only it has are stored in its order.
 //   - offset, answers, refused, late: as above.
 //
-// The simulation has no logins, transactions or emulation, and no cluster or Sentinels for the store.
-// Its brokers never delete or lose a record, and no key outlives its window.
+// # Streams
+//
+// In further plans (streamplan_test.go), applications make messages at their own pace, and producers send
+// them like librdkafka, kafkajs, sarama or Java, with up to hundreds of requests in flight
+// (stream_test.go). Kafka and the store are at a distance, also for the proxy's own questions. The
+// messages are values and tombstones, with and without ids, and some batches are compressed. The topic
+// may be compacted, and clients may log in to Kafka themselves. Nobody repeats a message except in a
+// retry. The referee (book_test.go) checks:
+//
+//   - lost, early, offset, astray, answers, refused: as above.
+//   - order: a record key's messages are in the application's order, by their first copies and by their
+//     last ones. mayOvertake has the exceptions.
+//   - old: each record key ends with the application's last value, with the same exceptions.
+//   - twice: a message is stored once. allowedDuplicates has the exceptions.
+//
+// A twin runs the same plan with Kafka alone (direct_test.go), and the runs are compared (twin_test.go):
+//
+//   - slow: without faults, messages wait at most two round trips to Kafka and two to the store longer,
+//     plus a fifth. Through elections and rolling restarts, the longest wait is at most doubled. The first
+//     messages for many partitions wait at most twice as long as without a rule.
+//   - overtaken, old: through elections, the clients' own retries change the order and the last values no
+//     more often.
+//   - bytes: the answers to the proxy's questions grow linearly with the number of partitions.
+//
+// # Limits
+//
+// The simulation has no transactions or emulation, and no cluster or Sentinels for the store. Its brokers
+// never lose a record, all have the same metadata, and no key outlives its window. Sockets never fill up,
+// and neither the proxy's work nor its dials take time.
 //
 // # Checks of the checks
 //
 // The control runs the same plans without deduplication: the producers send no producer id, stamping
 // is off, and the topic has no rule. It must find duplicates, but no lost records. The checks must also
-// find bugs that are planted in the proxy (planted_test.go, keybugs_test.go).
+// find bugs that are planted in the proxy (planted_test.go, keybugs_test.go). The referee for streams must
+// acquit Kafka alone, and find the bugs that are planted in that twin (streambugs_test.go).
 //
 // TestDigests shows that a change leaves the traces of all seeds as they were (determinism_test.go).
 package simulate

@@ -68,6 +68,12 @@ func (w *world) startGate(s *site) {
 		ClientID: gateName, DialTimeout: 2 * time.Second, RefreshInterval: 5 * time.Second, Log: log, Jitter: jitter,
 		Network: func(ctx context.Context, addr string) (net.Conn, error) { return w.net.dial(ctx, g.number, addr) },
 	}
+	if w.hasStreams() { // the defaults
+		up.DialTimeout, up.RefreshInterval = 10*time.Second, 30*time.Second
+	}
+	if w.plan.setting.emulated {
+		up.Idempotence = upstream.ByOncegate
+	}
 	for _, b := range w.brokers {
 		up.Brokers = append(up.Brokers, b.addr)
 	}
@@ -76,14 +82,14 @@ func (w *world) startGate(s *site) {
 	cfg := proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers,
 		Listen: s.bootstrap(), BrokerBase: s.port() + 1, BrokerCount: 16,
-		MaxFrame: 1 << 20, MemoryBudget: 1 << 20, FrameTimeout: 5 * time.Second, GiveUp: w.plan.giveUp,
+		MaxFrame: 1 << 20, MemoryBudget: w.memory(), FrameTimeout: 5 * time.Second, GiveUp: w.plan.giveUp,
 		Idle: w.plan.idle, RaiseAcks: true, Stamp: w.dedup, InDoubtTTL: 5 * time.Minute, CacheBytes: 64 << 10, Log: log, Jitter: jitter,
 		Network: func(addr string) (net.Listener, error) { return w.net.listen(g.number, addr) },
 	}
 	if w.plan.journal && w.dedup {
 		w.openJournal(g, again, &cfg, log)
 	}
-	if w.ledger != nil && w.dedup {
+	if w.plan.keys.place != noKeys && w.dedup {
 		cfg.Keys = w.keyConfig(g, again, log)
 	}
 	p, err := proxy.Start(cfg)
@@ -99,6 +105,14 @@ func (w *world) startGate(s *site) {
 	}()
 }
 
+// memory returns MEMORY_BUDGET_BYTES. Streams must not reach a limit that would allow duplicates.
+func (w *world) memory() int64 {
+	if w.hasStreams() {
+		return 16 << 20
+	}
+	return 1 << 20
+}
+
 func (w *world) openJournal(g *gate, again bool, cfg *proxy.Config, log *zap.Logger) {
 	g.dir = filepath.Join(w.dir, strconv.Itoa(g.number))
 	if again {
@@ -109,7 +123,7 @@ func (w *world) openJournal(g *gate, again bool, cfg *proxy.Config, log *zap.Log
 		}
 	}
 	var err error
-	if g.journal, err = journal.Open(journal.Config{Dir: g.dir, Size: 1 << 20, Log: log}); err != nil {
+	if g.journal, err = journal.Open(journal.Config{Dir: g.dir, Size: w.memory(), Log: log}); err != nil {
 		w.violate("opening the journal: %v", err)
 	}
 	cfg.Journal = g.journal
@@ -120,7 +134,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 	p := w.plan.keys
 	cfg := keyed.Config{
 		Rules:  []keyed.Rule{{Topics: topicName, By: p.by}},
-		Window: time.Hour, Bytes: 256 << 10, Rebuild: p.rebuild, Forward: p.forward,
+		Window: time.Hour, Bytes: w.memory() / 4, Rebuild: p.rebuild, Forward: p.forward,
 	}
 	if p.by == records.ByHeader {
 		cfg.Rules[0].Header = idHeader
@@ -217,7 +231,8 @@ func (n *network) kill(g *gate) {
 		linger := c.linger
 		c.mu.Unlock()
 		_, toClient := c.peer.(*link)
-		stray := !toClient && (linger < 0 || n.world.chance(50, "kill", c.name))
+		_, toStream := c.peer.(*streamLink)
+		stray := !toClient && !toStream && (linger < 0 || n.world.chance(50, "kill", c.name))
 		n.reset(c, stray)
 	}
 }

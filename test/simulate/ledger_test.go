@@ -100,7 +100,7 @@ func (w *world) looksNewAgain(b *clientBatch, i int) bool {
 		if h.ProducerID != b.c.pid {
 			continue
 		}
-		if hasBegun && h.LastSequence() < b.first && slices.Contains(values(raw, int(h.RecordCount)), b.values[i]) {
+		if hasBegun && h.LastSequence() < b.first && slices.Contains(values(raw), b.values[i]) {
 			return true
 		}
 		hasBegun = true

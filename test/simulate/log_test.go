@@ -33,6 +33,8 @@ type cluster struct {
 	partitions []*partition
 	nextPID    int64
 	appends    int
+
+	noSequences bool // the brokers ignore producer ids
 }
 
 type partition struct {
@@ -40,8 +42,9 @@ type partition struct {
 	index       int32
 	leader      int32
 	leaderEpoch int32
-	log         []string // the contents of the records, by offset
+	log         []string // the contents of the records, by offset; also of those that compaction has removed
 	batches     [][]byte // with their base offsets
+	active      int64    // the offset at which the active segment begins
 	tried       [][]byte // all batches that its leader was asked to append
 	producers   map[int64]*producer
 	order       []int64 // the keys of producers, oldest first
@@ -87,21 +90,22 @@ func (p *partition) append(b []byte) (code int16, offset int64) {
 	if h.RecordCount != h.LastOffsetDelta+1 || h.ProducerID >= 0 && h.BaseSequence < 0 {
 		return codeInvalidRecord, -1
 	}
-	if slices.ContainsFunc(values(b, int(h.RecordCount)), isInvalid) {
+	if slices.ContainsFunc(values(b), isInvalid) {
 		return codeInvalidRecord, -1
 	}
-	if h.ProducerID >= 0 {
+	checked := h.ProducerID >= 0 && !p.of.noSequences
+	if checked {
 		if code, offset, known := p.check(&h); known {
 			return code, offset
 		}
 	}
 	offset = int64(len(p.log))
-	p.log = append(p.log, values(b, int(h.RecordCount))...)
+	p.log = append(p.log, values(b)...)
 	b = slices.Clone(b)
 	binary.BigEndian.PutUint64(b, uint64(offset))
 	p.batches = append(p.batches, b)
 	p.of.appends++
-	if h.ProducerID >= 0 {
+	if checked {
 		s := p.producers[h.ProducerID]
 		if s == nil || s.epoch != h.ProducerEpoch {
 			if s == nil {
@@ -175,17 +179,11 @@ func (p *partition) move(to int32) {
 	p.waiting = nil
 }
 
-// values returns the contents of the records in a valid, uncompressed batch.
-func values(b []byte, count int) (all []string) {
-	raw := b[wire.BatchHeaderLen:]
-	for range count {
-		length, n := binary.Varint(raw)
-		var r kmsg.Record
-		if n <= 0 || r.ReadFrom(raw[:n+int(length)]) != nil {
-			panic("a record of a model client can't be decoded")
-		}
+// values returns the contents of the records in a valid batch.
+func values(b []byte) (all []string) {
+	_, records := decodeRecords(b)
+	for _, r := range records {
 		all = append(all, contentOf(&r))
-		raw = raw[n+int(length):]
 	}
 	return all
 }
@@ -212,7 +210,7 @@ func describeBatch(b []byte) string {
 	if problem != wire.BatchOK {
 		return problem.String()
 	}
-	all := values(b, int(h.RecordCount))
+	all := values(b)
 	text := all[0]
 	if len(all) > 1 {
 		text += "…" + all[len(all)-1]

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -57,7 +58,7 @@ func (n *network) dial(ctx context.Context, gate int, addr string) (net.Conn, er
 
 // connect connects a client to the proxy. Clients with a new process for each message connect from
 // 127.0.0.1 or from ::1: the proxy must treat both as the same host.
-func (n *network) connect(addr string, p *link, name string) (*conn, error) {
+func (n *network) connect(addr string, p peer, name string) (*conn, error) {
 	n.mu.Lock()
 	l := n.listeners[addr]
 	n.mu.Unlock()
@@ -67,7 +68,7 @@ func (n *network) connect(addr string, p *link, name string) (*conn, error) {
 	c := n.newConn(l.gate, addr)
 	c.peer = p
 	c.name = n.named(name)
-	if p.c.plan.short && n.world.chance(50, "host", c.name) {
+	if l, ok := p.(*link); ok && l.c.plan.short && n.world.chance(50, "host", c.name) {
 		c.from = net.IPv6loopback
 	}
 	l.mu.Lock()
@@ -103,6 +104,12 @@ func (n *network) listen(gate int, addr string) (net.Listener, error) {
 	l.cond.L = &l.mu
 	n.listeners[addr] = l
 	return l, nil
+}
+
+func (n *network) allListeners() []*listener {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Values(n.listeners))
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -257,7 +264,7 @@ func (n *network) closed(c *conn) {
 func (n *network) deliver(c *conn, direction int, extra time.Duration, f func()) {
 	w := n.world
 	c.sent[direction]++
-	at := w.now() + w.latency(c.name, direction, c.sent[direction]) + extra
+	at := w.now() + w.travel(w.roundTrip(c), c.name, direction, c.sent[direction]) + extra
 	at = max(at, c.last[direction]+1)
 	c.last[direction] = at
 	w.at(at, f)

@@ -91,7 +91,7 @@ func (p *page) totals() *sheet.Sheet {
 			row("duplicates against the promise", s.duplicates-s.allowed, c.duplicates-c.allowed)
 		}
 		row("duplicates that the promise allows", s.allowed, c.allowed)
-		for a, name := range actionNames {
+		for a, name := range actionNames[:elect] {
 			row("fault: "+name, s.struck[a], c.struck[a])
 		}
 	}

@@ -18,6 +18,10 @@ type plan struct {
 	keys       keysPlan
 	clients    []clientPlan
 	faults     []fault
+
+	// A plan has either clients or streams.
+	streams []streamPlan
+	setting setting
 }
 
 type clientPlan struct {
@@ -143,6 +147,8 @@ const (
 	stallStore
 	restartStore
 	emptyStore
+	elect // this and the next are only for streams
+	rollBroker
 	actions
 )
 
@@ -152,12 +158,15 @@ var actionNames = [actions]string{
 	"the broker refuses the request", "the broker returns an error after it has appended the batch", "the broker stops and starts again", "another broker becomes leader",
 	"the proxy is killed and started again", "the proxy is shut down and started again",
 	"a connection to the store is reset", "the store stands still", "the store stops and starts again", "the store stops and starts again without its keys",
+	"each partition gets the next broker as its leader", "a broker hands its partitions over, stops and starts again",
 }
 
-// fault strikes at the nth occurrence of a moment.
+// fault strikes at the nth occurrence of a moment. If nth is 0, it strikes at the first one from a time on.
 type fault struct {
 	moment moment
 	nth    int
+	from   time.Duration
+	broker int // for rollBroker
 	action action
 	time   time.Duration // of the delay, or until the restart
 	code   int16         // the broker's error
@@ -166,12 +175,15 @@ type fault struct {
 
 func (f fault) String() string {
 	s := fmt.Sprintf("when %s %d: %s", momentNames[f.moment], f.nth, actionNames[f.action])
+	if f.nth == 0 {
+		s = fmt.Sprintf("from %v on, when %s: %s", f.from, momentNames[f.moment], actionNames[f.action])
+	}
 	switch f.action {
 	case slow:
 		s += fmt.Sprintf(" of %v", f.time)
 	case stallStore:
 		s += fmt.Sprintf(" for %v", f.time)
-	case restartBroker, killProxy, drainProxy, restartStore, emptyStore:
+	case restartBroker, rollBroker, killProxy, drainProxy, restartStore, emptyStore:
 		s += fmt.Sprintf(" after %v", f.time)
 	case refuse, failAfter:
 		s += fmt.Sprintf(", code %d", f.code)
@@ -308,6 +320,12 @@ func (p plan) String() string {
 		fmt.Fprintf(&b, "  %v\n", p.keys)
 	}
 	for _, c := range p.clients {
+		fmt.Fprintf(&b, "  %v\n", c)
+	}
+	if len(p.streams) > 0 {
+		fmt.Fprintf(&b, "  %v\n", p.setting)
+	}
+	for _, c := range p.streams {
 		fmt.Fprintf(&b, "  %v\n", c)
 	}
 	for _, f := range p.faults {

@@ -73,6 +73,16 @@ func (w *world) broke(invariant string) bool {
 	return slices.ContainsFunc(w.found, func(s string) bool { return strings.HasPrefix(s, invariant) })
 }
 
+// invariants returns the invariants that the run broke.
+func (w *world) invariants() (all []string) {
+	for _, text := range w.found {
+		if name, _, _ := strings.Cut(text, ":"); !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
 // Each planted bug is found within 200 seeds, and it breaks the expected invariant. Usually the first
 // seed finds it. With -short, the plan is not reduced.
 func TestPlantedBugsAreFound(t *testing.T) {

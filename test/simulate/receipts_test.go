@@ -86,6 +86,8 @@ func (w *world) note(c *conn, frame []byte) {
 		if a := l.answers(frame); a != nil && a.batches != nil {
 			a.wrote(frame)
 		}
+	} else if l, ok := c.peer.(*streamLink); ok {
+		l.wrote(frame)
 	} else if h, err := wire.ParseRequestHeader(frame); err == nil && h.Key == int16(kmsg.Produce) {
 		w.forwards(&h, frame)
 	}
@@ -116,8 +118,10 @@ func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			batch, _ := wire.PeekBatch(p.Records)
-			for _, v := range values(p.Records, int(batch.RecordCount)) {
+			if isProbe(p.Records) {
+				continue
+			}
+			for _, v := range values(p.Records) {
 				b := w.unique[v]
 				if b == nil || len(b.came) == 0 {
 					continue
@@ -129,6 +133,10 @@ func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 		}
 	}
 }
+
+// isProbe reports whether a request has no records for a partition. With such a request, the proxy asks
+// whether a client that has logged in itself may write.
+func isProbe(records []byte) bool { return len(records) == 0 }
 
 // sender returns the name of the client that sent a request. It looks at the correlation id, since
 // several clients may have the same client id. For the proxy's own requests it returns their client

@@ -228,7 +228,7 @@ func (p plan) smaller() (all []plan) {
 			}
 		}
 	}
-	return all
+	return append(all, p.simplerStreams()...)
 }
 
 func (p plan) with(i int, change func(*clientPlan)) plan {

@@ -195,7 +195,7 @@ func (s *store) collect() {
 // carry brings a pipeline to the store, and its answers back. The store runs it even if the proxy has
 // stopped waiting for it. It runs one command at a time, so other pipelines can come in between.
 func (s *store) carry(p *pipeline, name string) {
-	w, c := s.w, p.on
+	w, c, away := s.w, p.on, s.w.plan.setting.store
 	claims, news := p.count()
 	moment := func(m moment) (delay time.Duration) {
 		if claims+news > 0 {
@@ -226,12 +226,12 @@ func (s *store) carry(p *pipeline, name string) {
 		if claims+news > 0 {
 			w.tracef("store: %s: %d claims, %d news", name, claims, news)
 		}
-		w.after(w.latency(name, "answer")+moment(claimed), func() { c.arrive(answers) })
+		w.after(w.travel(away, name, "answer")+moment(claimed), func() { c.arrive(answers) })
 	}
 	k := int(w.hash(name, "part") % uint64(len(p.commands)))
-	w.after(w.latency(name), func() {
+	w.after(w.travel(away, name), func() {
 		step(p.commands[:k], func() {
-			w.after(w.latency(name, "rest")/4+moment(claiming), func() { step(p.commands[k:], answer) })
+			w.after(w.travel(nearby, name, "rest")/4+moment(claiming), func() { step(p.commands[k:], answer) })
 		})
 	})
 }

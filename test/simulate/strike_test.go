@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -23,7 +24,7 @@ type strike struct {
 func (w *world) moment(m moment, at where) (s strike) {
 	w.counted[m]++
 	for _, f := range w.plan.faults {
-		if f.moment == m && f.nth == w.counted[m] && !w.clientsDone() && !w.over {
+		if f.moment == m && w.isDue(f) && !w.clientsDone() && !w.over {
 			w.tracef("FAULT %v", f)
 			w.struck = append(w.struck, f)
 			if w.lossy == 0 && f.action != closeClient {
@@ -35,6 +36,14 @@ func (w *world) moment(m moment, at where) (s strike) {
 	return s
 }
 
+// isDue reports whether a fault strikes at this occurrence of its moment.
+func (w *world) isDue(f fault) bool {
+	if f.nth > 0 {
+		return f.nth == w.counted[f.moment]
+	}
+	return w.now() >= f.from && !slices.Contains(w.struck, f)
+}
+
 func (w *world) do(f fault, at where, s *strike) {
 	switch f.action {
 	case resetClient, closeClient:
@@ -42,12 +51,11 @@ func (w *world) do(f fault, at where, s *strike) {
 		if c == nil {
 			return
 		}
-		l := c.peer.(*link)
 		if f.action == resetClient {
 			w.net.reset(c, false)
 		} else if !c.gone {
 			w.net.hangUp(c, false)
-			l.ended(c)
+			c.peer.ended(c)
 		}
 	case resetUpstream, strayUpstream:
 		if c := w.upstreamConn(at); c != nil {
@@ -82,13 +90,42 @@ func (w *world) do(f fault, at where, s *strike) {
 				w.tracef("broker %d leads partition %d", p.leader, p.index)
 			}
 		}
+	case elect:
+		for _, p := range w.log.partitions {
+			w.handOver(p)
+		}
+	case rollBroker:
+		w.roll(w.brokers[f.broker], f.time)
 	case killProxy, drainProxy:
-		w.restartProxy(w.siteOf(at.conn), f)
+		if !w.direct {
+			w.restartProxy(w.siteOf(at.conn), f)
+		}
 	case cutStore, stallStore, restartStore, emptyStore:
 		if w.store != nil {
 			w.store.strike(f, at.conn)
 		}
 	}
+}
+
+// handOver makes the next broker the leader of a partition.
+func (w *world) handOver(p *partition) {
+	p.move((p.leader + 1) % int32(len(w.brokers)))
+	w.tracef("broker %d leads partition %d", p.leader, p.index)
+}
+
+// roll restarts a broker with a controlled shutdown: it hands its partitions over before it stops.
+func (w *world) roll(b *broker, down time.Duration) {
+	for _, p := range w.log.partitions {
+		if p.leader == b.id {
+			w.handOver(p)
+		}
+	}
+	const shutdown = 300 * time.Millisecond
+	w.after(shutdown, b.stop)
+	w.after(shutdown+down, func() {
+		w.tracef("broker %d is back", b.id)
+		b.start(false)
+	})
 }
 
 // keepAlive is the time after which a kernel closes a silent connection.
@@ -137,6 +174,11 @@ func (w *world) brokerAt(addr string) *broker {
 func (w *world) clientConn(at where) *conn {
 	if at.broker == nil {
 		return at.conn
+	}
+	for _, s := range w.streams {
+		if l := s.links[at.broker.id]; l != nil && s.name == at.client {
+			return l.conn
+		}
 	}
 	for _, c := range w.clients {
 		if c.name != at.client {

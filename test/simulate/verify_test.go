@@ -69,9 +69,14 @@ func (w *world) verify() {
 	for _, f := range w.struck {
 		w.sum.struck[f.action]++
 	}
-	if w.ledger != nil {
+	switch {
+	case w.book != nil:
+		if len(w.found) == 0 { // otherwise the run was stopped halfway
+			w.book.verify()
+		}
+	case w.ledger != nil:
 		w.verifyKeys()
-	} else {
+	default:
 		w.verifyRecords()
 	}
 	if len(w.found) > 0 {

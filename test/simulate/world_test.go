@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,25 +23,29 @@ import (
 // world is one run of a plan.
 type world struct {
 	plan    plan
-	dedup   bool // false in the control
+	dedup   bool // false in the control, and for Kafka alone
+	direct  bool
 	bug     bug
 	net     *network
 	brokers []*broker
 	log     cluster
 	clients []*client
+	streams []*stream
+	book    *book                     // nil unless the plan has streams
 	unique  map[string]*clientBatch   // by the values of their records; only batches with unique values
 	claimed map[position]*clientBatch // the batch that was acknowledged with a record of the log
 	lossy   time.Duration             // when the first fault struck, apart from closeClient; 0: none yet
 	sites   []*site
 	gates   []*gate // of all sites, in the order of their starts
 	store   *store  // nil unless the sites share their keys
-	ledger  ledger  // nil unless the topic has keys
+	ledger  ledger  // nil unless the topic has keys and the plan has clients
 	dir     string
 	over    bool // the clients stop
 
 	started time.Time
-	events  events // future events, by time
-	made    int    // events so far
+	ended   atomic.Int64 // when the run was over; 0: not yet
+	events  events       // future events, by time
+	made    int          // events so far
 	counted [moments]int
 	struck  []fault
 
@@ -53,8 +58,10 @@ type world struct {
 	sum      tally
 
 	// For planted bugs:
-	seen []string // batches that the proxy has forwarded
-	held []byte   // an answer that was held back
+	seen    []string // batches that the proxy has forwarded
+	held    []byte   // an answer that was held back
+	flaw    flaw
+	relayed map[messageName]bool // the first messages of the batches that the twin has forwarded
 }
 
 // options select how a plan is run.
@@ -62,6 +69,8 @@ type options struct {
 	control bool // no producer ids, no stamping, no rule for keys
 	bug     bug
 	loud    bool // keep the trace
+	direct  bool // Kafka alone: the streams run without Oncegate
+	flaw    flaw // only with direct
 }
 
 // simulate runs a plan in a new synctest bubble.
@@ -80,10 +89,16 @@ func simulate(t *testing.T, p plan, o options) (w *world) {
 	}
 	defer os.RemoveAll(dir)
 	w.dir = dir
-	if p.keys.place != noKeys {
+	if o.direct {
+		w.direct, w.dedup, w.flaw, w.relayed = true, o.flaw == retriesCount, o.flaw, make(map[messageName]bool)
+	}
+	switch {
+	case w.hasStreams():
+		w.book = newBook(w)
+	case p.keys.place != noKeys:
 		w.ledger = make(ledger)
 	}
-	if p.keys.place == inStore && w.dedup {
+	if p.keys.place == inStore && w.dedup && !w.direct {
 		w.store = newStore(t, w)
 		defer w.store.close()
 	}
@@ -109,7 +124,7 @@ func (w *world) run() {
 	for i := range w.plan.brokers {
 		w.brokers = append(w.brokers, &broker{w: w, id: int32(i), addr: fmt.Sprintf("b%d:9092", i), up: true, busy: make(map[*conn][][]byte)})
 	}
-	w.log.nextPID = 1000
+	w.log.nextPID, w.log.noSequences = 1000, w.plan.setting.emulated
 	for i := range w.plan.partitions {
 		w.log.partitions = append(w.log.partitions, &partition{
 			of: &w.log, index: int32(i), leader: int32(i % w.plan.brokers), producers: make(map[int64]*producer),
@@ -121,7 +136,17 @@ func (w *world) run() {
 		if i > 0 { // the order of timers that expire at the same moment is not determined
 			w.until(w.now()+137*time.Microsecond, func() bool { return false })
 		}
-		w.startGate(s)
+		if w.direct {
+			w.startDirect(s)
+		} else {
+			w.startGate(s)
+		}
+	}
+	for _, plan := range w.plan.streams {
+		w.streams = append(w.streams, newStream(w, plan))
+	}
+	if w.plan.setting.compacted {
+		w.after(cleanerPause, w.clean)
 	}
 	for _, plan := range w.plan.clients {
 		c := newClient(w, plan)
@@ -149,11 +174,15 @@ func (w *world) run() {
 	// Let everything arrive that is still on its way.
 	end := w.now() + 15*time.Second
 	w.until(end, func() bool { return len(w.found) > 0 && w.bug == noBug })
+	w.until(limit, func() bool { return len(w.found) > 0 || !w.hasStreams() || w.book.complete() })
 	w.over = true
 	w.until(w.now()+time.Minute, func() bool { return !slices.ContainsFunc(w.sites, func(s *site) bool { return s.restarting }) })
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	for _, s := range w.sites {
 		go w.shutDown(ctx, s.gate)
+	}
+	if w.direct {
+		w.stopDirect()
 	}
 	w.until(w.now()+2*time.Minute, w.allFinished)
 	cancel()
@@ -164,12 +193,16 @@ func (w *world) run() {
 	if w.store != nil {
 		time.Sleep(5 * time.Second) // go-redis sleeps between its tries to connect, and only then sees that it is closed
 	}
+	w.ended.Store(int64(w.now()))
 }
 
 // clientsDone reports whether all batches are acknowledged or given up.
 func (w *world) clientsDone() bool {
-	return !slices.ContainsFunc(w.clients, func(c *client) bool { return c.left > 0 })
+	return !slices.ContainsFunc(w.clients, func(c *client) bool { return c.left > 0 }) &&
+		!slices.ContainsFunc(w.streams, func(s *stream) bool { return s.left > 0 })
 }
+
+func (w *world) hasStreams() bool { return len(w.plan.streams) > 0 }
 
 func (w *world) allFinished() bool {
 	w.mu.Lock()
@@ -220,7 +253,13 @@ func (w *world) settle() {
 	}
 }
 
-func (w *world) now() time.Duration { return time.Since(w.started) }
+// now returns the simulated time. It stands still once the run is over, since the bubble has ended.
+func (w *world) now() time.Duration {
+	if ended := w.ended.Load(); ended > 0 {
+		return time.Duration(ended)
+	}
+	return time.Since(w.started)
+}
 
 func (w *world) after(d time.Duration, do func()) { w.at(w.now()+d, do) }
 
@@ -276,8 +315,7 @@ func (w *world) emitted(c *conn, frame []byte) {
 			frame = w.bug.forward(w, c, &h, frame)
 			extra = w.moment(forwarded, where{conn: c, broker: c.peer.(*broker), client: w.sender(&h)}).delay
 		}
-	} else {
-		l := c.peer.(*link)
+	} else if l, ok := c.peer.(*link); ok {
 		if a = l.answers(frame); a != nil && a.batches != nil {
 			extra = w.moment(answering, where{conn: c, client: l.c.name}).delay
 			if frame = w.bug.tell(w, l, a, frame); frame == nil {

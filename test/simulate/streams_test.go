@@ -1,0 +1,173 @@
+package simulate
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	streamsFlag = flag.Bool("streams", false, "run the plans with streams through Oncegate, which does not pass them yet")
+	traceFlag   = flag.Bool("trace", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
+	shrinkFlag  = flag.Bool("shrink", false, "TestStreams reduces each plan that fails")
+)
+
+func needStreams(t *testing.T) {
+	if !*streamsFlag {
+		t.Skip("run it with -streams")
+	}
+}
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it doesn't run Oncegate, and is slow with the race detector")
+	}
+}
+
+// eachStreamPlan calls test for the plans of a kind: that of -seed, or a tenth of the seeds.
+func eachStreamPlan(kind streamKind, test func(plan)) {
+	if *seedFlag != 0 {
+		test(kind.draw(*seedFlag))
+		return
+	}
+	for i := range uint64(max(1, seeds()/10)) {
+		test(kind.draw(*firstFlag + i))
+	}
+}
+
+// check judges a plan, and fails if it breaks an invariant.
+func check(t *testing.T, p plan, o options) *world {
+	t.Helper()
+	o.loud = *traceFlag
+	w := judge(t, p, o)
+	if o.loud {
+		t.Logf("%v\n%s", p, strings.Join(w.trace, "\n"))
+	}
+	if len(w.found) > 0 {
+		t.Errorf("%v%s", p, w.report())
+	}
+	return w
+}
+
+// In each plan with streams, the invariants of the package comment must hold.
+func TestStreams(t *testing.T) {
+	needStreams(t)
+	for _, kind := range streamKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			runs, broken := 0, make(map[string][]uint64)
+			eachStreamPlan(kind, func(p plan) {
+				runs++
+				w := check(t, p, options{})
+				for _, invariant := range w.invariants() {
+					broken[invariant] = append(broken[invariant], p.seed)
+				}
+				if *shrinkFlag && len(w.found) > 0 {
+					small := shrink(p, func(q plan) bool { return judge(t, q, options{}).broke(w.invariants()[0]) })
+					t.Logf("The smallest plan that still fails:\n%v%s", small, judge(t, small, options{}).report())
+				}
+			})
+			t.Logf("%d seeds", runs)
+			if len(broken) > 0 {
+				repeat := fmt.Sprintf("go test ./test/simulate -count=1 -v -run 'TestStreams/%s' -streams -trace -seed N", kind.name)
+				t.Logf("The seeds that fail: %v\nTo repeat one:\n\n  %s", broken, repeat)
+			}
+		})
+	}
+}
+
+// The referee acquits Kafka alone in the same plans. And the plans are hard enough: faults cause
+// duplicates there, and a producer has 200 requests in flight.
+func TestKafkaAlone(t *testing.T) {
+	skipIfShort(t)
+	for _, kind := range streamKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			var runs, faults, duplicates, overtaken, deepest int
+			eachStreamPlan(kind, func(p plan) {
+				w := check(t, p, options{direct: true})
+				runs++
+				faults += len(w.struck)
+				duplicates += w.sum.duplicates
+				overtaken += w.book.overtaken
+				for _, s := range w.streams {
+					deepest = max(deepest, s.deepest)
+				}
+			})
+			t.Logf("%d seeds, %d faults, %d duplicates, %d messages overtaken, up to %d requests in flight", runs, faults, duplicates, overtaken, deepest)
+			if runs >= 30 && len(kind.draw(1).faults) > 0 && duplicates == 0 {
+				t.Error("the faults caused no duplicates, so the plans show nothing")
+			}
+		})
+	}
+	t.Run("named", func(t *testing.T) {
+		deepest := 0
+		for _, r := range namedStreams() {
+			deepest = max(deepest, check(t, r.plan, options{direct: true}).streams[0].deepest)
+		}
+		if deepest < 200 {
+			t.Errorf("no producer had more than %d requests in flight", deepest)
+		}
+	})
+}
+
+// Two runs of the same plan with streams have the same trace.
+func TestSameStreamTraces(t *testing.T) {
+	needStreams(t)
+	for _, kind := range streamKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			for seed := range uint64(max(1, seeds()/100)) {
+				steadyDigest(t, kind.draw(*firstFlag+seed))
+			}
+		})
+	}
+}
+
+// namedStreams returns small plans for what users have seen with real clients and brokers.
+func namedStreams() []regression {
+	const ms = time.Millisecond
+	// with adds a stream that goes on for two seconds after the warm-up and each election.
+	with := func(p plan, c streamPlan, elections int) plan {
+		for i := range elections {
+			p.faults = append(p.faults, fault{moment: appended, from: p.warmUp() + time.Duration(i)*faultGap, action: elect})
+		}
+		c.lasts = p.warmUp() + time.Duration(max(1, elections))*faultGap
+		p.streams = []streamPlan{c}
+		return p
+	}
+	plain := librdkafka
+	plain.rate = 200
+	rows, someTombstones, someLZ4, unheard, updates, cold, single := plain, plain, plain, plain, plain, java, kafkajs
+	rows.tombstones, someTombstones.tombstones, someLZ4.compressed = 100, 20, 70
+	unheard.noAcks, unheard.compressed, unheard.rate, unheard.padding = true, 100, 80, 5000
+	updates.keys, cold.cold, single.rate = 5, true, 1000
+	updates.rate = 50
+	lostAnswers := with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms, logins: true}), rows, 0)
+	for i := range 4 {
+		lostAnswers.faults = append(lostAnswers.faults, fault{moment: answered, from: lostAnswers.warmUp() + time.Duration(i)*500*ms, action: resetUpstream})
+	}
+	farStore := setting{kafka: 2 * ms, store: 20 * ms}
+	return []regression{
+		{"rows outlive an election", with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms}), rows, 3)},
+		{"rows outlive lost answers with a login", lostAnswers},
+		{"librdkafka far away", with(streamsOver(noKeys, 1, setting{kafka: 70 * ms}), plain, 0)},
+		{"kafkajs with two hundred in flight", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), single, 0)},
+		{"a far store and tombstones", with(streamsOver(inStore, 1, farStore), someTombstones, 0)},
+		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
+		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
+		{"a thousand cold partitions", with(streamsOver(inMemory, 1000, setting{kafka: 5 * ms}), cold, 0)},
+		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
+	}
+}
+
+func TestStreamPlans(t *testing.T) {
+	needStreams(t)
+	for _, r := range namedStreams() {
+		t.Run(r.name, func(t *testing.T) {
+			w := check(t, r.plan, options{})
+			if !t.Failed() && len(w.struck) != len(r.plan.faults) {
+				t.Errorf("only %d of %d faults struck", len(w.struck), len(r.plan.faults))
+			}
+		})
+	}
+}
