@@ -247,6 +247,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 		p.relay.Wait()
 		p.idle.Close()
 		p.keys.Close()
+		p.common.Leaders.Close()
 		close(done)
 	}()
 	select {

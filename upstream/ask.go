@@ -3,13 +3,15 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/upstream/internal/logs"
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
@@ -34,55 +36,61 @@ func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataRespons
 	return answer.(*kmsg.MetadataResponse), nil
 }
 
-// searchSlack is how much the clocks of brokers and clients may differ.
-const searchSlack = time.Minute
+// Ask sends a request to a broker and returns the answer.
+type Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
 
 // ErrNotCommitted means that a batch can't be read yet.
 var ErrNotCommitted = logs.ErrNotCommitted
 
 // IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
 // restart. Such a search says nothing, however often it fails.
-func IsTemporary(err error) bool { return logs.IsTemporary(err) }
-
-// FindBatch looks for the batch of a producer that begins with a sequence. It returns the batch and
-// its base offset, or nil if it is not found. It can read only what all in-sync replicas have; if
-// they lag, the error is ErrNotCommitted. It searches from an offset on, or from a time on if the offset
-// is negative.
-func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	if from < 0 {
-		if from, err = c.offsetSince(topic, index, since.Add(-searchSlack)); err != nil {
-			return 0, nil, err
-		}
+func IsTemporary(err error) bool {
+	var failed *dial.Error
+	if errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) {
+		return true
 	}
-	return c.errand(topic, index).FindBatch(ctx, producerID, epoch, first, from, since)
+	return logs.IsTemporary(err)
 }
 
-// FindBatchBy does the same as FindBatch, but with the rights of somebody else. ask must ask
-// the partition's leader.
-func FindBatchBy(ctx context.Context, ask Ask, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	log := &logs.Reader{Ask: ask, Topic: topic, Index: index}
-	if from < 0 {
-		if from, err = log.OffsetSince(ctx, since.Add(-searchSlack)); err != nil {
-			return 0, nil, err
-		}
+// IsFinal reports whether a broker has refused a question in a way that asking again won't change.
+func IsFinal(err error) bool { return logs.IsFinal(err) }
+
+// MayPass reports whether reading a log has failed for a reason that may be gone at the next attempt.
+func MayPass(err error) bool {
+	return IsTemporary(err) || dial.Closed(err) || errors.Is(err, sarama.ErrOffsetOutOfRange)
+}
+
+// HasTopic reports whether a topic is the one with this id. It asks the leader of a partition: another
+// broker may not know yet that the topic was deleted and created again.
+func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [16]byte) (bool, error) {
+	var answer kmsg.Response
+	err := c.logOf(topic, index).Run(ctx, func(r *logs.Reader) (err error) {
+		answer, err = r.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
+		return err
+	})
+	if err != nil {
+		return false, err
 	}
-	return log.Find(ctx, producerID, epoch, first, from)
+	topics := answer.(*kmsg.MetadataResponse).Topics
+	if len(topics) != 1 {
+		return false, sarama.ErrIncompleteResponse
+	}
+	return topics[0].TopicID == id, kerr.ErrorForCode(topics[0].ErrorCode)
 }
 
 // leaderAddr asks the brokers for the address of a partition's leader. The question often comes
-// after a fault, so it goes to another broker each time.
-func (c *Cluster) leaderAddr(topic string, index int32) (string, error) {
-	return c.askLeaderAddr(another, topic, index)
-}
-
-func (c *Cluster) askLeaderAddr(begin whom, topic string, index int32) (addr string, err error) {
-	r, err := askSoon(c, begin, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+// after a fault, so it goes to another broker each time. The answer renews all known leaders of the topic.
+func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error) {
+	r, err := askSoon(c, another, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
 		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))
 		if err == nil && len(r.Brokers) == 0 {
 			err = errNoBrokers
 		}
 		return r, err
 	})
+	if err == nil && len(r.Topics) == 1 && r.Topics[0].ErrorCode == 0 {
+		c.NoteLeaders(topic, &r.Topics[0])
+	}
 	if err == nil {
 		addr, err = leaderIn(r, index)
 	}

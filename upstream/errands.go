@@ -2,149 +2,155 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 	"github.com/oncegate/oncegate/upstream/internal/pool"
 )
 
-// Errands writes to and reads from the leaders of partitions. It keeps its connections for a while,
+// Errands has Oncegate's own connections to the leaders of partitions. It keeps them for a while,
 // since brokers limit how many may be opened in a second. The zero value is ready for use.
 type Errands struct {
-	idle pool.Idle[*errandConn]
+	idle pool.Idle[*leaderConn]
 }
 
-type errandConn struct {
+type leaderConn struct {
 	net.Conn
-	addr    string
-	fetch   int16 // as in logs.Reader
-	produce int16 // see produceVersion; 0 before the first call
+	versions logs.Versions
 }
 
-// errandIdle is how long an unused connection is kept.
-const errandIdle = 10 * time.Second
+// leaderIdle is how long an unused connection is kept.
+const leaderIdle = 10 * time.Second
 
-// Errand is a partition whose leader is asked.
-type Errand struct {
-	all     *Errands
-	cluster *Cluster
-	guest   *Guest // if it is set, the other two are not
-	topic   string
-	index   int32
-}
-
-// To returns an errand to the leader of a partition.
-func (es *Errands) To(c *Cluster, topic string, index int32) Errand {
-	return Errand{all: es, cluster: c, topic: topic, index: index}
+// To returns a partition's log. It goes to the leader that is known, and asks for the leader only after a
+// failure. It also asks if the caller believes in another one. believed is that broker's id, or −1.
+func (es *Errands) To(c *Cluster, topic string, index, believed int32) logs.Log {
+	return logs.Log{Route: leaderRoute{conns: es, cluster: c, topic: topic, index: index, believed: believed}}
 }
 
 // Sweep closes the connections that have been idle for a while.
-func (es *Errands) Sweep(now time.Time) { es.idle.Expire(now.Add(-errandIdle)) }
+func (es *Errands) Sweep(now time.Time) { es.idle.Expire(now.Add(-leaderIdle)) }
 
-// Close closes all connections. Those in use are closed when their errand is done.
+// Close closes all connections. Those in use are closed when their work is done.
 func (es *Errands) Close() { es.idle.Close() }
 
-// errand returns an errand that opens a new connection, and keeps none.
-func (c *Cluster) errand(topic string, index int32) Errand {
+// logOf returns a log that asks for the leader and opens a new connection each time. It is for rare work.
+func (c *Cluster) logOf(topic string, index int32) logs.Log {
 	var none Errands
 	none.Close()
-	return none.To(c, topic, index)
+	return logs.Log{Route: leaderRoute{conns: &none, cluster: c, topic: topic, index: index, asks: true}}
 }
 
-// leaderLog is a partition's log, and the connection over which it is read.
-type leaderLog struct {
-	logs.Reader
-	conn *errandConn
+// leaderRoute is the logs.Route over Oncegate's own connections.
+type leaderRoute struct {
+	conns    *Errands
+	cluster  *Cluster
+	topic    string
+	index    int32
+	believed int32
+	asks     bool // the known leader is not used
 }
 
-// run calls f with a connection to the leader. If the broker closes it, f is called once more with
-// a new one. That shows whether the leader has stopped.
-func (e Errand) run(ctx context.Context, f func(*leaderLog) error) error {
-	if e.guest != nil {
-		return e.guest.run(e, f)
+// Run calls f once more if the known leader was wrong, or if the broker has closed the connection. A new
+// one then shows whether the leader has stopped.
+func (to leaderRoute) Run(ctx context.Context, f func(*logs.Reader) error) (err error) {
+	addr, known := to.knownLeader()
+	if !known {
+		addr, err = to.cluster.leaderAddr(to.topic, to.index)
+		if err != nil {
+			return err
+		}
 	}
-	err := e.runOnce(ctx, f)
-	if dial.Closed(err) {
-		return e.runOnce(ctx, f)
+	failure := to.runAt(ctx, addr, f)
+	isClosed := dial.Closed(failure)
+	if !isClosed && (!known || ctx.Err() != nil || !mayHaveMoved(failure)) {
+		return failure
 	}
-	return err
-}
-
-func (e Errand) runOnce(ctx context.Context, f func(*leaderLog) error) error {
-	conn, err := e.connect(ctx)
+	now, err := to.cluster.leaderAddr(to.topic, to.index)
 	if err != nil {
+		return err
+	}
+	if now == addr && !isClosed {
+		return failure
+	}
+	return to.runAt(ctx, now, f)
+}
+
+// mayHaveMoved reports whether an error may mean that another broker leads the partition now.
+func mayHaveMoved(err error) bool {
+	var failed *dial.Error
+	return logs.IsElsewhere(err) || errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.As(err, &failed)
+}
+
+// knownLeader returns the address of the partition's leader, as far as the last metadata tells.
+func (to leaderRoute) knownLeader() (addr string, ok bool) {
+	if to.asks || to.cluster.Guarded() || to.cluster.watch.isDoubted(to.topic) {
+		return "", false
+	}
+	id, ok := to.cluster.Leader(to.topic, to.index)
+	if !ok || to.believed >= 0 && to.believed != id {
+		return "", false
+	}
+	for _, b := range to.cluster.Brokers() {
+		if b.ID == id {
+			return b.Addr, true
+		}
+	}
+	return "", false
+}
+
+// runAt calls f with a connection to addr.
+func (to leaderRoute) runAt(ctx context.Context, addr string, f func(*logs.Reader) error) error {
+	c := to.cluster
+	conn, err := to.connect(ctx, addr)
+	if err != nil {
+		c.watch.doubt(to.topic)
 		return err
 	}
 	broken := false
-	log := &leaderLog{logs.Reader{Topic: e.topic, Index: e.index, Fetch: conn.fetch}, conn}
-	log.Ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-		limit := 2 * e.cluster.cfg.DialTimeout
+	r := &logs.Reader{Topic: to.topic, Index: to.index, Versions: conn.versions}
+	r.Ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		limit := 2 * c.cfg.DialTimeout
 		if req.Key() == int16(kmsg.Produce) {
-			limit = replicasTimeout
+			limit = logs.ReplicasTimeout
 		}
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		answer, err := dial.RoundTrip(ctx, conn, e.cluster.cfg.ClientID, req)
-		if broken = broken || err != nil || ctx.Err() != nil; err != nil {
-			return nil, fmt.Errorf("broker %s: %w", conn.addr, dial.Reason(err))
+		answer, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
+		broken = broken || err != nil || ctx.Err() != nil
+		if err != nil {
+			return nil, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
 		}
 		return answer, nil
 	}
-	err = f(log)
-	if conn.fetch = log.Fetch; broken {
+	err = f(r)
+	if broken {
 		conn.Close()
-		e.all.idle.Drop(conn.addr)
-	} else {
-		e.all.idle.Put(conn.addr, conn)
+		to.conns.idle.Drop(addr)
+		c.watch.doubt(to.topic)
+		return err
 	}
+	conn.versions = r.Versions
+	to.conns.idle.Put(addr, conn)
 	return err
 }
 
-func (e Errand) connect(ctx context.Context) (*errandConn, error) {
-	addr, err := e.cluster.leaderAddr(e.topic, e.index)
-	if err != nil {
-		return nil, err
-	}
-	if conn, ok := e.all.idle.Take(addr); ok {
+func (to leaderRoute) connect(ctx context.Context, addr string) (*leaderConn, error) {
+	if conn, ok := to.conns.idle.Take(addr); ok {
 		return conn, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*e.cluster.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*to.cluster.cfg.DialTimeout)
 	defer cancel()
-	conn, err := e.cluster.dialer.Dial(ctx, addr)
+	conn, err := to.cluster.dialer.Dial(ctx, addr)
 	if err != nil {
-		return nil, fmt.Errorf("can't reach the leader of %s/%d: %w", e.topic, e.index, err)
+		return nil, fmt.Errorf("can't reach the leader of %s/%d: %w", to.topic, to.index, err)
 	}
-	return &errandConn{Conn: conn, addr: addr}, nil
-}
-
-// FindBatch does the same as Cluster.FindBatch.
-func (e Errand) FindBatch(ctx context.Context, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	err = e.run(ctx, func(log *leaderLog) error {
-		start := from
-		if start < 0 {
-			if start, err = log.OffsetSince(ctx, since.Add(-searchSlack)); err != nil {
-				return err
-			}
-		}
-		offset, batch, err = log.Find(ctx, producerID, epoch, first, start)
-		return err
-	})
-	return offset, batch, err
-}
-
-// Glance looks for a batch as FindBatch does, but does not wait for it.
-func (e Errand) Glance(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	err = e.run(ctx, func(log *leaderLog) error {
-		offset, batch, err = log.Glance(ctx, producerID, epoch, first, from)
-		return err
-	})
-	if e.guest != nil && IsElsewhere(err) {
-		return e.guest.glanceAtFollower(ctx, e, producerID, epoch, first, from, err)
-	}
-	return offset, batch, err
+	return &leaderConn{Conn: conn}, nil
 }

@@ -121,7 +121,7 @@ func TestUnusedTopicsAreNotAskedFor(t *testing.T) {
 	})
 }
 
-// Producer ids and offsets come over connections that are open already.
+// Producer ids and leaders come over connections that are open already.
 func TestQuestionsShareConnections(t *testing.T) {
 	fake.InBubble(t, func(t *testing.T) {
 		k := fake.Start(t, kfake.SeedTopics(1, "orders"), kfake.ClusterID("ours"))
@@ -136,7 +136,7 @@ func TestQuestionsShareConnections(t *testing.T) {
 					if _, _, err := c.LeaseProducerID("ours"); err != nil {
 						t.Error(err)
 					}
-					if _, err := c.End("orders", 0); err != nil {
+					if _, err := c.LeaderAddr("orders", 0); err != nil {
 						t.Error(err)
 					}
 				}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -17,7 +18,7 @@ import (
 type written struct {
 	kafka    *kfake.Cluster
 	cluster  *Cluster
-	errand   Errand
+	log      logs.Log
 	producer int64
 }
 
@@ -31,7 +32,7 @@ func writeLog(t *testing.T, policy string) *written {
 	w.cluster = run(t, cfg)
 	errands := new(Errands)
 	t.Cleanup(errands.Close)
-	w.errand = errands.To(w.cluster, "orders", 0)
+	w.log = errands.To(w.cluster, "orders", 0, -1)
 	client := fake.Through(t, fake.Dial(t), w.kafka)
 	var err error
 	for range 3 {
@@ -65,22 +66,31 @@ var readers = map[string]func(*testing.T, *written) (seen bool, err error){
 		_, batch, err := w.cluster.FindBatch(t.Context(), "orders", 0, w.producer, 0, 2, 0, time.Time{})
 		return batch != nil, err
 	},
-	"Glance": func(t *testing.T, w *written) (bool, error) {
-		_, batch, err := w.errand.Glance(t.Context(), w.producer, 0, 2, 0)
-		return batch != nil, err
+	"Find what is committed": func(t *testing.T, w *written) (bool, error) {
+		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: logs.Committed})
+		return found.Batch != nil, err
 	},
-	"LastBatches": func(t *testing.T, w *written) (bool, error) {
-		batches, err := w.errand.LastBatches(t.Context(), w.producer, time.Time{}, 1<<20)
-		return len(batches) == 3, err
+	"Find what is written": func(t *testing.T, w *written) (bool, error) {
+		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: logs.Written})
+		return found.Batch != nil, err
 	},
-	"LogView": func(t *testing.T, w *written) (seen bool, err error) {
+	"LastBatches": func(t *testing.T, w *written) (seen bool, err error) {
+		err = w.log.Run(t.Context(), func(r *logs.Reader) error {
+			batches, err := r.LastBatches(t.Context(), w.producer, time.Time{}, 1<<20)
+			seen = len(batches) == 3
+			return err
+		})
+		return seen, err
+	},
+	"ReadUpTo": func(t *testing.T, w *written) (seen bool, err error) {
 		d := w.cluster.dialer
 		conn, err := connect(t, d, w.kafka.ListenAddrs()[0])
 		if err != nil {
 			return false, err
 		}
 		ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return d.Ask(ctx, conn, req) }
-		_, err = ViewLog(ask, "orders", 0).Read(t.Context(), 0, 3, 10, func(h *wire.BatchHeader, _ []byte) { seen = h.BaseOffset == 2 })
+		r := logs.Reader{Ask: ask, Topic: "orders"}
+		_, err = r.ReadUpTo(t.Context(), 0, 3, 10, func(h *wire.BatchHeader, _ []byte) { seen = h.BaseOffset == 2 })
 		return seen, err
 	},
 }

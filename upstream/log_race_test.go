@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // A batch is stored between the two questions for offsets. The search must not begin behind it.
@@ -28,7 +28,7 @@ func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
 		return r, nil, true
 	})
 	cfg, _ := configFor(t, k.ListenAddrs()...)
-	if offset, err := run(t, cfg).offsetSince("orders", 0, time.Now()); offset != 0 || err != nil {
+	if offset, err := run(t, cfg).OffsetSince("orders", 0, time.Now()); offset != 0 || err != nil {
 		t.Errorf("offset %d, %v, want 0", offset, err)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // The log is read from a given time on, and its batches come with their headers.
@@ -33,12 +33,12 @@ func TestLogIsRead(t *testing.T) {
 			}
 		}
 		for since, want := range map[time.Duration]int64{-time.Hour: 0, 0: 0, 3 * time.Second: 3 * size, time.Hour: batches * size} {
-			if got, err := c.offsetSince("orders", 0, begins.Add(since)); err != nil || got != want {
+			if got, err := c.OffsetSince("orders", 0, begins.Add(since)); err != nil || got != want {
 				t.Errorf("since %v: offset %d, %v, want %d", since, got, err, want)
 			}
 		}
 		read := func(topic string, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-			err = c.errand(topic, 0).run(t.Context(), func(log *leaderLog) error {
+			err = c.logOf(topic, 0).Run(t.Context(), func(log *logs.Reader) error {
 				behind, err = log.Read(t.Context(), logs.Span{From: from, End: logs.ToCommitted}, each)
 				return err
 			})

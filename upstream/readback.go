@@ -7,8 +7,8 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // Topics returns the partitions of all topics that Oncegate may see (needs Kafka 2.8). It passes
@@ -37,14 +37,14 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 // offset behind the last batch, also with an error: then it can go on from there.
 func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
 	behind = from
-	err = c.errand(topic, index).runOnce(ctx, func(log *leaderLog) (err error) {
-		behind, err = log.readBack(ctx, from, since, each)
+	err = c.logOf(topic, index).Run(ctx, func(log *logs.Reader) (err error) {
+		behind, err = readBack(ctx, log, behind, since, each)
 		return err
 	})
 	return behind, err
 }
 
-func (log *leaderLog) readBack(ctx context.Context, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+func readBack(ctx context.Context, log *logs.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
 	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
 	end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // overview is what a refresh learns.

@@ -2,11 +2,11 @@
 // list of brokers and topics, and the questions that only a broker can answer.
 //
 // Dialer opens the connections that the data path uses. Cluster knows the brokers' addresses,
-// and asks questions over connections of its own (links.go), which Dialer opens too. Questions to
-// a partition's leader are errands (errands.go).
+// and asks questions over connections of its own (links.go), which Dialer opens too. The logs of
+// partitions are read and written over the connections in errands.go.
 //
 // The parts are in internal: dial connects, sasl has the credentials, pool keeps idle connections,
-// logs reads logs, and standin checks sequences for brokers that don't.
+// and standin checks sequences for brokers that don't.
 package upstream
 
 import (

@@ -29,6 +29,7 @@ type watchlist struct {
 type watched struct {
 	used    atomic.Int64    // the round of the last use
 	leaders map[int32]int32 // by partition; guarded by the list's mu
+	doubted bool            // a connection to one of them has failed since; guarded likewise
 }
 
 // Watch makes the next refreshes ask for the topic's id and leaders. That ends after four refresh
@@ -95,8 +96,24 @@ func (w *watchlist) setLeaders(name string, leaders map[int32]int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if t := w.topics[name]; t != nil {
-		t.leaders = leaders
+		t.leaders, t.doubted = leaders, false
 	}
+}
+
+// doubt records that the leaders of a topic may be out of date.
+func (w *watchlist) doubt(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if t := w.topics[name]; t != nil {
+		t.doubted = true
+	}
+}
+
+func (w *watchlist) isDoubted(name string) bool {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	t := w.topics[name]
+	return t != nil && t.doubted
 }
 
 // due begins a refresh, and returns the topics that it has to ask for. The others stay on the list

@@ -17,7 +17,6 @@ import (
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // Config says for which topics records are stored once by their key.
@@ -40,8 +39,6 @@ type Config struct {
 // Keys holds the keys that an Oncegate knows. It is safe for concurrent use.
 type Keys struct {
 	Config
-	// Errands has the connections for slots that are written or read beside a client's request.
-	Errands upstream.Errands
 
 	rules      atomic.Pointer[Rules]
 	changed    atomic.Bool   // SetRules was called
@@ -125,7 +122,6 @@ func (k *Keys) Close() {
 	if k == nil {
 		return
 	}
-	k.Errands.Close()
 	if k.Registry != nil {
 		k.Registry.Close()
 	}
@@ -324,7 +320,6 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	if k == nil {
 		return
 	}
-	k.Errands.Sweep(at)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.known.Sweep(at.UnixMilli())

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/upstream/internal/logs"
 )
 
 // checked is a batch of a Produce request whose sequence Oncegate checks.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
@@ -64,7 +65,7 @@ func (n *newest) read(ctx context.Context, t *topic, each func(*identity.Record)
 		}
 		err := fmt.Errorf("partition %d has no leader", p.index)
 		if p.leader != "" {
-			err = left.readEnd(ctx, upstream.ViewLog(n.ask(p.leader), t.name, p.index), share, each)
+			err = left.readEnd(ctx, &logs.Reader{Ask: n.ask(p.leader), Topic: t.name, Index: p.index}, share, each)
 		}
 		if upstream.IsFinal(err) || ctx.Err() != nil {
 			return err
@@ -80,7 +81,7 @@ func (n *newest) read(ctx context.Context, t *topic, each func(*identity.Record)
 type room struct{ records, bytes int }
 
 // readEnd calls each for the records at the last offsets of a log.
-func (left *room) readEnd(ctx context.Context, log *upstream.LogView, offsets int, each func(*identity.Record) error) error {
+func (left *room) readEnd(ctx context.Context, log *logs.Reader, offsets int, each func(*identity.Record) error) error {
 	start, err := log.Start(ctx)
 	if err != nil {
 		return err
@@ -92,7 +93,7 @@ func (left *room) readEnd(ctx context.Context, log *upstream.LogView, offsets in
 	from := max(start, end-int64(offsets))
 	var failed error
 	var record identity.Record
-	_, err = log.Read(ctx, from, end, max(1, left.bytes>>22), func(h *wire.BatchHeader, raw []byte) {
+	_, err = log.ReadUpTo(ctx, from, end, max(1, left.bytes>>22), func(h *wire.BatchHeader, raw []byte) {
 		if left.bytes -= len(raw); h.Control() || failed != nil {
 			return
 		}

@@ -10,15 +10,14 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // Config is what the brokers of all connections share.
@@ -37,6 +36,7 @@ type Broker struct {
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
 
+	logs           logs.ClientConn
 	confirmed      map[uint32]struct{} // see ConfirmTopics; by handle
 	rights         map[uint32]access   // by handle
 	doubts         atomic.Bool         // see Doubt
@@ -49,6 +49,7 @@ type Broker struct {
 // Init prepares b for a client, whose requests are read into view.
 func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.cfg, b.client, b.conn, b.view = cfg, client, client.Conn, view
+	b.logs.Ask = b.SendIfOffered
 }
 
 // Send sends a request, and decodes the answer.
@@ -132,14 +133,28 @@ func (b *Broker) ConfirmLogin() error {
 	return err
 }
 
-// ViewLog returns a view of the log that batch i is for.
-func (b *Broker) ViewLog(i int) *upstream.LogView {
+// ViewLog returns a reader of the log that batch i is for. It uses the client's connection.
+func (b *Broker) ViewLog(i int) *logs.Reader {
 	part := &b.view.Partitions[i]
-	return upstream.ViewLog(b.SendIfOffered, b.client.Topics.Name(part.Topic, part.TopicID), part.Index)
+	return &logs.Reader{Ask: b.SendIfOffered, Topic: b.client.Topics.Name(part.Topic, part.TopicID), Index: part.Index}
 }
 
-// FindBatch is Cluster.FindBatch with the client's rights.
-func (b *Broker) FindBatch(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	ask := func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return b.Send(req) }
-	return upstream.FindBatchBy(ctx, ask, topic, index, producerID, epoch, first, from, since)
+// Log returns a partition's log. If the client has logged in to the broker itself, it is reached over the
+// client's connection. Otherwise Oncegate's own connections are used: they follow the leader, have time
+// limits, and leave the client's connection repairable.
+func (b *Broker) Log(topic string, index int32) logs.Log {
+	if b.client.OwnLogin.Load() {
+		return b.logs.Log(topic, index)
+	}
+	return b.cfg.Leaders.To(b.cfg.Cluster, topic, index, -1)
+}
+
+// LogOf is Log for the partition of batch i. The client may know its leader better than Oncegate does.
+func (b *Broker) LogOf(i int) logs.Log {
+	part := &b.view.Partitions[i]
+	topic := b.client.Topics.Name(part.Topic, part.TopicID)
+	if b.client.OwnLogin.Load() {
+		return b.logs.Log(topic, part.Index)
+	}
+	return b.client.LeaderLog(topic, part.Index)
 }

@@ -106,13 +106,13 @@ var ErrNoTopic = errors.New("there is no such topic")
 // session writes to: another one may not know yet that a topic was deleted and created again.
 func (b *Broker) Topics(names ...string) error {
 	passed, cluster := b.client.OwnLogin.Load(), b.cfg.Cluster
+	if !passed && cluster.Guarded() {
+		return nil
+	}
+	for _, name := range names {
+		cluster.Watch(name)
+	}
 	if !passed {
-		if cluster.Guarded() {
-			return nil
-		}
-		for _, name := range names {
-			cluster.Watch(name)
-		}
 		if v, err := b.Newest(kmsg.Metadata); v < WithTopicIDs {
 			return err
 		}

@@ -7,11 +7,11 @@ package attempts
 
 import (
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // Attempts is what the attempts on one batch with acks=0 hand on to each other. A nil one, as for a
@@ -60,10 +60,10 @@ func (a *Attempts) Note(slot keys.Slot, now Progress) {
 }
 
 // NoteErrand records what became of a write beside the request. m is the meaning of told, unless err is set.
-func (a *Attempts) NoteErrand(slot keys.Slot, told upstream.Appended, m meaning.Meaning, err error) {
+func (a *Attempts) NoteErrand(slot keys.Slot, told logs.Appended, m meaning.Meaning, err error) {
 	switch {
 	case !told.Sent:
-	case err != nil, told.Resent, m.Outcome == meaning.Stored, m.Cause == meaning.SlowReplicas, m.Cause == meaning.LostReplicas:
+	case err != nil, told.Lost, m.Outcome == meaning.Stored, m.Cause == meaning.SlowReplicas, m.Cause == meaning.LostReplicas:
 		a.Note(slot, Appended)
 	case m.Outcome != meaning.Refused:
 		a.Note(slot, InDoubt)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // electedWithin is how long after a former leader's answer the next one is looked for.
@@ -16,10 +16,13 @@ const electedWithin = 500 * time.Millisecond
 // Follow writes a batch to its partition's new leader, exactly as it went to the former one. That one
 // may have stored it. The stamp makes the second write safe also for records without a key,
 // which a new attempt would store again. ok reports whether the answer says that the slot is full.
-func (a *Attempts) Follow(ctx context.Context, to upstream.Errand, slot keys.Slot, batch []byte, answered time.Time) (_ upstream.Appended, ok bool) {
+func (a *Attempts) Follow(ctx context.Context, to logs.PartitionLog, slot keys.Slot, batch []byte, answered time.Time) (_ logs.Appended, ok bool) {
 	for pauses := new(backoff.Pauses); ; {
 		told, err := to.Append(ctx, batch)
-		m := meaning.Of(meaning.Answer{Code: told.Code, Offset: told.Offset, Resent: true, Slot: meaning.Mixed})
+		var m meaning.Meaning
+		if err == nil {
+			m = meaning.Of(meaning.Answer{Code: told.Answer().ErrorCode, Offset: told.Answer().BaseOffset, Resent: true, Slot: meaning.Mixed})
+		}
 		if a.NoteErrand(slot, told, m, err); err == nil && m.Cause != meaning.NotLeader {
 			return told, m.Outcome == meaning.Stored || m.Taken
 		}

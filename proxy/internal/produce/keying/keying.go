@@ -24,6 +24,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
 )
 
@@ -52,6 +53,9 @@ type Step struct {
 	ask    *ask.Broker
 	ids    *ownids.Producers
 	login  ownlogin.Login
+
+	recalls    recalls
+	endRefused set[topics.Partition] // the broker has not told their ends
 
 	flush          func() // sends what is gathered for the broker
 	replaceValues  func(i int)
@@ -135,6 +139,8 @@ func (s *Step) Decide(p *step.Request) error {
 	if err := s.look(p, unlooked...); err != nil {
 		s.client.Log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
 	}
+	s.recalls.batches = all
+	defer s.recalls.end()
 	var shorter step.Replacements
 	for _, kb := range all {
 		rest, err := s.storeBatch(p, kb)

@@ -2,20 +2,17 @@ package keying
 
 import (
 	"context"
-	"errors"
 	"slices"
-
-	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // reserveSlot finds a new slot for a batch. The slot is used once keys are claimed for it.
@@ -35,24 +32,6 @@ func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err
 		err = s.takeKeyedLane(kb, st, at)
 	}
 	return keys.Slot{Topic: s.client.Topics.ID(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
-}
-
-// logEndOf returns an offset that the next batch of a partition can't lie before.
-func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
-	from, known := s.cfg.Keys.End(at)
-	if known {
-		return from, nil
-	}
-	s.conn.Flush()
-	if !s.login.IsOwn() {
-		from, err = s.cfg.Cluster.End(topic, at.Index)
-	} else if from, err = s.errand(topic, at.Index).End(s.client.Ctx); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
-		err = ask.Forbidden // who may write may ask this
-	}
-	if err == nil {
-		s.cfg.Keys.Passed(at, from)
-	}
-	return from, err
 }
 
 // takeKeyedLane finds a lane for a batch with keys. It prefers a free lane, then a parked one that
@@ -104,7 +83,7 @@ func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 		}
 		s.conn.Flush()
 		ctx, cancel := context.WithTimeout(s.client.Ctx, s.cfg.GiveUp)
-		_, held, _ := s.errand(kb.Topic, at.Index).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, from)
+		_, held, _ := s.find(ctx, kb, keys.Slot{Partition: at.Index, ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}, from, logs.Committed)
 		cancel()
 		s.noteFilled(at, held)
 		if _, _, still := p.Parked(at); still {
@@ -125,9 +104,4 @@ func (s *Step) noteFilled(at topics.Partition, held []byte) {
 	for _, p := range s.ids.All() {
 		p.Filled(at, stamp.Slot{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence}, h.LastOffsetDelta+1)
 	}
-}
-
-// errand returns a way to a partition, beside the client's requests.
-func (s *Step) errand(topic string, index int32) upstream.Errand {
-	return s.login.Errand(topic, index)
 }

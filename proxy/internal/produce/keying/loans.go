@@ -1,23 +1,15 @@
 package keying
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"time"
-
-	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // If keys are only in memory, an idempotent producer's records are written with its own producer id.
@@ -55,109 +47,6 @@ func (s *Step) ownSlot(kb *keyed.Batch) (keys.Slot, error) {
 	by := kb.Producer
 	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: by.Topic, Index: by.Partition})
 	return keys.Slot{Topic: kb.TopicID, Partition: by.Partition, ProducerID: by.ID, Epoch: kb.Epoch, First: kb.First, From: from}, err
-}
-
-// recall finds out what the partition has of a batch's producer. An earlier process may have
-// written it.
-func (s *Step) recall(kb *keyed.Batch, deadline time.Time) error {
-	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
-	defer cancel()
-	k, errand := s.cfg.Keys, s.errand(kb.Topic, kb.Mine.Partition)
-	version, err := s.ask.Newest(kmsg.DescribeProducers)
-	if err != nil {
-		return err
-	}
-	s.conn.Flush()
-	var last *upstream.LastBatch
-	if version >= 0 {
-		last, err = errand.LastBatch(ctx, kb.Mine.ProducerID)
-	}
-	if refusal := sarama.KError(0); version < 0 || errors.As(err, &refusal) && !upstream.MayPass(err) {
-		s.noteNotRecalled(kb, err)
-		k.Told(kb, nil)
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	state := keys.ProducerState{From: kb.Mine.From}
-	if last != nil {
-		state.Known, state.Epoch, state.Next = true, last.Epoch, nextSequence(last.Last)
-	}
-	if state.Batches, err = s.lastBatches(ctx, kb, last); upstream.MayPass(err) || errors.Is(err, keyed.ErrNoSchema) || s.client.Ctx.Err() != nil {
-		return errors.Join(err, s.client.Ctx.Err())
-	} else if err != nil {
-		s.noteNotRecalled(kb, err)
-	}
-	k.Told(kb, &state)
-	return nil
-}
-
-func nextSequence(last int32) int32 { return int32((uint32(last) + 1) & (1<<31 - 1)) }
-
-// notBefore reports whether sequence a is b or comes after it. Sequences wrap.
-func notBefore(a, b int32) bool { return uint32(a-b)&(1<<31-1) < 1<<30 }
-
-// reachesBack reports whether a producer's last batches begin no later than its retry.
-func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
-	if len(batches) == 0 {
-		return false
-	}
-	h, _ := wire.PeekBatch(batches[0])
-	return h.ProducerEpoch < kb.Epoch || notBefore(kb.First, h.BaseSequence)
-}
-
-// mostRecalled is how much of a partition's end is read in one step to find a producer's batches, in
-// bytes.
-const mostRecalled = 64 << 20
-
-// clocksDiffer is how much the clocks of brokers and clients may differ.
-const clocksDiffer = time.Minute
-
-// lastBatches reads the producer's batches that may hold the records of its retries. It does so even if
-// last is nil: some brokers name only producers with transactions.
-func (s *Step) lastBatches(ctx context.Context, kb *keyed.Batch, last *upstream.LastBatch) (all []keys.Logged, err error) {
-	since, isRetry := kb.Timestamp, false // as far as the sequences tell
-	if last != nil {
-		since, isRetry = min(since, last.Timestamp), last.Epoch == kb.Epoch && notBefore(last.Last, kb.First)
-	}
-	if !isRetry && since >= 0 && kb.Timestamp-since > clocksDiffer.Milliseconds() { // the producer has paused
-		return nil, nil
-	}
-	// Behind the window, an equal message is a new one. Only its timestamp tells when the first was stored.
-	if !isRetry && kb.Rule.EndsOnTime() {
-		since = max(since, time.Now().Add(-s.cfg.Keys.WindowOf(kb.Rule)).UnixMilli())
-	}
-	errand := s.errand(kb.Topic, kb.Mine.Partition)
-	most := mostRecalled
-	if last == nil { // nearly always there is nothing to find
-		most /= 16
-	}
-	var batches [][]byte
-	if since >= 0 {
-		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.UnixMilli(since), most)
-	}
-	if since < 0 || err == nil && isRetry && !reachesBack(batches, kb) { // the timestamps are missing, or mislead
-		batches, err = errand.LastBatches(ctx, kb.Mine.ProducerID, time.Time{}, most)
-	}
-	for _, raw := range batches {
-		h, _ := wire.PeekBatch(raw)
-		b := keys.Logged{Epoch: h.ProducerEpoch, Next: nextSequence(h.BaseSequence + h.LastOffsetDelta), Offset: h.BaseOffset}
-		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, s.flush)
-		if errors.Is(err, keyed.ErrNoSchema) {
-			return nil, err
-		}
-		if b.Records = got.Records; !got.Whole {
-			b.Offset = step.UnknownOffset
-		}
-		all = append(all, b)
-	}
-	return all, err
-}
-
-func (s *Step) noteNotRecalled(kb *keyed.Batch, err error) {
-	s.client.Log().Debug("can't read what an idempotent producer has stored", zap.String("topic", kb.Topic), zap.Error(err))
-	s.noticeRule(&s.view.Partitions[kb.Index], keysNotRecalled)
 }
 
 // noteLoan says if the verdict on a batch makes the broker's sequences lag behind the producer's.

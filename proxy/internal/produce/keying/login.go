@@ -68,6 +68,7 @@ type turn struct {
 func takeTurn(s *Step, turns *ownlogin.Turns, kb *keyed.Batch, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
+	delete(s.recalls.states, kb) // the turn may change it
 	t := turn{s: s, kb: kb}
 	s.conn.Flush()
 	err = turns.Take(ctx, &s.login, kb, &t)

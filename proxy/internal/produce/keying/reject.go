@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -114,7 +115,7 @@ func (g *gate) checkRival(ctx context.Context, kb *keyed.Batch) (settled bool, e
 	case closed:
 		return true, s.leaveClosed(ctx, kb)
 	}
-	offset, held, _ := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
+	offset, held, _ := s.find(ctx, kb, slot, slot.From, logs.Committed)
 	switch {
 	case held == nil: // the other content may still be stored, also if the log can't be read
 		return false, nil

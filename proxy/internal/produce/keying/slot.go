@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/attempts"
@@ -16,7 +17,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // look reserves a new slot for each of some batches, and finds out what is known of their keys.
@@ -88,8 +88,11 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 			return nil, s.leaveClosed(ctx, kb)
 		}
 	}
-	told, err := s.errand(kb.Topic, slot.Partition).Append(ctx, some)
-	m := meaningOf(told.Code, told.Offset, told.Resent)
+	told, err := s.logOf(kb, slot.Partition).Append(ctx, some)
+	var m meaning.Meaning
+	if err == nil {
+		m = meaningOf(told.Answer().ErrorCode, told.Answer().BaseOffset, told.Resent)
+	}
 	earlier.NoteErrand(slot, told, m, err)
 	from := m.Offset
 	if err == nil {
@@ -116,7 +119,7 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 		if isJoined && m.Cause == meaning.Records { // the batch's own records may not be to blame
 			return nil, s.leaveClosed(ctx, kb)
 		}
-		a := wire.Refused(*told.Whole, v.Write)
+		a := wire.Refused(*told.Answer(), v.Write)
 		return &a, nil
 	}
 	found, err := s.readSlot(ctx, kb, from, false)
@@ -145,11 +148,11 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 // Oncegate of an earlier release writes there without being counted, and Kafka may refuse what it has stored before.
 func (s *Step) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
 	slot := kb.Verdict.Claim.Slot
-	offset, held, err := s.errand(kb.Topic, slot.Partition).Glance(ctx, slot.ProducerID, slot.Epoch, slot.First, slot.From)
+	offset, held, err := s.find(ctx, kb, slot, slot.From, logs.Committed)
 	switch {
 	case held != nil:
 		return s.noteHeld(ctx, kb, offset, held)
-	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed), s.login.IsOwn() && upstream.IsElsewhere(err):
+	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed), s.login.IsOwn() && logs.IsElsewhere(err):
 		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
 		return nil
 	}
@@ -169,12 +172,11 @@ func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 // records of an expired claim don't count.
 func (s *Step) readSlot(ctx context.Context, kb *keyed.Batch, from int64, old bool) (found bool, err error) {
 	slot := kb.Verdict.Claim.Slot
-	errand := s.errand(kb.Topic, slot.Partition)
-	find := errand.FindBatch
+	reach := logs.Awaited
 	if old && !s.cfg.Dialer.Emulates() {
-		find = errand.FindBatchNow
+		reach = logs.Written
 	}
-	offset, held, err := find(ctx, slot.ProducerID, slot.Epoch, slot.First, from, time.UnixMilli(kb.Timestamp))
+	offset, held, err := s.find(ctx, kb, slot, from, reach)
 	if err != nil || held == nil {
 		return false, err
 	}
@@ -198,4 +200,19 @@ func (s *Step) noteHeld(ctx context.Context, kb *keyed.Batch, offset int64, held
 	}
 	s.cfg.Keys.Holds(kb, got.Records, offset)
 	return nil
+}
+
+// find looks for the batch in a slot of kb's topic.
+func (s *Step) find(ctx context.Context, kb *keyed.Batch, slot keys.Slot, from int64, reach logs.Reach) (offset int64, held []byte, err error) {
+	search := logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, From: from, Since: time.UnixMilli(kb.Timestamp), Reach: reach}
+	found, err := s.logOf(kb, slot.Partition).Find(ctx, search)
+	return found.Offset, found.Batch, err
+}
+
+// logOf returns the log of a partition of kb's topic.
+func (s *Step) logOf(kb *keyed.Batch, partition int32) logs.Log {
+	if partition == kb.Producer.Partition {
+		return s.ask.LogOf(kb.Index)
+	}
+	return s.ask.Log(kb.Topic, partition)
 }

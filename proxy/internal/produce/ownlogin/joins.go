@@ -45,7 +45,7 @@ func (l *Login) MayJoin(i, waiting int, lends bool) (may bool, err error) {
 		may, known, err = l.mayDescribe(part)
 	} else if may, known = l.ask.ListsRead(i); !known {
 		const behindTheEnd = math.MaxInt64
-		may, err = l.Errand(l.client.Topics.Name(part.Topic, part.TopicID), part.Index).MayRead(l.client.Ctx, behindTheEnd)
+		may, err = l.ask.LogOf(i).MayRead(l.client.Ctx, behindTheEnd)
 		known = err == nil
 	}
 	if !known {

@@ -9,6 +9,7 @@ package ownlogin
 import (
 	"errors"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -28,7 +29,6 @@ type Login struct {
 	ask    *ask.Broker
 
 	noTopicIDs bool              // the broker has told none
-	guest      *upstream.Guest   // nil before it is needed
 	untold     map[[16]byte]bool // the topics of which the broker does not tell this user whether they are compacted
 	joins      map[joiner]bool   // see MayJoin
 }
@@ -40,18 +40,6 @@ func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.
 
 // IsOwn reports whether the client logs in to the broker itself.
 func (l *Login) IsOwn() bool { return l.client.OwnLogin.Load() }
-
-// Errand returns a way to a partition. Only if the client has no login of its own does it lead over
-// Oncegate's connections.
-func (l *Login) Errand(topic string, index int32) upstream.Errand {
-	if !l.IsOwn() {
-		return l.keys.Errands.To(l.client.Common.Cluster, topic, index)
-	}
-	if l.guest == nil {
-		l.guest = upstream.NewGuest(l.ask.SendIfOffered)
-	}
-	return l.guest.To(topic, index)
-}
 
 // Why Admit does not let a rule be applied.
 var (
@@ -133,7 +121,7 @@ func (l *Login) CodeOf(err error) int16 {
 	switch {
 	case errors.As(err, &refusal):
 		return int16(refusal)
-	case l.IsOwn() && upstream.IsElsewhere(err): // only the client can go to the leader
+	case l.IsOwn() && logs.IsElsewhere(err): // only the client can go to the leader
 		return wire.NotLeaderOrFollower
 	}
 	return wire.None

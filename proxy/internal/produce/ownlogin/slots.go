@@ -10,10 +10,10 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // A pending slot is settled by writing into it, and reading what it holds. The client's connection can do
@@ -69,9 +69,9 @@ func (t *Turns) Take(ctx context.Context, l *Login, kb *keyed.Batch, slots Slots
 		return slots.Fill(ctx, false)
 	}
 	slot := kb.Verdict.Claim.Slot
-	errand := l.Errand(kb.Topic, slot.Partition)
+	log := l.ask.Log(kb.Topic, slot.Partition)
 	if slot.Partition != kb.Mine.Partition {
-		if _, err := errand.End(ctx); upstream.IsElsewhere(err) {
+		if _, err := log.End(ctx); logs.IsElsewhere(err) {
 			return t.goAround(ctx, l, kb, slots, slotElsewhere)
 		} else if err != nil {
 			return err
@@ -85,7 +85,7 @@ func (t *Turns) Take(ctx context.Context, l *Login, kb *keyed.Batch, slots Slots
 	}
 	whole := false
 	if !kb.Verdict.Sure {
-		may, err := errand.MayRead(ctx, slot.From)
+		may, err := log.MayRead(ctx, slot.From)
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,8 @@ func (t *Turns) goAround(ctx context.Context, l *Login, kb *keyed.Batch, slots S
 		k.Refused(kb) // the verdict has counted the batch as a writer
 	}
 	if why == slotElsewhere {
-		offset, held, err := l.Errand(kb.Topic, c.Slot.Partition).Glance(ctx, c.Slot.ProducerID, c.Slot.Epoch, c.Slot.First, c.Slot.From)
+		found, err := l.ask.Log(kb.Topic, c.Slot.Partition).Find(ctx, logs.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, First: c.Slot.First, From: c.Slot.From, Reach: logs.Committed})
+		offset, held := found.Offset, found.Batch
 		switch {
 		case held != nil && k.IsExpired(kb):
 			k.Found(kb, nil, step.UnknownOffset)

@@ -1,9 +1,13 @@
 package stamping
 
 import (
+	"context"
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -34,9 +38,9 @@ func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, throt
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
 	s.conn.Flush()
-	find := s.cfg.Cluster.FindBatch
-	if s.client.OwnLogin.Load() { // only the client may read the log
-		find = s.ask.FindBatch
+	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
+		found, err := s.ask.LogOf(i).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})
+		return found.Offset, found.Batch, err
 	}
 	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 }

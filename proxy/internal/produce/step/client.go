@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
@@ -25,6 +26,7 @@ import (
 type Common struct {
 	Dialer   *upstream.Dialer
 	Cluster  *upstream.Cluster
+	Leaders  upstream.Errands // the connections over which logs are read and written beside the requests
 	Kafka    *endpoint.Kafka
 	GiveUp   time.Duration // see proxy.Config
 	Clock    *clock.Clock
@@ -164,4 +166,10 @@ func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
 		how = stats.Answered
 	}
 	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Answer.BaseOffset)
+}
+
+// LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
+// connections. Any goroutine may call it.
+func (c *Client) LeaderLog(topic string, index int32) logs.Log {
+	return c.Common.Leaders.To(c.Common.Cluster, topic, index, c.Endpoint.Node)
 }

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -67,13 +68,14 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 	// The client waits meanwhile, also for the answers of its other partitions.
 	ctx, cancel := context.WithDeadline(s.client.Ctx, s.cfg.Clock.After(p.Since, s.cfg.GiveUp))
 	defer cancel()
-	part, cluster := &s.asked.Partitions[i], s.cfg.Cluster
+	part := &s.asked.Partitions[i]
 	topic := s.client.Topics.Name(part.Topic, part.TopicID)
+	log := s.client.LeaderLog(topic, part.Index)
 	// The last part of a joined batch ends with the broker's newest sequence.
-	if !cluster.MayHaveForgotten(ctx, topic, part.Index, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last-1) {
+	if !log.MayHaveForgotten(ctx, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last-1) {
 		return 0, false, nil
 	}
-	offset, ok, err = findInLog(ctx, cluster, topic, part, s.asked.RecordsOf(i), from)
+	offset, ok, err = findInLog(ctx, log, &part.Batch, s.asked.RecordsOf(i), from)
 	if upstream.IsTemporary(err) {
 		s.client.Log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
@@ -87,16 +89,12 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 }
 
 // findInLog looks for a client's batch: as it is, from an offset on, and else as a part of a joined batch.
-func findInLog(ctx context.Context, cluster *upstream.Cluster, topic string, part *wire.ProducePartition, raw []byte, from int64) (offset int64, ok bool, err error) {
-	h := &part.Batch
-	offset, found, err := cluster.FindBatch(ctx, topic, part.Index, h.ProducerID, h.ProducerEpoch, h.BaseSequence, from, time.UnixMilli(h.BaseTimestamp))
+func findInLog(ctx context.Context, log logs.Log, h *wire.BatchHeader, raw []byte, from int64) (offset int64, ok bool, err error) {
+	found, err := log.Find(ctx, logs.Search{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence, From: from, Since: time.UnixMilli(h.BaseTimestamp)})
 	at := 0
-	if found == nil && err == nil {
-		if found, at, err = cluster.FindAround(ctx, topic, part.Index, h); found != nil {
-			around, _ := wire.PeekBatch(found)
-			offset = around.BaseOffset + int64(at)
-		}
+	if found.Batch == nil && err == nil {
+		found, at, err = log.FindAround(ctx, h)
 	}
 	// The client may use a sequence again for an equal message. A retry has its old timestamps.
-	return offset, err == nil && found != nil && records.Within(found, raw, at), err
+	return found.Offset + int64(at), err == nil && found.Batch != nil && records.Within(found.Batch, raw, at), err
 }

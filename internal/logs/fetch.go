@@ -31,18 +31,18 @@ func (r *Reader) Offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResp
 // request returns a Fetch request for so many bytes. A broker sends the first batch, however large it is.
 func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.FetchRequest, error) {
 	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
-	if r.Fetch == 0 {
+	if r.Versions.fetch == 0 {
 		offered, err := r.Offered(ctx)
 		if err != nil {
 			return nil, err
 		}
-		r.Fetch = best
+		r.Versions.fetch = best
 		if k, ok := offered[kmsg.Fetch]; ok {
-			r.Fetch = min(max(best, k.MinVersion), k.MaxVersion)
+			r.Versions.fetch = min(max(best, k.MinVersion), k.MaxVersion)
 		}
 	}
 	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.Version, req.MaxBytes, req.SessionEpoch = r.Fetch, size, -1
+	req.Version, req.MaxBytes, req.SessionEpoch = r.Versions.fetch, size, -1
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.Index, from, size
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	return req, nil

@@ -1,6 +1,7 @@
-// Package logs reads a partition's log from its leader, over a connection that the caller has.
+// Package logs reads and writes a partition's log at its leader.
 //
-// Read is the one loop that walks through a log, and decides where it ends. The searches call it.
+// A Reader uses one connection. Its Read is the one loop that walks through a log, and decides where it
+// ends. Its Find is the one search for a slot. A Log gets its readers from a Route.
 package logs
 
 import (
@@ -25,12 +26,17 @@ type Reader struct {
 	Ask   Ask // must ask the partition's leader
 	Topic string
 	Index int32
-	// Fetch is the version of Fetch that the broker offers. If it is 0, the first read asks.
-	Fetch int16
+	// Versions may be those of an earlier reader of the same connection. That saves a request.
+	Versions Versions
+
+	onlyBroker bool // no other broker can be asked, so a follower's word is better than none
 
 	committed int64         // where the part that all in-sync replicas have ended at the last read (the high watermark)
 	wait      time.Duration // how long the broker may take for records below that; see next
 }
+
+// Versions holds the versions of requests for one connection. Each is 0 until the broker was asked.
+type Versions struct{ fetch, produce int16 }
 
 // Span says which part of a log is read.
 type Span struct {
@@ -70,6 +76,19 @@ const (
 func (r *Reader) Read(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
 	if behind, err = r.walk(ctx, s, each); err != nil {
 		err = fmt.Errorf("can't read %s/%d at offset %d: %w", r.Topic, r.Index, behind, err)
+	}
+	return behind, err
+}
+
+// ReadUpTo is Read for a caller that can do with a part. It stops at end or after so many reads of 1 MiB,
+// and skips what Kafka has deleted.
+func (r *Reader) ReadUpTo(ctx context.Context, from, end int64, reads int, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+	if reads <= 0 {
+		return from, nil
+	}
+	behind, err = r.Read(ctx, Span{From: from, End: max(0, end), Reads: reads, Patience: UsualPatience, SkipDeleted: true}, each)
+	if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) {
+		err = nil
 	}
 	return behind, err
 }

@@ -6,8 +6,6 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // ErrNotCommitted means that a batch can't be read yet.
@@ -19,11 +17,10 @@ var ErrWithheld = errors.New("the broker has not sent records that it has; its r
 // ErrTooMuch means that a batch may lie behind what was read.
 var ErrTooMuch = errors.New("there are too many records to look through")
 
-// IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
-// restart. Such a search says nothing, however often it fails.
+// IsTemporary reports whether a broker's error ends by itself, as while brokers restart.
+// upstream.IsTemporary also knows the errors of connecting.
 func IsTemporary(err error) bool {
-	var failed *dial.Error
-	return errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) || slices.ContainsFunc([]error{
+	return slices.ContainsFunc([]error{
 		ErrNotCommitted, ErrWithheld, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
 		sarama.ErrOffsetNotAvailable, sarama.ErrUnknownTopicOrPartition,
 	}, func(one error) bool { return errors.Is(err, one) })
@@ -33,4 +30,9 @@ func IsTemporary(err error) bool {
 func IsFinal(err error) bool {
 	var code sarama.KError
 	return errors.As(err, &code) && !kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
+}
+
+// IsElsewhere reports whether a broker has refused a request because it does not serve the partition.
+func IsElsewhere(err error) bool {
+	return errors.Is(err, sarama.ErrNotLeaderForPartition) || errors.Is(err, sarama.ErrReplicaNotAvailable) || errors.Is(err, sarama.ErrKafkaStorageError)
 }

@@ -23,19 +23,27 @@ const (
 	withFirstLocal = 8  // the version of ListOffsets
 )
 
-// Offset returns the offset of the first record with a timestamp not before at, −1 if there is
-// none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
-// replicas have, for a replica all that the leader has.
-func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
+// AboutOffsets returns a request for the same offset in several partitions. See Reader.Offset.
+func AboutOffsets(topic string, replica int32, at int64, indexes ...int32) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID = 1, replica // Kafka 0.10.1
 	if at == firstLocal {
 		req.Version = withFirstLocal
 	}
-	part := kmsg.NewListOffsetsRequestTopicPartition()
-	part.Partition, part.Timestamp = r.Index, at
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}}
-	answer, err := r.Ask(ctx, req)
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
+	for _, index := range indexes {
+		part := kmsg.NewListOffsetsRequestTopicPartition()
+		part.Partition, part.Timestamp = index, at
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
+	}
+	return req
+}
+
+// Offset returns the offset of the first record with a timestamp not before at, −1 if there is
+// none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
+// replicas have, for a replica all that the leader has.
+func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
+	answer, err := r.Ask(ctx, AboutOffsets(r.Topic, replica, at, r.Index))
 	if err != nil {
 		return 0, err
 	}

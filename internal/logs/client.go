@@ -1,0 +1,40 @@
+package logs
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ClientConn reads and writes logs over a client's connection, and so with that client's rights. It
+// reaches only one broker: see IsElsewhere. It is for one goroutine.
+type ClientConn struct {
+	Ask      Ask
+	versions Versions
+}
+
+// Log returns a partition's log.
+func (c *ClientConn) Log(topic string, index int32) Log {
+	return Log{clientRoute{c, topic, index}}
+}
+
+type clientRoute struct {
+	conn  *ClientConn
+	topic string
+	index int32
+}
+
+func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
+	r := &Reader{Ask: to.conn.askInTime, Topic: to.topic, Index: to.index, Versions: to.conn.versions, onlyBroker: true}
+	err := f(r)
+	to.conn.versions = r.Versions
+	return err
+}
+
+// askInTime asks nothing once ctx has ended. A request that is under way lasts as long as the connection.
+func (c *ClientConn) askInTime(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return c.Ask(ctx, req)
+}

@@ -1,0 +1,135 @@
+package logs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// Limits for searching a log.
+const (
+	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
+	searchAttempts = 5    // at the log's end, since the batch may not be on all in-sync replicas yet
+	searchPause    = 100 * time.Millisecond
+)
+
+// ClockSlack is how much the clocks of brokers and clients may differ.
+const ClockSlack = time.Minute
+
+// Search says which batch is looked for, and where.
+type Search struct {
+	ProducerID int64
+	Epoch      int16
+	First      int32     // the sequence of its first record
+	From       int64     // it does not lie before this offset; negative if that is not known
+	Since      time.Time // then it is not older than this
+	Reach      Reach
+}
+
+// Reach says where a search ends if it finds nothing.
+type Reach uint8
+
+const (
+	// Awaited is for a batch that may be on its way. The search waits for it for a moment.
+	Awaited Reach = iota
+	// Written is all that the leader has now. If the broker does not tell that, it is Awaited.
+	Written
+	// Committed is what all in-sync replicas have now. A follower may show that, too.
+	Committed
+)
+
+// Found is a batch in a log. Batch is nil if none was found.
+type Found struct {
+	Offset int64
+	Batch  []byte
+}
+
+// matches reports whether a batch has the stamp that is looked for, or its mark.
+func (s *Search) matches(h *wire.BatchHeader) bool {
+	if h.ProducerID == s.ProducerID && h.ProducerEpoch == s.Epoch && h.BaseSequence == s.First {
+		return true
+	}
+	return IsMarked(h, emulate.Batch{ProducerID: s.ProducerID, Epoch: s.Epoch, First: s.First})
+}
+
+// fromFollowers is the first version of Fetch that a follower answers (KIP-392, Kafka 2.4).
+const fromFollowers = 11
+
+// Find looks for a batch. It can read only what all in-sync replicas have. If they lag behind the
+// search's reach, the error is ErrNotCommitted.
+func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
+	if s.From < 0 {
+		s.From, err = r.OffsetSince(ctx, s.Since.Add(-ClockSlack))
+		if err != nil {
+			return Found{}, err
+		}
+	}
+	found, err = r.search(ctx, &s)
+	if s.Reach != Committed || !r.onlyBroker || !IsElsewhere(err) {
+		return found, err
+	}
+	// A follower may lag. So only a batch that it has proves anything.
+	follower := Reader{Ask: r.Ask, Topic: r.Topic, Index: r.Index, Versions: Versions{fetch: max(fromFollowers, r.Versions.fetch)}}
+	found, _ = follower.search(ctx, &s)
+	if found.Batch == nil {
+		return Found{}, err
+	}
+	return found, nil
+}
+
+// search is Find from an offset on, at one broker.
+func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
+	end := int64(-1) // of the leader's log; it is asked once
+	if s.Reach == Written {
+		end, err = r.Offset(ctx, AsReplica, Newest)
+		if err != nil {
+			end, s.Reach = -1, Awaited
+		}
+	}
+	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
+	for attempt := 0; attempt < searchAttempts; {
+		before := r.committed
+		span.From, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
+			if s.matches(h) {
+				found = Found{h.BaseOffset, raw}
+			}
+		})
+		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
+			return Found{}, nil
+		}
+		if err != nil || found.Batch != nil || s.Reach == Committed || s.Reach == Written && r.committed >= end {
+			return found, err
+		}
+		if end < 0 {
+			end, err = r.Offset(ctx, AsReplica, Newest)
+			if IsTemporary(err) || ctx.Err() != nil { // not every service tells
+				return Found{}, cmp.Or(err, ctx.Err())
+			}
+		}
+		if catchingUp := before < r.committed && r.committed < end; !catchingUp {
+			attempt++
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
+			break
+		}
+		if err := sleep(ctx, searchPause); err != nil {
+			return Found{}, err
+		}
+	}
+	if r.committed < end {
+		return Found{}, ErrNotCommitted
+	}
+	return Found{}, nil
+}
+
+// IsMarked reports whether a stored batch has the mark of b.
+func IsMarked(h *wire.BatchHeader, b emulate.Batch) bool {
+	epoch, sequence := b.Mark()
+	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
+}

@@ -1,0 +1,97 @@
+package keying
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// maxRemembered is how many partitions a connection remembers in each of its sets. Beyond that, it forgets all.
+const maxRemembered = 100_000
+
+// set holds partitions, or the producers in them. The zero value is ready for use.
+type set[K comparable] map[K]bool
+
+func (s *set[K]) add(key K) {
+	if *s == nil || len(*s) >= maxRemembered {
+		*s = make(set[K])
+	}
+	(*s)[key] = true
+}
+
+// logEndOf returns an offset that the next batch of a partition can't lie before.
+func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
+	from, known := s.cfg.Keys.End(at)
+	if known {
+		return from, nil
+	}
+	s.conn.Flush()
+	from, err = s.askEnds(topic, at)
+	if err != nil && !s.login.IsOwn() && s.client.Ctx.Err() == nil { // another broker may lead the partition
+		from, err = s.ask.Log(topic, at.Index).End(s.client.Ctx)
+	}
+	if s.login.IsOwn() && errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+		return 0, ask.Forbidden // who may write may ask this
+	}
+	if err == nil {
+		s.cfg.Keys.Passed(at, from)
+	}
+	return from, err
+}
+
+// askEnds asks the connection's broker for the end of a partition. The same request asks for the topic's other
+// partitions there, since some clients send only one partition in each of their requests.
+func (s *Step) askEnds(topic string, at topics.Partition) (end int64, err error) {
+	indexes := append(s.coldBeside(topic, at), at.Index)
+	resp, err := s.ask.SendIfOffered(s.client.Ctx, logs.AboutOffsets(topic, logs.AsConsumer, logs.Newest, indexes...))
+	if err != nil {
+		return 0, err
+	}
+	err = sarama.ErrIncompleteResponse
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			one := topics.Partition{Topic: at.Topic, Index: p.Partition}
+			switch {
+			case p.ErrorCode != wire.None:
+				s.endRefused.add(one)
+				if one == at {
+					err = fmt.Errorf("can't get the end of %s/%d: %w", topic, at.Index, sarama.KError(p.ErrorCode))
+				}
+			case one == at:
+				end, err = p.Offset, nil
+			default:
+				s.cfg.Keys.Passed(one, p.Offset)
+			}
+		}
+	}
+	return end, err
+}
+
+// coldBeside returns the other partitions whose ends are not known, and which have the same leader as at. It
+// leaves out those that the broker has refused, or each miss would ask for all of them again.
+func (s *Step) coldBeside(topic string, at topics.Partition) (indexes []int32) {
+	ours, ok := s.cfg.Cluster.Leader(topic, at.Index)
+	if !ok || s.endRefused[at] {
+		return nil
+	}
+	for index := int32(0); ; index++ {
+		leader, ok := s.cfg.Cluster.Leader(topic, index)
+		if !ok {
+			return indexes
+		}
+		one := topics.Partition{Topic: at.Topic, Index: index}
+		if leader != ours || one == at || s.endRefused[one] {
+			continue
+		}
+		if _, known := s.cfg.Keys.End(one); !known {
+			indexes = append(indexes, index)
+		}
+	}
+}

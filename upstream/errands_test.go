@@ -1,0 +1,60 @@
+package upstream
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/fake"
+)
+
+// The leaders are asked for once, and again only if one has moved, or the caller believes in another one.
+func TestKnownLeadersAreUsed(t *testing.T) {
+	fake.InBubble(t, func(t *testing.T) {
+		const partitions = 3
+		k := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(partitions, "orders"))
+		moveAll := func(to int32) {
+			for index := range int32(partitions) {
+				if err := k.MoveTopicPartition("orders", index, to); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		moveAll(0)
+		cfg, _ := configFor(t, k.ListenAddrs()...)
+		c := run(t, cfg)
+		ready(t, c)
+		c.Watch("orders")
+		var asked atomic.Int32
+		k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			asked.Add(int32(len(req.(*kmsg.MetadataRequest).Topics)))
+			return nil, nil, false
+		})
+		errands := new(Errands)
+		defer errands.Close()
+		writeAll := func(when string, believed int32, wantAsked, wantResent int32) {
+			resent := int32(0)
+			for index := range int32(partitions) {
+				a, err := errands.To(c, "orders", index, believed).Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
+				if err != nil || a.Answer().ErrorCode != 0 || a.Lost {
+					t.Fatalf("%s: %+v, %v", when, a, err)
+				}
+				if a.Resent {
+					resent++
+				}
+			}
+			if n := asked.Swap(0); n != wantAsked || resent != wantResent {
+				t.Errorf("%s: asked %d times, and sent %d batches twice; want %d and %d", when, n, resent, wantAsked, wantResent)
+			}
+		}
+		writeAll("at first", -1, 1, 0)
+		writeAll("again", 0, 0, 0)
+		moveAll(1)
+		writeAll("after a move", -1, 1, 1)
+		moveAll(0)
+		writeAll("after a move that the caller knows", 0, 1, 0)
+	})
+}
