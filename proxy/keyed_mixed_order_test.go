@@ -99,19 +99,23 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 	})
 }
 
-// A value without an id is stored again with its retry. On a compacted topic, the next value must be, too.
+// A known value comes after one without an id. It is stored again if that is a retry, too, or if only the last counts.
 func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 	wherever(t, func(t *testing.T, store func(*Config)) {
-		for policy, want := range map[string]int64{"compact": 4, "delete": 3} {
+		for _, c := range []struct{ policy, second, last string }{
+			{"compact", "k=old k=new#1", "new"},
+			{"delete", "k=old k=new#1", "new"},
+			{"compact", "k=other k=new#1", "new"},
+			{"delete", "k=other k=new#1", "other"},
+		} {
 			broker := fake.Start(t)
 			r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, store)
-			_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, testTopic)
+			_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &c.policy}, testTopic)
 			expect(t, "creating the topic", err, nil)
-			for range 2 {
-				expect(t, "code", r.dial(t).produce(rows("k=old k=new#1"))[0].code, 0)
+			for _, words := range []string{"k=old k=new#1", c.second} {
+				expect(t, "code", r.dial(t).produce(rows(words))[0].code, 0)
 			}
-			expect(t, policy+": log end", r.direct(t).end(0), want)
-			expect(t, policy+": the new value is the last", r.lastValues(t)["k"] == "new", policy == "compact")
+			expect(t, fmt.Sprint("last value of ", c), r.lastValues(t)["k"], c.last)
 		}
 	})
 }

@@ -62,13 +62,14 @@ type Writer struct {
 	Pipe   *produce.Pipeline
 	Client *step.Client
 
-	tooLarge map[topic]int // bytes of the last joined batch that was too large
-	decision time.Duration // how long the last request with ids took until it went upstream
-	trip     time.Duration // how long the broker took for the last request that was waited for
-	spare    time.Duration // what is left of a group's trip, less the decisions since; so one slow answer doesn't count for ever
-	answered time.Time     // when the client last got answers for which it has had to wait
-	rests    int
-	lag      lag
+	tooLarge   map[topic]int // bytes of the last joined batch that was too large
+	decision   time.Duration // how long the last request with ids took until it went upstream
+	trip       time.Duration // how long the broker took for the last request that was waited for
+	spare      time.Duration // what is left of a group's trip, less the decisions since; so one slow answer doesn't count for ever
+	answered   time.Time     // when the client last got answers for which it has had to wait
+	hadBacklog bool          // the client does not limit its requests in flight
+	rests      int
+	lag        lag
 }
 
 // Write routes the request that the pipeline has read, and perhaps those that wait after it.

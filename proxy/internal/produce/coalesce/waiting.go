@@ -84,7 +84,8 @@ func (w *waiting) add(r Request) {
 
 // chooseBatches says which batches may be joined, once all requests are there. full is as in gather.
 func (w *waiting) chooseBatches(full bool) {
-	w.backlog = full || w.hasBacklog()
+	w.backlog = full || w.hasBacklog() || w.serial && w.hadBacklog
+	w.hadBacklog = w.hadBacklog || w.backlog
 	for i, joining := range w.joining {
 		b := &w.batches[i]
 		switch {

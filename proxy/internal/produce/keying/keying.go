@@ -36,7 +36,8 @@ type Config struct {
 
 	changed, values, repeats, rejected notices.Once
 	registry                           registryTrouble
-	compacted                          sync.Map // see isCompacted; by topic id
+	compacted                          sync.Map    // see isCompacted; by topic id
+	withoutIDs                         recentMarks // values with a record key
 	sent                               ownlogin.Sent
 	moves                              handover.Board
 }
@@ -256,7 +257,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	written := 0 // records that went into new slots, and were read back
 	g := gate{s: s, p: p}
 	var turns ownlogin.Turns
-	var noKeys keyless
+	noKeys := keyless{rows: kb.Rows}
 	for sure := false; ; {
 		if !kb.Looked {
 			err := s.look(p, kb)
@@ -270,7 +271,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 		passTombstones(s, kb)
-		if k.Store != nil && noKeys == nil {
+		if k.Store != nil && noKeys.indexes == nil {
 			noKeys.note(kb)
 		}
 		if kb.Borrows && len(kb.Parts) > 1 {
@@ -293,7 +294,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
-				kb, noKeys = attemptsOn(s, kb.Index).Resume(k, kb), nil
+				kb, noKeys = attemptsOn(s, kb.Index).Resume(k, kb), keyless{rows: kb.Rows}
 				continue
 			}
 		}
