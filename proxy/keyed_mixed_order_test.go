@@ -99,6 +99,18 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 	})
 }
 
+// The retry ends with the tombstone in any case, so the value before it is not needed again.
+func TestAValueBeforeItsTombstoneIsStoredOnce(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		r := newRig(t, byHeader, store)
+		for range 2 {
+			expect(t, "code", r.dial(t).produce(rows("k=1#1 k"))[0].code, 0)
+		}
+		expect(t, "values", r.values(t), "1")
+		expect(t, "last value", r.lastValues(t)["k"], "")
+	})
+}
+
 // A known value comes after one without an id. It is stored again if that is a retry, too, or if only the last counts.
 func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 	wherever(t, func(t *testing.T, store func(*Config)) {

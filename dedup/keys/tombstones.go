@@ -80,7 +80,8 @@ func (ts *Tombstones) Meets(rows []Row) bool {
 // the records that must be written although they are known. t may be nil if no
 // record has a key. by is the stamp of the first record. The retry of a stored batch must not be passed.
 func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by Stamp) (p Passed) {
-	var first map[Key]int // made only if a record needs it
+	var first map[Key]int // these two are made only if a record needs them
+	var lastDelete map[uint64]int
 	for i, row := range rows {
 		r, last := &batch[i], ts.of(row.Key)
 		at := Stamp{by.ProducerID, by.Epoch, by.Sequence + int32(i)}
@@ -91,7 +92,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 			continue
 		}
 		if first == nil {
-			first = firstIndexes(batch)
+			first, lastDelete = firstIndexes(batch), lastDeletes(batch, rows)
 		}
 		switch known := r.Key != (Key{}) && (first[r.Key] < i || t.hasMet(r.Key, mine)); {
 		case row.Deletes && !known: // an idempotent producer's retry is known by its sequence
@@ -105,6 +106,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 				last.news = append(last.news[max(0, len(last.news)-mostNews+1):], r.Key)
 				ts.replace(row.Key, last)
 			}
+		case lastDelete[row.Key] > i: // the batch deletes it again in any case
 		case ts.shared: // another key would need another claim
 			r.Key, r.Fine = Key{}, Fine{}
 			p.Again++
@@ -141,6 +143,17 @@ func firstIndexes(batch []Record) map[Key]int {
 		first[batch[i].Key] = i
 	}
 	return first
+}
+
+// lastDeletes returns the index of the last tombstone for each row, among those that are written each time.
+func lastDeletes(batch []Record, rows []Row) map[uint64]int {
+	last := make(map[uint64]int)
+	for i, row := range rows {
+		if row.Deletes && hasNoKey(batch[i]) {
+			last[row.Key] = i
+		}
+	}
+	return last
 }
 
 // hasMet reports whether a key is stored, or pending in another slot than mine.

@@ -44,10 +44,11 @@ type store struct {
 // storeConn is a connection from the proxy to the store.
 type storeConn struct {
 	*conn
-	store   *store
-	site    int
-	session *server.Peer
-	answers bytes.Buffer // of session
+	unfinished []byte // the beginning of a pipeline
+	store      *store
+	site       int
+	session    *server.Peer
+	answers    bytes.Buffer // of session
 }
 
 // pipeline is the commands that the proxy has written at once.
@@ -121,15 +122,17 @@ func (c *storeConn) Write(b []byte) (int, error) {
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
 	}
 	p := &pipeline{on: c}
-	in := bytes.NewReader(b)
+	c.unfinished = append(c.unfinished, b...)
+	in := bytes.NewReader(c.unfinished)
 	for r := bufio.NewReader(in); in.Len()+r.Buffered() > 0; {
 		raw, err := proto.Read(r)
 		command, _ := proto.ReadStrings(raw)
-		if err != nil || len(command) == 0 {
-			panic(fmt.Sprintf("the store gets a part of a command: %q", b))
+		if err != nil || len(command) == 0 { // a long pipeline takes several writes
+			return len(b), nil
 		}
 		p.commands = append(p.commands, command)
 	}
+	c.unfinished = nil
 	s := c.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
