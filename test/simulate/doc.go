@@ -58,8 +58,8 @@
 // them like librdkafka, kafkajs, sarama or Java, with up to hundreds of requests in flight
 // (stream_test.go). Kafka and the store are at a distance, also for the proxy's own questions. The
 // messages are values and tombstones, with and without ids, and some batches are compressed. The topic
-// may be compacted, and clients may log in to Kafka themselves. Nobody repeats a message except in a
-// retry. The referee (book_test.go) checks:
+// may be compacted, clients may log in to Kafka themselves, and Kafka may have no idempotence. Nobody
+// repeats a message except in a retry. The referee (book_test.go) checks:
 //
 //   - lost, early, offset, astray, answers, refused: as above.
 //   - order: a record key's messages are in the application's order, by their first copies and by their
@@ -78,7 +78,7 @@
 //
 // # Limits
 //
-// The simulation has no transactions or emulation, and no cluster or Sentinels for the store. Its brokers
+// The simulation has no transactions, and no cluster or Sentinels for the store. Its brokers
 // never lose a record, all have the same metadata, and no key outlives its window. Sockets never fill up,
 // and neither the proxy's work nor its dials take time.
 //

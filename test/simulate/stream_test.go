@@ -165,7 +165,7 @@ func (s *stream) produce(p *streamPart) bool {
 	if s.plan.noAcks {
 		req.Acks = 0
 	}
-	l.send(req, s.plan.version, batches)
+	l.send(req, min(s.plan.version, l.produce), batches)
 	return true
 }
 

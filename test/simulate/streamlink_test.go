@@ -16,7 +16,8 @@ type streamLink struct {
 	broker     int32 // or bootstrapLink
 	conn       *conn
 	unanswered []*streamRequest
-	ready      bool // it has asked for versions, and logged in
+	produce    int16 // the highest version of Produce that is offered
+	ready      bool  // it has asked for versions, and logged in
 	dead       bool
 }
 
@@ -151,7 +152,14 @@ func (l *streamLink) frame(_ *conn, frame []byte) {
 		return
 	}
 	switch resp := resp.(type) {
-	case *kmsg.ApiVersionsResponse, *kmsg.SASLHandshakeResponse, *kmsg.SASLAuthenticateResponse:
+	case *kmsg.ApiVersionsResponse:
+		for _, k := range resp.ApiKeys {
+			if k.ApiKey == int16(kmsg.Produce) {
+				l.produce = k.MaxVersion
+			}
+		}
+		l.logIn(resp)
+	case *kmsg.SASLHandshakeResponse, *kmsg.SASLAuthenticateResponse:
 		l.logIn(resp)
 	case *kmsg.MetadataResponse:
 		s.asking = false

@@ -56,7 +56,7 @@ type streamKind struct {
 	draw func(seed uint64) plan
 }
 
-var streamKinds = []streamKind{{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}}
+var streamKinds = []streamKind{{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}, {"emulate", drawEmulated}}
 
 // streamsOver returns a plan with one Oncegate and three brokers, to which streams can be added.
 func streamsOver(place keyPlace, partitions int, s setting) plan {
@@ -163,6 +163,17 @@ func drawFaults(seed uint64) plan {
 		f := pick(r, among...)
 		f.from = p.warmUp() + time.Duration(r.Int64N(lasts.Milliseconds()))*time.Millisecond
 		p.faults = append(p.faults, f)
+	}
+	return p
+}
+
+// drawEmulated returns a plan with faults for a Kafka without idempotence. Each partition then has one
+// request in flight, so the streams are slower. Compaction is left out, since it has further exceptions.
+func drawEmulated(seed uint64) plan {
+	p := drawFaults(seed)
+	p.setting.emulated, p.setting.compacted = true, false
+	for i := range p.streams {
+		p.streams[i].rate = 50
 	}
 	return p
 }

@@ -124,7 +124,7 @@ func (w *world) run() {
 	for i := range w.plan.brokers {
 		w.brokers = append(w.brokers, &broker{w: w, id: int32(i), addr: fmt.Sprintf("b%d:9092", i), up: true, busy: make(map[*conn][][]byte)})
 	}
-	w.log.nextPID, w.log.noSequences = 1000, w.plan.setting.emulated
+	w.log.nextPID, w.log.noSequences = 1000, w.plan.setting.emulated && !w.direct
 	for i := range w.plan.partitions {
 		w.log.partitions = append(w.log.partitions, &partition{
 			of: &w.log, index: int32(i), leader: int32(i % w.plan.brokers), producers: make(map[int64]*producer),
