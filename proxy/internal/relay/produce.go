@@ -42,7 +42,8 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	if !next.WantsAnswer {
 		return r.routeUnheard(&next)
 	}
-	if s.isTooLate() {
+	begun := next.Answers != nil // some of it is stored with a group
+	if !begun && s.isTooLate() {
 		s.memory.Release(next.Cost)
 		return frame.ErrStopped
 	}
@@ -54,7 +55,7 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	switch err = s.pipe.Decide(&p.Request); {
 	case err != nil:
-	case p.IsForwarded() && s.isTooLate(): // the decision may have waited
+	case p.IsForwarded() && !begun && s.isTooLate(): // the decision may have waited
 		err = frame.ErrStopped
 	case p.IsForwarded():
 		err = r.forwardProduce(p)
