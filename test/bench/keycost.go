@@ -289,7 +289,7 @@ func (c *costRun) createTopic(name string, partitions int32) error {
 	if err != nil {
 		return fmt.Errorf("creating topic %s: %w", name, err)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if _, err = c.stored(name); err == nil || time.Now().After(deadline) {
 			return err
 		}
