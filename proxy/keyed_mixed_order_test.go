@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/redis"
 )
 
 // mixed returns a batch with a record for each letter. Only the small ones have an id.
@@ -97,6 +98,19 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 			expect(t, fmt.Sprint("last values; stored ", stored), r.lastValues(t), map[string]string{"o": "0", "a": "1", "b": "2", "c": ""})
 		}
 	})
+}
+
+// While the store is down, a value is refused. Its tombstone needs no store, but must not overtake it.
+func TestATombstoneWaitsForTheStoreToo(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	r := newRig(t, byHeader, sharing(t, server))
+	c := r.dial(t)
+	expect(t, "with the store", c.produce(rows("k=1#1"))[0].code, 0)
+	server.Kill()
+	expect(t, "a value is refused", c.produce(rows("k=2#2"))[0].code != 0, true)
+	expect(t, "its tombstone is refused", c.produce(rows("k"))[0].code != 0, true)
+	expect(t, "a client without ids goes on", r.dial(t).produce(rows("other"))[0].code, 0)
 }
 
 // The retry ends with the tombstone in any case, so the value before it is not needed again.

@@ -134,7 +134,7 @@ func (b *book) verify() {
 			old.add(last, newest)
 		}
 		for i, m := range row {
-			newer := slices.DeleteFunc(slices.Clone(row[i+1:]), func(y *message) bool { return !liesBehind(m, y) })
+			newer := slices.DeleteFunc(slices.Clone(row[i+1:]), func(y *message) bool { return !liesBehind(m, y, replaced(y, row)) })
 			if k := slices.IndexFunc(newer, func(y *message) bool { return !mayOvertake(y, m) }); k >= 0 {
 				order.add(m, m.offsets, newer[k], newer[k].offsets)
 			} else if len(newer) > 0 {
@@ -167,13 +167,24 @@ func shareCopies(row []*message) {
 }
 
 // liesBehind reports whether the log has x behind y, by their first copies or by their last ones. So
-// x y x y is in order, but neither y x y nor x y x is.
-func liesBehind(x, y *message) bool {
-	return x.content != y.content && (x.offsets[0] > y.offsets[0] || x.lastOffset() > y.lastOffset())
+// x y x y is in order, but neither y x y nor x y x is. Only the first copies count if y is replaced.
+func liesBehind(x, y *message, replaced bool) bool {
+	return x.content != y.content && (x.offsets[0] > y.offsets[0] || !replaced && x.lastOffset() > y.lastOffset())
+}
+
+// replaced reports whether a message with an id was retried, and its row has a later one without an id. A second
+// copy of the first would be a duplicate that changes no last value.
+func replaced(m *message, row []*message) bool {
+	return m.hasID() && slices.ContainsFunc(row, func(later *message) bool {
+		return later.place > m.place && !later.hasID() && len(m.tries) > 1
+	})
 }
 
 // mayOvertake reports whether the promise allows that y lies in front of the older message x.
 func mayOvertake(y, x *message) bool {
+	if x.isStoredAgain() {
+		return true
+	}
 	if x.of.plan.idempotent {
 		return false
 	}
@@ -188,11 +199,13 @@ func mayOvertake(y, x *message) bool {
 		}
 	}
 	// Kafka has refused a batch with x, and could store the next one.
-	if slices.ContainsFunc(x.refusals, func(batch []*message) bool { return !slices.Contains(batch, y) }) {
-		return true
-	}
-	// A message with an id is stored again if it was compacted while its outcome was unknown.
-	return x.hasID() && x.compacted
+	return slices.ContainsFunc(x.refusals, func(batch []*message) bool { return !slices.Contains(batch, y) })
+}
+
+// isStoredAgain reports whether a message that is known by its id or its sequence was compacted while its outcome was
+// unknown. The log then doesn't show that it was stored.
+func (m *message) isStoredAgain() bool {
+	return m.compacted && (m.hasID() || m.of.plan.idempotent && m.of.w.plan.keys.place != noKeys)
 }
 
 // allowedDuplicates returns how many further copies of a message the promise allows. row has all messages
@@ -201,7 +214,7 @@ func allowedDuplicates(m *message, row []*message) int {
 	retries := len(m.tries) - 1
 	hasRule := m.of.w.plan.keys.place != noKeys
 	switch {
-	case m.hasID() && m.compacted: // also if it came only once, in a slot that had to be read back
+	case m.isStoredAgain(): // also if it came only once, in a slot that had to be read back
 		return retries + 1
 	case m.of.plan.idempotent:
 		return 0

@@ -3,22 +3,17 @@ package simulate
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
 var (
-	streamsFlag = flag.Bool("streams", false, "run the plans with streams through Oncegate, which does not pass them yet")
-	traceFlag   = flag.Bool("trace", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
-	shrinkFlag  = flag.Bool("shrink", false, "TestStreams reduces each plan that fails")
+	goalsFlag  = flag.Bool("goals", false, "TestStreams also checks the goals that Oncegate misses in some plans; see missesGoals")
+	traceFlag  = flag.Bool("trace", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
+	shrinkFlag = flag.Bool("shrink", false, "TestStreams reduces each plan that fails")
 )
-
-func needStreams(t *testing.T) {
-	if !*streamsFlag {
-		t.Skip("run it with -streams")
-	}
-}
 
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
@@ -51,26 +46,37 @@ func check(t *testing.T, p plan, o options) *world {
 	return w
 }
 
+// missesGoals reports whether Oncegate is known to be worse than the twin's bounds allow in some plans like p.
+// They are still checked for all that is promised.
+//
+//   - After an election, a retry with several old slots costs some round trips for each. A second election
+//     within that time can make a client retry in another order.
+//   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
+func missesGoals(p plan) bool {
+	equalTombstones := func(s streamPlan) bool { return s.idempotent && s.tombstones > 0 && !s.tombstoneIDs && s.keys > 0 }
+	return p.onlyElections() || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
+}
+
 // In each plan with streams, the invariants of the package comment must hold.
 func TestStreams(t *testing.T) {
-	needStreams(t)
 	for _, kind := range streamKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			runs, broken := 0, make(map[string][]uint64)
 			eachStreamPlan(kind, func(p plan) {
 				runs++
-				w := check(t, p, options{})
+				o := options{noTwin: missesGoals(p) && !*goalsFlag}
+				w := check(t, p, o)
 				for _, invariant := range w.invariants() {
 					broken[invariant] = append(broken[invariant], p.seed)
 				}
 				if *shrinkFlag && len(w.found) > 0 {
-					small := shrink(p, func(q plan) bool { return judge(t, q, options{}).broke(w.invariants()[0]) })
-					t.Logf("The smallest plan that still fails:\n%v%s", small, judge(t, small, options{}).report())
+					small := shrink(p, func(q plan) bool { return judge(t, q, o).broke(w.invariants()[0]) })
+					t.Logf("The smallest plan that still fails:\n%v%s", small, judge(t, small, o).report())
 				}
 			})
 			t.Logf("%d seeds", runs)
 			if len(broken) > 0 {
-				repeat := fmt.Sprintf("go test ./test/simulate -count=1 -v -run 'TestStreams/%s' -streams -trace -seed N", kind.name)
+				repeat := fmt.Sprintf("go test ./test/simulate -count=1 -v -run 'TestStreams/%s' -trace -seed N", kind.name)
 				t.Logf("The seeds that fail: %v\nTo repeat one:\n\n  %s", broken, repeat)
 			}
 		})
@@ -113,7 +119,6 @@ func TestKafkaAlone(t *testing.T) {
 
 // Two runs of the same plan with streams have the same trace.
 func TestSameStreamTraces(t *testing.T) {
-	needStreams(t)
 	for _, kind := range streamKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			for seed := range uint64(max(1, seeds()/100)) {
@@ -161,7 +166,6 @@ func namedStreams() []regression {
 }
 
 func TestStreamPlans(t *testing.T) {
-	needStreams(t)
 	for _, r := range namedStreams() {
 		t.Run(r.name, func(t *testing.T) {
 			w := check(t, r.plan, options{})

@@ -66,6 +66,7 @@ type world struct {
 
 // options select how a plan is run.
 type options struct {
+	noTwin  bool // a plan with streams is not compared with Kafka alone
 	control bool // no producer ids, no stamping, no rule for keys
 	bug     bug
 	loud    bool // keep the trace

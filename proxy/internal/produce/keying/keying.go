@@ -62,6 +62,7 @@ type Step struct {
 	replaceValues  func(i int)
 	hasReceipts    func(*wire.ProducePartition) bool
 	unheardOf      func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
+	claimFailed    bool                 // see waitsForStore
 	endsTombstones bool                 // see Groups.EndsTombstones
 	askedFor       []string             // the topics whose ids were asked for since the request came
 }

@@ -71,6 +71,9 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
+	if got.Declared == 0 && !p.WithoutAcks && s.waitsForStore() {
+		return nil, errBehindRefused
+	}
 	if rule.RejectMissing && (&gate{s: s, p: p}).rejectMissing(kb, got.Lacking) {
 		counting{s}.noticeLacking(part, rule, got.Lacking)
 		return nil, nil
@@ -91,6 +94,12 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	}
 	return kb, nil
 }
+
+var errBehindRefused = errors.New("earlier records with ids were refused, since the store is down")
+
+// waitsForStore reports whether the connection's last claim has failed, and the store is still down. A batch without
+// ids must not overtake those that were refused: a tombstone would be undone by the retry of an older value.
+func (s *Step) waitsForStore() bool { return s.claimFailed && s.cfg.Keys.Stats().StoreDown }
 
 // askCompacts asks whether batch i's topic is compacted. If the brokers will never tell, a rule by
 // record key can't be used, and a rule by content is enforced as the user has asked.

@@ -41,6 +41,7 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	}
 	s.conn.Flush()
 	forwarded, err := k.Claim(s.client.Ctx, all)
+	s.claimFailed = err != nil
 	s.cfg.Stats.KeysUnchecked.Add(uint64(forwarded))
 	for _, kb := range all {
 		if kb.Claimed {
