@@ -81,7 +81,7 @@ LISTED = $(CLUSTER_TESTS) $(FAULT_TESTS) $(LONG_TESTS)
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower. It slows bcrypt down as much.
-CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering
+CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering ./internal/resolver
 # Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
 DECODERS := ./internal/wire ./internal/records ./internal/config
 CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser
@@ -191,7 +191,7 @@ differential: ## sends random histories to real Kafka, directly and through Once
 	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
-	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/numbering -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/numbering ./internal/resolver -count=1 -v -timeout 60m -run 'TestModelCheck' -full
 
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails

@@ -48,7 +48,7 @@ var allowed = map[string]string{
 	"internal/input":                  "",
 	"internal/journal":                "frame keys stamp",
 	"internal/keystore":               "certs keys",
-	"internal/logs":                   "emulate",
+	"internal/logs":                   "emulate resolver",
 	"internal/match":                  "",
 	"internal/meaning":                "",
 	"internal/numbering":              "",
@@ -56,6 +56,7 @@ var allowed = map[string]string{
 	"internal/ports":                  "",
 	"internal/properties":             "",
 	"internal/records":                "identity keys match stamp",
+	"internal/resolver":               "",
 	"internal/secrets":                "",
 	"internal/sizing":                 "keys",
 	"internal/wire":                   "",
@@ -70,23 +71,24 @@ var allowed = map[string]string{
 	"proxy/internal/notices":          "",
 	"proxy/internal/produce":          "ask dedup frame grouping journal keyed keying lanes notices outcome ownids peer roster stamping stats step topics tracking upstream windows writers",
 	"proxy/internal/produce/ask":      "backoff endpoint logs notices step topics upstream",
-	"proxy/internal/produce/attempts": "backoff keyed keys logs records step upstream",
+	"proxy/internal/produce/attempts": "keyed keys logs records step",
 	"proxy/internal/produce/handover": "notices step",
-	"proxy/internal/produce/keying":   "ask attempts dedup frame grouping handover identity keyed keys logs notices outcome ownids ownlogin records roster stamp stats step topics upstream windows",
+	"proxy/internal/produce/keying":   "ask attempts dedup frame grouping handover identity keyed keys logs notices outcome ownids ownlogin records resolve resolver roster stamp stats step topics upstream windows",
 	"proxy/internal/produce/ownids":   "ask dedup lanes roster step topics upstream",
-	"proxy/internal/produce/ownlogin": "ask backoff keyed keys logs notices records step upstream",
+	"proxy/internal/produce/ownlogin": "ask backoff keyed keys logs notices records resolver step upstream",
 	"proxy/internal/produce/stamping": "ask frame grouping journal logs notices outcome ownids peer records stamp stats step topics upstream writers",
 	"proxy/internal/produce/step":     "clock dedup endpoint frame grouping keyed lanes logs notices outcome roster stamp stats topics upstream windows",
 	"proxy/internal/produce/steptest": "ask batches clock dedup endpoint frame lanes outcome ownids peer stats step upstream windows writers",
 	"proxy/internal/produce/coalesce": "frame grouping intake notices produce records step topics",
 	"proxy/internal/produce/tracking": "ask dedup logs notices records step topics upstream windows",
 	"proxy/internal/relay":            "budget dedup endpoint frame intake listen login peer produce step stopwatch coalesce",
+	"proxy/internal/resolve":          "backoff logs resolver",
 	"proxy/internal/roster":           "dedup",
 	"proxy/internal/shortage":         "keyed notices sizing",
 	"proxy/internal/stopwatch":        "clock stats step",
 	"proxy/keyed":                     "identity journal keys keystore match outcome records stats topics upstream",
 	"proxy/lanes":                     "dedup numbering stamp topics",
-	"proxy/outcome":                   "backoff frame journal logs records stamp upstream",
+	"proxy/outcome":                   "frame journal logs records resolve resolver stamp upstream",
 	"proxy/stats":                     "",
 	"proxy/topics":                    "outcome",
 	"proxy/windows":                   "dedup",
@@ -100,7 +102,7 @@ var allowed = map[string]string{
 
 const everywhere = "input meaning wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/grouping", "internal/meaning", "internal/numbering"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/grouping", "internal/meaning", "internal/numbering", "internal/resolver"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -67,11 +68,11 @@ var readers = map[string]func(*testing.T, *written) (seen bool, err error){
 		return batch != nil, err
 	},
 	"Find what is committed": func(t *testing.T, w *written) (bool, error) {
-		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: logs.Committed})
+		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: resolver.Committed})
 		return found.Batch != nil, err
 	},
 	"Find what is written": func(t *testing.T, w *written) (bool, error) {
-		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: logs.Written})
+		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: resolver.Written})
 		return found.Batch != nil, err
 	},
 	"LastBatches": func(t *testing.T, w *written) (seen bool, err error) {

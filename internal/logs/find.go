@@ -9,6 +9,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -29,20 +30,8 @@ type Search struct {
 	First      int32     // the sequence of its first record
 	From       int64     // it does not lie before this offset; negative if that is not known
 	Since      time.Time // then it is not older than this
-	Reach      Reach
+	Reach      resolver.Reach
 }
-
-// Reach says where a search ends if it finds nothing.
-type Reach uint8
-
-const (
-	// Awaited is for a batch that may be on its way. The search waits for it for a moment.
-	Awaited Reach = iota
-	// Written is all that the leader has now. If the broker does not tell that, it is Awaited.
-	Written
-	// Committed is what all in-sync replicas have now. A follower may show that, too.
-	Committed
-)
 
 // Found is a batch in a log. Batch is nil if none was found.
 type Found struct {
@@ -71,7 +60,7 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 		}
 	}
 	found, err = r.search(ctx, &s)
-	if s.Reach != Committed || !r.onlyBroker || !IsElsewhere(err) {
+	if s.Reach != resolver.Committed || !r.onlyBroker || !IsElsewhere(err) {
 		return found, err
 	}
 	// A follower may lag. So only a batch that it has proves anything.
@@ -86,10 +75,10 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 // search is Find from an offset on, at one broker.
 func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
 	end := int64(-1) // of the leader's log; it is asked once
-	if s.Reach == Written {
+	if s.Reach == resolver.Written {
 		end, err = r.Offset(ctx, AsReplica, Newest)
 		if err != nil {
-			end, s.Reach = -1, Awaited
+			end, s.Reach = -1, resolver.Awaited
 		}
 	}
 	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
@@ -103,7 +92,7 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
 			return Found{}, nil
 		}
-		if err != nil || found.Batch != nil || s.Reach == Committed || s.Reach == Written && r.committed >= end {
+		if err != nil || found.Batch != nil || s.Reach == resolver.Committed || s.Reach == resolver.Written && r.committed >= end {
 			return found, err
 		}
 		if end < 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 )
@@ -62,7 +63,7 @@ func stamped(producerID int64, epoch int16, first int32) []byte {
 func TestEverySearchKnowsMarks(t *testing.T) {
 	t.Parallel()
 	epoch, sequence := emulate.Batch{ProducerID: 7, First: 3}.Mark()
-	for _, reach := range []Reach{Awaited, Written, Committed} {
+	for _, reach := range []resolver.Reach{resolver.Awaited, resolver.Written, resolver.Committed} {
 		b := &broker{batch: stamped(-1, epoch, sequence), room: 1}
 		r := Reader{Ask: b.ask, Topic: "orders"}
 		found, err := r.Find(t.Context(), Search{ProducerID: 7, First: 3, Reach: reach})
@@ -77,11 +78,11 @@ func TestSearchAtAFollower(t *testing.T) {
 	t.Parallel()
 	b := &broker{batch: stamped(7, 0, 3), room: 1, follower: true}
 	log := (&ClientConn{Ask: b.ask}).Log("orders", 0)
-	found, err := log.Find(t.Context(), Search{ProducerID: 7, First: 3, Reach: Committed})
+	found, err := log.Find(t.Context(), Search{ProducerID: 7, First: 3, Reach: resolver.Committed})
 	if found.Batch == nil || err != nil {
 		t.Errorf("a batch that it has is not found; %v", err)
 	}
-	_, err = log.Find(t.Context(), Search{ProducerID: 7, First: 4, Reach: Committed})
+	_, err = log.Find(t.Context(), Search{ProducerID: 7, First: 4, Reach: resolver.Committed})
 	if !errors.Is(err, sarama.ErrNotLeaderForPartition) {
 		t.Errorf("the error for another batch is %v", err)
 	}
@@ -95,7 +96,7 @@ func TestEachWithFullResponses(t *testing.T) {
 	indexes := []int32{4, 2, 9, 0, 5, 1}
 	var seen []int32
 	err := r.Each(t.Context(), indexes, func(n int, r *Reader) {
-		found, _ := r.Find(t.Context(), Search{ProducerID: 7, First: 3, Reach: Written})
+		found, _ := r.Find(t.Context(), Search{ProducerID: 7, First: 3, Reach: resolver.Written})
 		if found.Batch != nil && r.Index == indexes[n] {
 			seen = append(seen, r.Index)
 		}
@@ -114,7 +115,7 @@ func TestEachAfterAFailure(t *testing.T) {
 		return nil, io.EOF
 	}}
 	err := r.Each(t.Context(), []int32{0, 1, 2}, func(_ int, r *Reader) {
-		if _, err := r.Find(t.Context(), Search{Reach: Written}); err != nil {
+		if _, err := r.Find(t.Context(), Search{Reach: resolver.Written}); err != nil {
 			failed++
 		}
 	})

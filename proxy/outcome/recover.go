@@ -11,10 +11,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -82,13 +83,17 @@ func (r *Receipts) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 // their clients never come back. It calls stored for each one that a broker acknowledges. If ctx
 // ends first, the rest is left to the next process.
 func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
-	s := sender{cluster: cluster, giveUp: r.cfg.GiveUp, sending: make(chan struct{}, mostSending)}
+	var leaders upstream.Errands
+	defer leaders.Close()
+	sending := make(chan struct{}, mostSending)
 	var places sync.WaitGroup
 	for at, all := range left {
 		places.Go(func() {
 			for _, u := range all {
 				if u.note.Sends() {
-					switch offset, err := s.send(ctx, u); {
+					log := formerLog{PartitionLog: leaders.To(cluster, u.topic.Name, at.Partition, -1), cluster: cluster, of: u, sending: sending}
+					offset, err := log.send(ctx, r.cfg.GiveUp)
+					switch {
 					case err == nil:
 						r.change(func(t *stamp.Table) { t.Learn(u.copy, stamp.Stored, offset) })
 						stored()
@@ -117,50 +122,47 @@ var (
 	errOtherTopic = errors.New("its topic was deleted and created again")
 )
 
-type sender struct {
+// formerLog is the log for which an earlier process has left a batch. It takes no batch once its topic was
+// created again.
+type formerLog struct {
+	logs.PartitionLog
 	cluster *upstream.Cluster
-	giveUp  time.Duration
-	sending chan struct{}
+	of      Unread
+	sending chan struct{}      // has an element for each write that is under way, to any log
+	stop    context.CancelFunc // ends send
 }
 
-// send sends a batch until a broker stores or refuses it. It gives up when the earlier process
+// send sends the batch until a broker stores or refuses it. It gives up when the earlier process
 // would have done so.
-func (s *sender) send(ctx context.Context, u Unread) (offset int64, err error) {
-	ctx, cancel := context.WithDeadline(ctx, time.UnixMilli(u.note.At).Add(s.giveUp))
-	defer cancel()
-	err = errTooOld
-	for pauses := new(backoff.Pauses); ctx.Err() == nil; pauses.Wait(ctx, time.Time{}) {
-		offset, err = s.attempt(ctx, u)
-		var refusal *kerr.Error
-		if err == nil || err == errOtherTopic || errors.As(err, &refusal) && meaning.OfCode(refusal.Code).Retry == meaning.Never {
-			break
-		}
+func (l formerLog) send(ctx context.Context, giveUp time.Duration) (offset int64, err error) {
+	ctx, l.stop = context.WithDeadline(ctx, time.UnixMilli(l.of.note.At).Add(giveUp))
+	defer l.stop()
+	if ctx.Err() != nil {
+		return 0, errTooOld
 	}
-	return offset, err
+	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, Sure: true, Resent: true}
+	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.of.note.Bytes()})
+	if res.Outcome == resolver.Stored || res.Err != nil {
+		return res.Offset, res.Err
+	}
+	return 0, kerr.ErrorForCode(res.Appended.Answer().ErrorCode)
 }
 
-func (s *sender) attempt(ctx context.Context, u Unread) (offset int64, err error) {
-	s.sending <- struct{}{}
-	defer func() { <-s.sending }()
+func (l formerLog) Append(ctx context.Context, batch []byte) (logs.Appended, error) {
+	l.sending <- struct{}{}
+	defer func() { <-l.sending }()
 	if ctx.Err() != nil { // asking for the leader would not end with ctx
-		return 0, ctx.Err()
+		return logs.Appended{}, ctx.Err()
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	same, err := s.cluster.HasTopic(ctx, u.topic.Name, u.note.Partition, u.topic.ID)
+	same, err := l.cluster.HasTopic(ctx, l.of.topic.Name, l.of.note.Partition, l.of.topic.ID)
 	if err != nil {
-		return 0, err
+		return logs.Appended{}, err
 	}
 	if !same {
-		return 0, errOtherTopic
+		l.stop()
+		return logs.Appended{}, errOtherTopic
 	}
-	code, offset, err := s.cluster.Append(ctx, u.topic.Name, u.note.Partition, u.note.Bytes())
-	if err != nil {
-		return 0, err
-	}
-	m := meaning.Of(meaning.Answer{Code: code, Offset: offset, Resent: true})
-	if m.Outcome == meaning.Stored {
-		return m.Offset, nil
-	}
-	return 0, kerr.ErrorForCode(code)
+	return l.PartitionLog.Append(ctx, batch)
 }

@@ -10,8 +10,8 @@ import (
 func TestLateTurnAsksNoBroker(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s := sender{sending: make(chan struct{}, 1)} // it has no cluster to ask
-	if _, err := s.attempt(ctx, Unread{}); err != context.Canceled {
+	l := formerLog{sending: make(chan struct{}, 1)} // it has no cluster to ask
+	if _, err := l.Append(ctx, nil); err != context.Canceled {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 }

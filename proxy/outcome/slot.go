@@ -5,14 +5,16 @@ import (
 	"errors"
 	"time"
 
-	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -62,6 +64,19 @@ func writeClaimed(v stamp.Verdict, batch []byte, write Writer) (*kmsg.ProduceRes
 // Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
 type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
 
+// finderLog is a log that can only be searched.
+type finderLog struct {
+	logs.PartitionLog
+	find  Finder
+	topic string
+	index int32
+}
+
+func (l finderLog) Find(ctx context.Context, s logs.Search) (found logs.Found, err error) {
+	found.Offset, found.Batch, err = l.find(ctx, l.topic, l.index, s.ProducerID, s.Epoch, s.First, s.From, s.Since)
+	return found, err
+}
+
 // ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
 var ErrNotFound = errors.New("the log does not show what fills a slot")
 
@@ -70,25 +85,33 @@ var ErrNotFound = errors.New("the log does not show what fills a slot")
 // new.
 func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
 	r.mu.Lock()
-	state, from := c.State, c.Offset
+	task := resolver.Task{Goal: resolver.ReadStored, From: c.Offset}
+	if c.State == stamp.Taken {
+		task.Goal = resolver.ReadTaken
+	}
 	r.mu.Unlock()
-	offset, batch, err := find(ctx, topic, c.Place.Partition, c.Slot.ProducerID, c.Slot.Epoch, c.Slot.First, from, time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp))
-	if err != nil {
-		if ctx.Err() != nil || upstream.IsTemporary(err) || !errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !r.searchedInVain(c) {
-			return err
+	res := resolve.Run(ctx, resolve.Job{
+		Task:   task,
+		Log:    finderLog{find: find, topic: topic, index: c.Place.Partition},
+		Search: logs.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, First: c.Slot.First, Since: time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp)},
+	})
+	var held []stamp.Record
+	switch {
+	case res.Outcome == resolver.Holds:
+		held, _ = r.Digest(res.Held) // nil if the log is compacted and some records are gone: newer values of their keys are stored
+	case res.Outcome == resolver.Empty:
+	case res.Why == resolver.NotShown:
+		if !r.searchedInVain(c) {
+			return ErrNotFound
 		}
+	case ctx.Err() != nil, upstream.IsTemporary(res.Err), res.Why != resolver.Unreadable && !r.searchedInVain(c):
+		return res.Err
+	default:
 		r.lapses.Add(1)
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
-			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(err))
+			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
 	}
-	if err == nil && batch == nil && state == stamp.Taken && !r.searchedInVain(c) {
-		return ErrNotFound
-	}
-	var held []stamp.Record
-	if batch != nil {
-		held, _ = r.Digest(batch) // nil if the log is compacted and some records are gone: newer values of their keys are stored
-	}
-	r.change(func(t *stamp.Table) { t.Find(c, held, offset) })
+	r.change(func(t *stamp.Table) { t.Find(c, held, res.Offset) })
 	return nil
 }
 

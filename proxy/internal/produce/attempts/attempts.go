@@ -59,8 +59,8 @@ func (a *Attempts) Note(slot keys.Slot, now Progress) {
 	a.slots[slot] = max(a.slots[slot], now)
 }
 
-// NoteErrand records what became of a write beside the request. m is the meaning of told, unless err is set.
-func (a *Attempts) NoteErrand(slot keys.Slot, told logs.Appended, m meaning.Meaning, err error) {
+// NoteWrite records what became of a write beside the request. m is the meaning of told, unless err is set.
+func (a *Attempts) NoteWrite(slot keys.Slot, told logs.Appended, m meaning.Meaning, err error) {
 	switch {
 	case !told.Sent:
 	case err != nil, told.Lost, m.Outcome == meaning.Stored, m.Cause == meaning.SlowReplicas, m.Cause == meaning.LostReplicas:

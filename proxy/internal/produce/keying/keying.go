@@ -257,7 +257,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	deadline := time.Now().Add(s.cfg.GiveUp)
 	written := 0 // records that went into new slots, and were read back
 	g := gate{s: s, p: p}
-	var turns ownlogin.Turns
+	var detour ownlogin.Detour
 	noKeys := keyless{rows: kb.Rows}
 	for sure := false; ; {
 		if !kb.Looked {
@@ -347,7 +347,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			kb.Looked = kb.Continues()
 			continue
 		}
-		switch refusal, err := takeTurn(s, &turns, kb, deadline); {
+		switch refusal, err := s.fillSlot(kb, &detour, deadline); {
 		case err != nil:
 			return nil, err
 		case refusal == nil:
@@ -366,7 +366,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			written += len(v.Write)
 		}
 		noKeys.reset(k, kb)
-		kb.Looked = k.Store != nil && !turns.Stale && kb.Continues()
+		kb.Looked = k.Store != nil && !detour.Stale && kb.Continues()
 	}
 }
 

@@ -6,11 +6,12 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
@@ -83,9 +84,10 @@ func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 		}
 		s.conn.Flush()
 		ctx, cancel := context.WithTimeout(s.client.Ctx, s.cfg.GiveUp)
-		_, held, _ := s.find(ctx, kb, keys.Slot{Partition: at.Index, ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}, from, logs.Committed)
+		parked := keys.Slot{Partition: at.Index, ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, From: from}
+		res := resolve.Run(ctx, s.jobFor(kb, parked, resolver.ReadOpen))
 		cancel()
-		s.noteFilled(at, held)
+		s.noteFilled(at, res.Held)
 		if _, _, still := p.Parked(at); still {
 			p.Spoil()
 		}

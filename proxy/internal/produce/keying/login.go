@@ -1,10 +1,8 @@
 package keying
 
 import (
-	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
@@ -54,43 +52,4 @@ func refusalOfUnnamed(s *Step, i int) (code int16) {
 		return wire.TopicAuthorizationFailed
 	}
 	return wire.UnknownTopicID
-}
-
-// turn is a batch at the slot in which some of its keys are pending. It implements ownlogin.Slots.
-type turn struct {
-	s       *Step
-	kb      *keyed.Batch
-	refusal *wire.PartitionAnswer
-}
-
-// takeTurn gets on with the slot of a batch's verdict. If the leader of the slot's partition refuses the
-// records, it returns that answer.
-func takeTurn(s *Step, turns *ownlogin.Turns, kb *keyed.Batch, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
-	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
-	defer cancel()
-	delete(s.recalls.states, kb) // the turn may change it
-	t := turn{s: s, kb: kb}
-	s.conn.Flush()
-	err = turns.Take(ctx, &s.login, kb, &t)
-	return t.refusal, err
-}
-
-func (t *turn) Fill(ctx context.Context, whole bool) (err error) {
-	t.refusal, err = t.s.fillSlot(ctx, t.kb, whole)
-	return err
-}
-
-func (t *turn) Held(ctx context.Context, offset int64, batch []byte) error {
-	return t.s.noteHeld(ctx, t.kb, offset, batch)
-}
-
-func (t *turn) IsForgotten() bool { return t.s.isForgotten(t.kb, t.kb.Verdict.Claim) }
-
-// writtenMarks returns the marks of the records that are written for a batch's verdict.
-func writtenMarks(kb *keyed.Batch) []uint64 {
-	marks := make([]uint64, len(kb.Verdict.Write))
-	for rank, i := range kb.Verdict.Write {
-		marks[rank] = kb.Records[i].Mark
-	}
-	return marks
 }

@@ -10,10 +10,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
@@ -108,20 +109,17 @@ func (g *gate) checkRivals(kb *keyed.Batch, deadline time.Time) (again bool, err
 
 // checkRival looks at the slot of the verdict's claim, and reports whether that is settled now.
 func (g *gate) checkRival(ctx context.Context, kb *keyed.Batch) (settled bool, err error) {
-	s, k, slot := g.s, g.s.cfg.Keys, kb.Verdict.Claim.Slot
-	switch closed, err := k.CloseSlot(ctx, kb); {
-	case err != nil:
+	closed, err := g.s.cfg.Keys.CloseSlot(ctx, kb)
+	if err != nil {
 		return false, err
-	case closed:
-		return true, s.leaveClosed(ctx, kb)
 	}
-	offset, held, _ := s.find(ctx, kb, slot, slot.From, logs.Committed)
-	switch {
-	case held == nil: // the other content may still be stored, also if the log can't be read
+	goal := resolver.ReadOpen
+	if closed {
+		goal = resolver.ReadClosed
+	}
+	res := resolve.Run(ctx, g.s.jobFor(kb, kb.Verdict.Claim.Slot, goal))
+	if res.Outcome == resolver.Unknown && !closed { // the other content may still be stored, also if the log can't be read
 		return false, nil
-	case k.IsExpired(kb):
-		k.Found(kb, nil, step.UnknownOffset)
-		return true, nil
 	}
-	return true, s.noteHeld(ctx, kb, offset, held)
+	return true, g.s.noteSlot(ctx, kb, &res)
 }

@@ -2,18 +2,20 @@ package keying
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/attempts"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
@@ -51,10 +53,56 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	return err
 }
 
-// fillSlot writes records into the slot in which their keys are pending, and finds out what the
-// slot holds. The slot may be in another partition than the client's batch. If the leader of
-// that partition refuses the records, fillSlot returns its answer. whole is as in ownlogin.Slots.
-func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refusal *wire.PartitionAnswer, err error) {
+// fillSlot writes records into the slot in which their keys are pending, and finds out what the slot holds.
+// Afterwards the batch must be submitted again. The slot may be in another partition than the client's
+// batch. If the leader of that partition answers with an error, fillSlot returns that answer.
+func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
+	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
+	defer cancel()
+	k, v := s.cfg.Keys, &kb.Verdict
+	delete(s.recalls.states, kb) // the write may change it
+	detour.Stale = false
+	s.conn.Flush()
+	closed, err := s.login.CloseUnused(ctx, kb)
+	if closed || err != nil {
+		return nil, err
+	}
+	job, err := s.fillJob(kb)
+	if err != nil {
+		return nil, err
+	}
+	res := resolve.Run(ctx, job)
+	switch {
+	case res.Outcome == resolver.Stored:
+		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)
+		if v.Sure {
+			k.Acknowledged(kb, res.Offset)
+		} else {
+			k.Found(kb, writtenMarks(kb), res.Offset)
+		}
+	case res.Outcome == resolver.Refused, res.Why == resolver.Erred:
+		a := wire.Refused(*res.Appended.Answer(), v.Write)
+		return &a, nil
+	case res.Outcome != resolver.Unknown, res.Why == resolver.Failure:
+		return nil, s.noteSlot(ctx, kb, &res)
+	case res.Untouched:
+		return nil, detour.Take(ctx, &s.login, kb, res.Why)
+	case res.Why == resolver.Unreadable && s.login.IsOwn(): // another batch has filled the slot
+		detour.Abandon(&s.login, kb, res.Why)
+	case res.Why == resolver.NotShown && !k.SearchedInVain(v.Claim):
+		return nil, outcome.ErrNotFound
+	default:
+		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
+			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
+		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
+		k.Found(kb, nil, step.UnknownOffset)
+		kb.Blind = true
+	}
+	return nil, nil
+}
+
+// fillJob waits until the records of a batch's verdict may be written, and returns the job for that.
+func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
 	slot := v.Claim.Slot
 	// These records may take another connection. They must not overtake the client's earlier batches.
@@ -62,102 +110,74 @@ func (s *Step) fillSlot(ctx context.Context, kb *keyed.Batch, whole bool) (refus
 		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == slot.Partition
 	})
 	if err != nil {
-		return nil, err
+		return job, err
 	}
-	some, isJoined, err := kb.Filling(k, s.view.RecordsOf(kb.Index))
+	job = s.jobFor(kb, slot, resolver.Fill)
+	job.Batch, job.Coalesced, err = kb.Filling(k, s.view.RecordsOf(kb.Index))
 	if err != nil {
-		return nil, err
+		return job, err
 	}
-	wire.StampBatch(some, slot.ProducerID, slot.Epoch, slot.First)
+	wire.StampBatch(job.Batch, slot.ProducerID, slot.Epoch, slot.First)
 	s.conn.Flush()
-	if k.IsExpired(kb) || s.isForgotten(kb, v.Claim) {
-		switch known, err := s.readSlot(ctx, kb, slot.From, true); {
-		case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // the second search reports it
-		case err != nil:
-			return nil, err
-		case known:
-			return nil, nil
-		}
-	}
+
 	earlier := attemptsOn(s, kb.Index)
 	isCounted := k.Store != nil && earlier.Doubts(slot) // as a writer, and it stays one
-	if !isCounted {
-		switch open, err := k.Join(ctx, kb); {
-		case err != nil:
-			return nil, err
-		case !open:
-			return nil, s.leaveClosed(ctx, kb)
-		}
-	}
-	told, err := s.logOf(kb, slot.Partition).Append(ctx, some)
-	var m meaning.Meaning
-	if err == nil {
-		m = meaningOf(told.Answer().ErrorCode, told.Answer().BaseOffset, told.Resent)
-	}
-	earlier.NoteErrand(slot, told, m, err)
-	from := m.Offset
-	if err == nil {
+	job.Sure = v.Sure
+	job.Joins = !isCounted
+	job.Old = k.IsExpired(kb) || s.isForgotten(kb, v.Claim)
+	job.Emulated = s.cfg.Dialer.Emulates()
+	job.Borrowed = v.Claim.Borrowed()
+	job.Foreign = slot.Partition != kb.Mine.Partition
+	job.Whole = job.Limited && !v.Sure && s.login.IsWhole(kb)
+	job.Join = func(ctx context.Context) (bool, error) { return k.Join(ctx, kb) }
+	job.Wrote = func(a logs.Appended, m meaning.Meaning, err error) {
+		earlier.NoteWrite(slot, a, m, err)
 		s.login.Answered(kb, m)
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case m.Outcome == meaning.Stored && v.Sure:
-		k.Acknowledged(kb, from)
-		return nil, nil
-	case m.Outcome == meaning.Stored && whole:
-		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, some)
-		k.Found(kb, writtenMarks(kb), from)
-		return nil, nil
-	case m.Outcome == meaning.Stored:
-	case m.Taken:
-		k.Taken(kb)
-		from = slot.From
-	default:
-		if m.Outcome == meaning.Refused && !isCounted {
+		switch {
+		case m.Taken:
+			k.Taken(kb)
+		case m.Outcome == meaning.Refused && !isCounted:
 			k.Refused(kb)
 		}
-		if isJoined && m.Cause == meaning.Records { // the batch's own records may not be to blame
-			return nil, s.leaveClosed(ctx, kb)
-		}
-		a := wire.Refused(*told.Answer(), v.Write)
-		return &a, nil
 	}
-	found, err := s.readSlot(ctx, kb, from, false)
-	if err == nil && !found && v.Claim.Borrowed() && m.Taken {
-		// An earlier process may have filled the slot before its keys were claimed.
-		if found, err = s.readSlot(ctx, kb, step.UnknownOffset, false); err == nil && !found {
-			k.Found(kb, nil, step.UnknownOffset)
-			return nil, nil
-		}
-	}
-	if errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !s.login.IsOwn() || err == nil && !found && k.SearchedInVain(v.Claim) {
-		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
-			zap.String("topic", kb.Topic), zap.Int32("partition", slot.Partition), zap.Error(err))
-		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
-		k.Found(kb, nil, step.UnknownOffset)
-		kb.Blind = true
-		return nil, nil
-	}
-	if err == nil && !found {
-		err = outcome.ErrNotFound
-	}
-	return nil, err
+	return job, nil
 }
 
-// leaveClosed sets the keys of a slot free that must not be filled any more. It looks into the slot first: an
-// Oncegate of an earlier release writes there without being counted, and Kafka may refuse what it has stored before.
-func (s *Step) leaveClosed(ctx context.Context, kb *keyed.Batch) error {
-	slot := kb.Verdict.Claim.Slot
-	offset, held, err := s.find(ctx, kb, slot, slot.From, logs.Committed)
-	switch {
-	case held != nil:
-		return s.noteHeld(ctx, kb, offset, held)
-	case err == nil, errors.Is(err, sarama.ErrTopicAuthorizationFailed), s.login.IsOwn() && logs.IsElsewhere(err):
-		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
+// jobFor returns a job for a slot in kb's topic.
+func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resolve.Job {
+	log := s.ask.Log(kb.Topic, slot.Partition)
+	if slot.Partition == kb.Producer.Partition {
+		log = s.ask.LogOf(kb.Index)
+	}
+	return resolve.Job{
+		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: meaning.Mixed, Limited: s.login.IsOwn()},
+		Log:     log,
+		MayRead: log.MayRead,
+		Search:  logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, Since: time.UnixMilli(kb.Timestamp)},
+	}
+}
+
+// noteSlot records what the log has shown of the slot of a batch's verdict.
+func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Result) error {
+	k := s.cfg.Keys
+	if res.Outcome == resolver.Unknown {
+		return res.Err
+	}
+	if res.Outcome == resolver.Empty || res.Untouched && k.IsExpired(kb) { // records behind their window don't count
+		k.Found(kb, nil, step.UnknownOffset)
 		return nil
 	}
-	return err
+	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, res.Held)
+	got, err := k.ReadStored(ctx, res.Held, kb.Rule, &kb.Identity, s.flush)
+	if err != nil {
+		return err
+	}
+	offset := res.Offset
+	if !got.Whole {
+		offset = step.UnknownOffset
+	}
+	k.Holds(kb, got.Records, offset)
+	return nil
 }
 
 // isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
@@ -167,53 +187,33 @@ func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 	return time.Since(time.UnixMilli(min(c.At, kb.Timestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
-// readSlot reads what the slot of a claim holds. It searches the log from an offset on, or from
-// the batch's time on if the offset is negative. found is false if all in-sync replicas have nothing
-// there yet. old means that the slot is only read for its age. Then no batch is waited for, and the
-// records of an expired claim don't count.
-func (s *Step) readSlot(ctx context.Context, kb *keyed.Batch, from int64, old bool) (found bool, err error) {
-	slot := kb.Verdict.Claim.Slot
-	reach := logs.Awaited
-	if old && !s.cfg.Dialer.Emulates() {
-		reach = logs.Written
+// electedWithin is how long after a former leader's answer the next one is looked for.
+const electedWithin = 500 * time.Millisecond
+
+// followLeader writes a batch with acks=0 to its partition's new leader, exactly as it went to the former
+// one. That one may have stored it. The stamp makes the second write safe also for records without a key,
+// which a new attempt would store again. It returns the answer if that says that the slot is full.
+func (s *Step) followLeader(ctx context.Context, kb *keyed.Batch, answered time.Time) *kmsg.ProduceResponseTopicPartition {
+	res := resolve.Run(ctx, resolve.Job{
+		Task:  resolver.Task{Goal: resolver.Write, Slot: meaning.Mixed, Repeat: resolver.UntilLeader, Resent: true},
+		Log:   s.ask.Log(kb.Topic, kb.Producer.Partition),
+		Batch: s.view.RecordsOf(kb.Index),
+		Until: answered.Add(electedWithin),
+		Wrote: func(a logs.Appended, m meaning.Meaning, err error) {
+			attemptsOn(s, kb.Index).NoteWrite(kb.Mine, a, m, err)
+		},
+	})
+	if res.Why != resolver.Full {
+		return nil
 	}
-	offset, held, err := s.find(ctx, kb, slot, from, reach)
-	if err != nil || held == nil {
-		return false, err
-	}
-	if old && s.cfg.Keys.IsExpired(kb) {
-		s.cfg.Keys.Found(kb, nil, step.UnknownOffset)
-		return true, nil
-	}
-	err = s.noteHeld(ctx, kb, offset, held)
-	return err == nil, err
+	return res.Appended.Answer()
 }
 
-// noteHeld records the batch that the log has in the slot of a claim.
-func (s *Step) noteHeld(ctx context.Context, kb *keyed.Batch, offset int64, held []byte) error {
-	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, held)
-	got, err := s.cfg.Keys.ReadStored(ctx, held, kb.Rule, &kb.Identity, s.flush)
-	if err != nil {
-		return err
+// writtenMarks returns the marks of the records that are written for a batch's verdict.
+func writtenMarks(kb *keyed.Batch) []uint64 {
+	marks := make([]uint64, len(kb.Verdict.Write))
+	for rank, i := range kb.Verdict.Write {
+		marks[rank] = kb.Records[i].Mark
 	}
-	if !got.Whole {
-		offset = step.UnknownOffset
-	}
-	s.cfg.Keys.Holds(kb, got.Records, offset)
-	return nil
-}
-
-// find looks for the batch in a slot of kb's topic.
-func (s *Step) find(ctx context.Context, kb *keyed.Batch, slot keys.Slot, from int64, reach logs.Reach) (offset int64, held []byte, err error) {
-	search := logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, From: from, Since: time.UnixMilli(kb.Timestamp), Reach: reach}
-	found, err := s.logOf(kb, slot.Partition).Find(ctx, search)
-	return found.Offset, found.Batch, err
-}
-
-// logOf returns the log of a partition of kb's topic.
-func (s *Step) logOf(kb *keyed.Batch, partition int32) logs.Log {
-	if partition == kb.Producer.Partition {
-		return s.ask.LogOf(kb.Index)
-	}
-	return s.ask.Log(kb.Topic, partition)
+	return marks
 }

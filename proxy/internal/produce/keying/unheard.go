@@ -302,8 +302,8 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 			kb, part, resent := p.Stamps[i].Keyed, &s.view.Partitions[i], p.Resent
 			if meaning.OfCode(told.ErrorCode).Cause == meaning.NotLeader {
 				if s.Handover.Moved(part); !s.login.IsOwn() {
-					if next, ok := of(i).attempts.Follow(ctx, s.ask.Log(kb.Topic, part.Index), kb.Mine, s.view.RecordsOf(i), answered); ok {
-						told.ErrorCode, told.BaseOffset, resent = next.Answer().ErrorCode, next.Answer().BaseOffset, true
+					if next := s.followLeader(ctx, kb, answered); next != nil {
+						told.ErrorCode, told.BaseOffset, resent = next.ErrorCode, next.BaseOffset, true
 					}
 				}
 			}

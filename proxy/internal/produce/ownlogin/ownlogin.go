@@ -3,7 +3,7 @@
 //
 // That has two consequences. No broker sees a batch whose keys are all known, so the client's right to
 // write is checked before its keys are looked at (this file). And some slots can't be reached, since
-// another broker leads them or the user may not read (slots.go).
+// another broker leads them or the user may not read (detour.go).
 package ownlogin
 
 import (

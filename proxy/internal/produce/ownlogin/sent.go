@@ -71,9 +71,9 @@ func (l *Login) Answered(kb *keyed.Batch, m meaning.Meaning) {
 	}
 }
 
-// isWhole reports whether the records of a batch's verdict are all that were claimed for their slot. In
+// IsWhole reports whether the records of a batch's verdict are all that were claimed for their slot. In
 // memory, the verdict itself says so.
-func (l *Login) isWhole(kb *keyed.Batch) bool {
+func (l *Login) IsWhole(kb *keyed.Batch) bool {
 	if l.keys.Store == nil {
 		return false
 	}

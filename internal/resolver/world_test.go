@@ -1,0 +1,312 @@
+package resolver
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/test/model"
+)
+
+// small describes a world with one slot. Its owner has sent a batch and died. Takers have retries of its
+// records, and each runs the resolver until it knows the outcome. A letter is a record.
+type small struct {
+	owner   string
+	takers  []string
+	task    Task // for all takers
+	faults  int  // errors, lost answers, lost leaders and deaths
+	bug     bug
+	misread model.Misread
+}
+
+type bug uint8
+
+const (
+	noReadBack bug = iota + 1
+	takenIsStored
+	uncommittedIsStored
+	lookOnly
+	usedAgain
+	resentIgnored
+	ageIgnored
+	followerBelieved
+	partIsWhole
+	notCounted
+)
+
+// slotOffset is where the slot's batch lies, if there is one.
+const slotOffset = 5
+
+// The owner is writer 0, and the takers follow.
+type write struct {
+	writer  int
+	records string
+}
+
+type world struct {
+	*small
+	faultsLeft int
+
+	held      write // what the leader has in the slot; no records for nothing
+	committed bool
+	forgotten bool    // the broker has no state of the producer
+	fenced    bool    // the producer has begun a new epoch
+	late      []write // copies that may still arrive
+	writers   int     // as the shared store counts them
+	closed    bool
+	all       []taker
+	broken    string
+}
+
+type taker struct {
+	records   string
+	r         Resolver
+	elsewhere bool // its broker does not lead the partition
+	mayRead   bool
+	wrote     bool   // in an earlier task
+	saw       string // what its last search has shown
+	ended     bool
+}
+
+func (s small) start() *world {
+	w := &world{small: &s, faultsLeft: s.faults, late: []write{{0, s.owner}}, writers: 1}
+	for _, records := range s.takers {
+		w.all = append(w.all, taker{records: records, mayRead: true})
+		w.begin(&w.all[len(w.all)-1])
+	}
+	return w
+}
+
+// begin gives a taker a new task, as its client's next retry does.
+func (w *world) begin(t *taker) {
+	task := w.task
+	task.Slot = meaning.Mixed
+	alike := !slices.ContainsFunc(w.takers, func(records string) bool { return records != w.owner })
+	task.Sure = task.Sure && alike || w.bug == noReadBack
+	task.Whole = t.records == w.owner || w.bug == partIsWhole
+	task.Old = task.Old && w.bug != ageIgnored
+	task.Joins = task.Joins && (w.bug != notCounted || t.records != w.takers[0])
+	if w.bug == lookOnly {
+		task.Goal = ReadClosed
+	}
+	t.r = New(task)
+}
+
+func (w *world) clone() *world {
+	c := *w
+	c.late, c.all = slices.Clone(w.late), slices.Clone(w.all)
+	return &c
+}
+
+func (w *world) key() string {
+	return fmt.Sprint(w.faultsLeft, w.held, w.committed, w.forgotten, w.fenced, w.late, w.writers, w.closed, w.all)
+}
+
+func (w *world) done() bool {
+	return !slices.ContainsFunc(w.all, func(t taker) bool { return !t.ended })
+}
+
+// arrive is what the leader does with a copy. It returns the error code, which is sent once the slot's
+// batch is committed.
+func (w *world) arrive(c write) (code int16) {
+	switch {
+	case w.fenced:
+		return 47
+	case w.held.records == "":
+		w.held = c
+	case w.forgotten:
+		w.broken = "the slot is filled twice"
+	case len(c.records) != len(w.held.records):
+		return 45
+	}
+	return 0
+}
+
+// actions lists what can happen.
+type actions struct {
+	w   *world
+	all []model.Action
+}
+
+func (a *actions) add(name string, do func(), args ...any) {
+	a.all = append(a.all, model.Action{Name: name, Args: args, Do: do})
+}
+
+func (a *actions) fault(name string, do func(), args ...any) {
+	if a.w.faultsLeft > 0 {
+		a.all = append(a.all, model.Action{Name: name, Args: args, Harmful: true, Do: func() {
+			a.w.faultsLeft--
+			do()
+		}})
+	}
+}
+
+func (w *world) actions() []model.Action {
+	a := &actions{w: w}
+	for i, c := range w.late {
+		gone := func() { w.late = slices.Delete(w.late, i, i+1) }
+		a.add("a late copy of %s arrives", func() { gone(); w.arrive(c) }, c.records)
+		a.add("a late copy of %s is lost", gone, c.records)
+		if c.writer == 0 && w.task.Joins {
+			a.add("the owner wakes, and is refused", func() { gone(); w.writers-- })
+		}
+	}
+	if w.held.records != "" && !w.committed {
+		a.add("the followers catch up", func() { w.committed = true })
+		if !w.task.Borrowed { // see the worlds
+			a.fault("the leader is lost with its batch", func() { w.held = write{} })
+		}
+	}
+	isAtRest := len(w.late) == 0 && !slices.ContainsFunc(w.all, func(t taker) bool { return t.r != w.fresh(t) })
+	if w.task.Old && w.committed && !w.forgotten && isAtRest {
+		a.add("a day passes", func() { w.forgotten = true })
+	}
+	if w.task.Borrowed && !w.fenced {
+		a.fault("the producer begins a new epoch", func() { w.fenced = true })
+	}
+	if w.task.Joins && w.writers == 0 && !w.closed {
+		a.add("the slot is closed", func() { w.closed = true })
+	}
+	for i := range w.all {
+		if !w.all[i].ended {
+			w.takerActions(a, i+1, &w.all[i])
+		}
+	}
+	return a.all
+}
+
+// fresh returns a taker's resolver before its first step.
+func (w *world) fresh(t taker) Resolver {
+	w.begin(&t)
+	return t.r
+}
+
+func (w *world) takerActions(a *actions, n int, t *taker) {
+	r := &t.r
+	tell := func(yes bool) {
+		if yes {
+			r.Yes()
+		} else {
+			r.No()
+		}
+	}
+	step := r.Next()
+	if step.Kind != Done {
+		a.fault("%d dies, and its client tries again", func() { w.retry(t) }, n)
+	}
+	switch step.Kind {
+	case Locate:
+		a.add("%d learns whether its broker leads", func() { tell(!t.elsewhere) }, n)
+		a.fault("%d has a connection to a follower", func() { t.elsewhere = true; r.No() }, n)
+	case TryRead:
+		a.add("%d learns whether it may read", func() { tell(t.mayRead) }, n)
+		a.fault("%d may not read", func() { t.mayRead = false; r.No() }, n)
+	case Join:
+		a.add("%d joins the writers", func() {
+			if !w.closed {
+				w.writers = min(w.writers+1, 4) // more never get back to 0 in these worlds
+			}
+			tell(!w.closed)
+		}, n)
+	case Append:
+		w.appendActions(a, n, t)
+	case Find:
+		a.add("%d searches", func() { w.search(t, step.Reach) }, n)
+		a.fault("the search of %d fails", func() { r.Failed(Failure) }, n)
+	case Done:
+		a.add("%d concludes", func() { w.conclude(t) }, n)
+	}
+}
+
+func (w *world) appendActions(a *actions, n int, t *taker) {
+	c := write{n, t.records}
+	answer := func(told meaning.Answer) {
+		if w.misread != 0 && told.Code == int16(w.misread) {
+			told = model.Refusal
+		}
+		if w.bug == takenIsStored && told.Code == 45 {
+			t.r.end(Stored, unknownOffset)
+			return
+		}
+		t.r.Answered(told.Code, told.Offset, told.Resent && w.bug != resentIgnored)
+	}
+	a.add("%d writes %s", func() {
+		told := meaning.Answer{Code: w.arrive(c), Offset: -1}
+		if told.Code == 0 {
+			w.committed, told.Offset = true, slotOffset
+		}
+		answer(told)
+	}, n, c.records)
+	a.fault("%d is refused", func() { answer(model.Refusal) }, n)
+	a.fault("%d writes %s, and gets no answer", func() { w.late = append(w.late, c); t.r.Failed(Failure) }, n, c.records)
+	a.fault("%d writes %s twice, and the second copy is refused", func() {
+		w.late = append(w.late, c)
+		answer(meaning.Answer{Code: model.Refusal.Code, Offset: -1, Resent: true})
+	}, n, c.records)
+	for _, late := range model.LateErrors(slotOffset) {
+		a.fault("%d writes %s, and gets error %d", func() { w.arrive(c); answer(late) }, n, c.records, late.Code)
+	}
+}
+
+func (w *world) search(t *taker, reach Reach) {
+	isPending := w.held.records != "" && !w.committed
+	switch {
+	case !t.mayRead:
+		t.r.Failed(Unreadable)
+	case w.committed, isPending && w.bug == uncommittedIsStored:
+		t.saw = w.held.records
+		t.r.Saw(slotOffset)
+	case t.elsewhere && w.bug == followerBelieved:
+		t.r.end(Empty, unknownOffset)
+	case t.elsewhere:
+		t.r.Failed(Elsewhere)
+	case isPending && reach != Committed:
+		t.r.Failed(Failure)
+	default:
+		t.r.No()
+	}
+}
+
+func (w *world) retry(t *taker) {
+	t.wrote = t.wrote || t.r.state >= appending
+	t.saw = ""
+	w.begin(t)
+}
+
+// conclude acts on a result as a caller does.
+func (w *world) conclude(t *taker) {
+	res := t.r.Result()
+	if res.Outcome == Refused && t.r.task.Joins {
+		w.writers--
+	}
+	switch {
+	case res.Outcome == Refused && w.bug == usedAgain:
+		t.records, t.wrote = "z", true
+		t.r = New(Task{Sure: true})
+	case res.Outcome != Unknown, res.Why == Elsewhere, res.Why == Unreadable, res.Why == Full:
+		t.ended = true
+	default:
+		w.retry(t)
+	}
+}
+
+// fault checks every result against the log, also long after it was given.
+func (w *world) fault() string {
+	for i, t := range w.all {
+		if t.r.Next().Kind != Done {
+			continue
+		}
+		isOwn := func(c write) bool { return c.writer == i+1 && c.records != "" }
+		switch res := t.r.Result(); {
+		case res.Outcome == Stored && (!w.committed || w.held.records != t.records):
+			return fmt.Sprintf("%s counts as stored, and is not", t.records)
+		case res.Outcome == Holds && (!w.committed || w.held.records != t.saw):
+			return fmt.Sprintf("the slot is said to hold %s, and may not", t.saw)
+		case res.Outcome == Empty && w.held.records != "":
+			return "the slot counts as empty, and is filled"
+		case res.Outcome == Refused && !t.wrote && (isOwn(w.held) || slices.ContainsFunc(w.late, isOwn)):
+			return fmt.Sprintf("%s counts as refused, and may be stored", t.records)
+		}
+	}
+	return w.broken
+}

@@ -1,0 +1,115 @@
+// Package resolve carries out the steps of internal/resolver on a partition's log. It decides nothing.
+package resolve
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/resolver"
+)
+
+// Job is a task, and what its steps need.
+type Job struct {
+	resolver.Task
+	Log    logs.PartitionLog
+	Search logs.Search // names the slot; the resolver sets From and Reach
+	Batch  []byte      // with the slot's stamp
+	Until  time.Time   // no write is repeated after it; zero for the end of the context
+
+	Join    func(context.Context) (open bool, err error)            // needed if the task Joins
+	MayRead func(ctx context.Context, offset int64) (bool, error)   // needed if it is Limited
+	Wrote   func(a logs.Appended, m meaning.Meaning, failure error) // is told of each write; it may be nil
+}
+
+// Result is the end of a job.
+type Result struct {
+	resolver.Result
+	Held     []byte        // the slot's batch, if the outcome is Holds
+	Appended logs.Appended // the last write
+	Err      error         // of the last step
+}
+
+// Run works on a job until it has a result.
+func Run(ctx context.Context, job Job) (res Result) {
+	r := resolver.New(job.Task)
+	var pauses backoff.Pauses
+	for step := r.Next(); step.Kind != resolver.Done; step = r.Next() {
+		switch {
+		case step.Pause && !pauses.Wait(ctx, job.Until):
+			r.GiveUp()
+		case step.Kind == resolver.Append:
+			res.Appended, res.Err = job.append(ctx, &r)
+		case step.Kind == resolver.Find:
+			res.Held, res.Err = job.find(ctx, &r, step)
+		default:
+			res.Err = job.ask(ctx, &r, step.Kind)
+		}
+	}
+	res.Result = r.Result()
+	return res
+}
+
+func (job *Job) append(ctx context.Context, r *resolver.Resolver) (logs.Appended, error) {
+	a, err := job.Log.Append(ctx, job.Batch)
+	var m meaning.Meaning
+	if err != nil {
+		r.Failed(resolver.Failure)
+	} else {
+		m = r.Answered(a.Answer().ErrorCode, a.Answer().BaseOffset, a.Resent)
+	}
+	if job.Wrote != nil {
+		job.Wrote(a, m, err)
+	}
+	return a, err
+}
+
+func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.Step) ([]byte, error) {
+	search := job.Search
+	search.From, search.Reach = step.From, step.Reach
+	found, err := job.Log.Find(ctx, search)
+	switch {
+	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
+		r.Failed(resolver.Unreadable)
+	case logs.IsElsewhere(err):
+		r.Failed(resolver.Elsewhere)
+	case err != nil:
+		r.Failed(resolver.Failure)
+	case found.Batch == nil:
+		r.No()
+	default:
+		r.Saw(found.Offset)
+	}
+	return found.Batch, err
+}
+
+// ask carries out a step whose answer is yes or no.
+func (job *Job) ask(ctx context.Context, r *resolver.Resolver, kind resolver.Kind) (err error) {
+	var yes bool
+	switch kind {
+	case resolver.Locate:
+		_, err = job.Log.End(ctx)
+		yes = err == nil
+		if logs.IsElsewhere(err) {
+			err = nil
+		}
+	case resolver.TryRead:
+		yes, err = job.MayRead(ctx, job.From)
+	case resolver.Join:
+		yes, err = job.Join(ctx)
+	}
+	switch {
+	case err != nil:
+		r.Failed(resolver.Failure)
+	case yes:
+		r.Yes()
+	default:
+		r.No()
+	}
+	return err
+}
