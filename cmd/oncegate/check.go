@@ -22,7 +22,8 @@ import (
 )
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready. With --live, it only asks
-whether Oncegate listens.
+whether Oncegate listens. With --startup, it is enough that Oncegate has once been ready
+for this question, also before a restart with the same STATE_DIR.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
 environment variables as Oncegate itself, and also tries its files, ports, STATE_DIR and
@@ -45,6 +46,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	set.SetOutput(io.Discard) // errors are printed below
 	asJSON := set.Bool("json", false, "with kafka: print one JSON object")
 	live := set.Bool("live", false, "without kafka: only ask whether Oncegate listens")
+	started := set.Bool("startup", false, "without kafka: ask as the startup probe of a sidecar does")
 	var cluster clusterFlags
 	cluster.addTo(set, "with kafka: ")
 	kafka := strings.EqualFold(args[0], "kafka")
@@ -63,7 +65,11 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	case err == nil && *live && (kafka || set.NFlag() > 1):
 		err = errors.New("--live asks a running Oncegate, and takes no other argument")
 	case err == nil && *live:
-		return checkAlive(ctx, stdout, stderr)
+		return runProbe(ctx, "/livez", "alive", stdout, stderr)
+	case err == nil && *started && (kafka || set.NFlag() > 1):
+		err = errors.New("--startup asks a running Oncegate, and takes no other argument")
+	case err == nil && *started:
+		return runProbe(ctx, "/readyz?startup", "started", stdout, stderr)
 	case err == nil && !kafka:
 		err = fmt.Errorf("%s needs kafka before it", strings.Split(args[0], "=")[0])
 	}

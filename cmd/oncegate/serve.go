@@ -100,7 +100,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 		go watchKeyRules(quit, cfg, p.SetKeyRules, log)
 	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
-	closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(health), log)
+	closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(health, cfg.StateDir, log)), log)
 	if err != nil {
 		p.Shutdown(ctx)
 		return err

@@ -36,7 +36,10 @@ func Widen(net.Conn) {}
 func Narrow(net.Conn) {}
 
 // LimitUnsent does nothing on this system.
-func LimitUnsent(net.Conn, int) {}
+func LimitUnsent(net.Conn) {}
+
+// TakeAll does nothing on this system.
+func TakeAll(net.Conn) {}
 
 // Refuses can't ask the kernel on this system: only the next write tells.
 func Refuses(net.Conn, time.Duration) bool { return false }

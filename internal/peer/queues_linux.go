@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"math"
 	"net"
 	"time"
 
@@ -33,10 +34,18 @@ func Widen(conn net.Conn) {
 	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0) })
 }
 
-// LimitUnsent makes writes wait as soon as so many bytes wait in the kernel until the other side has room
-// for them. Otherwise the kernel takes megabytes. Bytes that are on their way don't count, so distance costs
-// no throughput. A new limit also holds for a write that is waiting.
-func LimitUnsent(conn net.Conn, bytes int) {
+// mostUnsent is how many bytes may wait in the kernel until the other side has room for them.
+const mostUnsent = 128 << 10
+
+// LimitUnsent makes writes wait as soon as the other side doesn't keep up. Otherwise the kernel
+// takes megabytes. Bytes that are on their way don't count, so distance costs no throughput.
+func LimitUnsent(conn net.Conn) { limitUnsent(conn, mostUnsent) }
+
+// TakeAll undoes LimitUnsent, also for a write that is waiting. What the kernel has taken is sent even
+// after the process has ended.
+func TakeAll(conn net.Conn) { limitUnsent(conn, math.MaxInt32) }
+
+func limitUnsent(conn net.Conn, bytes int) {
 	_ = control(inner(conn), func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
 	})

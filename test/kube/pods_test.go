@@ -42,7 +42,7 @@ func meshes(t *testing.T) {
 		{"istio", "istio-init", "istio-proxy", false, "/oncegate check --live"},
 		{"istio-cni", "istio-validation", "istio-proxy", false, "/oncegate check --live"},
 		{"linkerd", "linkerd-init", "linkerd-proxy", false, "/oncegate check --live"},
-		{"istio-native", "istio-init", "istio-proxy", true, "/oncegate check"},
+		{"istio-native", "istio-init", "istio-proxy", true, "/oncegate check --startup"},
 	} {
 		p := annotated("plain", c.name)
 		p.Spec.InitContainers = []corev1.Container{{Name: c.setup, Image: "mesh"}}

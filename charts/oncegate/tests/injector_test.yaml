@@ -159,6 +159,31 @@ tests:
       - hasDocuments:
           count: 1
 
+  - it: lets Helm wait until the replicas with another sidecar have gone
+    template: injector/hook.yaml
+    set:
+      injector.priorityClassName: high
+      injector.affinity:
+        nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}
+        podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}
+    asserts:
+      - equal:
+          path: metadata.annotations["helm.sh/hook"]
+          value: post-upgrade,post-rollback
+      - equal:
+          path: spec.template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].labelSelector.matchLabels["app.kubernetes.io/component"]
+          value: injector
+      # The injector's Service must not lead to this pod.
+      - equal:
+          path: spec.template.metadata.labels["app.kubernetes.io/component"]
+          value: upgraded
+      - exists:
+          path: spec.template.spec.affinity.nodeAffinity
+      - notExists:
+          path: spec.template.spec.affinity.podAffinity
+      - notExists:
+          path: spec.template.spec.priorityClassName
+
   - it: creates nothing if it is disabled
     set:
       injector.enabled: false
@@ -166,6 +191,7 @@ tests:
       - injector/access.yaml
       - injector/certificate.yaml
       - injector/deployment.yaml
+      - injector/hook.yaml
       - injector/service.yaml
       - injector/sidecar.yaml
       - injector/webhooks.yaml

@@ -24,11 +24,11 @@ container:
       value: ":{{ $admin }}"
     - name: STATE_DIR
       value: /var/lib/oncegate
-  # The application starts once this probe has succeeded. In a service mesh, the injector
-  # replaces the requests of both probes with commands.
+  # The application starts once this probe has succeeded. It waits for Kafka only at the pod's
+  # first start. The injector changes the probes for Jobs, and in a service mesh.
   startupProbe:
     httpGet:
-      path: /readyz
+      path: /readyz?startup
       port: oncegate-admin
     periodSeconds: 1
     failureThreshold: {{ .Values.sidecar.startupSeconds }}
@@ -88,4 +88,9 @@ redirect:
       seccompProfile:
         type: RuntimeDefault
 {{- end }}
+{{- end }}
+
+{{- /* The value of the label that tells the injector's replicas with this sidecar from others. */ -}}
+{{- define "oncegate.sidecarID" -}}
+{{- include "oncegate.sidecar" . | sha256sum | trunc 16 }}
 {{- end }}

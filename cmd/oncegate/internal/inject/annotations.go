@@ -53,6 +53,7 @@ type wishes struct {
 	containers  map[string]bool // those that get these variables; empty: all
 	startAfter  []string
 	startAtOnce bool   // the application does not wait until Kafka answers
+	mustWait    bool   // it waits, even in a Job
 	redirect    string // ports, separated by commas; empty: none
 	resources   map[resource]string
 	ignored     []string // warnings about annotations whose prefix is in another case
@@ -123,7 +124,7 @@ func (w *wishes) read(name, value string) (err error) {
 		if err != nil {
 			return errors.New("is neither true nor false")
 		}
-		w.startAtOnce = !waits
+		w.startAtOnce, w.mustWait = !waits, waits
 	case annotationRedirect:
 		if _, err := config.ParsePorts(value); err != nil {
 			return fmt.Errorf("is not a list of ports such as 9092,9094")

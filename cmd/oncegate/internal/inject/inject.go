@@ -88,7 +88,7 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		return nil, err
 	}
 	c, settings := s.containerFor(w)
-	if settings[upstreamBrokersVar] == "" && settings[propertiesVar] == "" && len(w.configMaps)+len(w.secrets) == 0 {
+	if settings[upstreamBrokersVar] == "" && settings[propertiesVar] == "" && !w.hasSources() {
 		return nil, fmt.Errorf("no Kafka cluster is set: set the annotation %s, or upstream.brokers in the chart", annotationBrokers)
 	}
 	host, admin, err := addressOf("ADMIN_ADDRESS", settings)
@@ -99,6 +99,9 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		return nil, fmt.Errorf("ADMIN_ADDRESS=%s can't be reached by Kubernetes' probes: leave its host empty", settings["ADMIN_ADDRESS"])
 	}
 	setAdminPort(c, admin)
+	if p.ends() {
+		fitToJob(c, w)
+	}
 	resources, resourceWarnings, err := s.resourcesFor(p, w)
 	if err != nil {
 		return nil, err
@@ -115,6 +118,9 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 	if a.patch, err = bootstrap(p, w, settings, at); err != nil {
 		return nil, err
 	}
+	if err := checkSettings(w, settings); err != nil {
+		return nil, err
+	}
 	if p.Spec.InitContainers == nil {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers", []any{c}})
 	} else {
@@ -126,6 +132,9 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 			return nil, err
 		}
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), rules})
+	}
+	if p.needsCheck(allKnown(w, settings)) {
+		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), checkFor(c)})
 	}
 	fresh := p.Spec.Volumes == nil
 	for _, v := range s.volumesFor(w) {

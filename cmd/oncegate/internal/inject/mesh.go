@@ -33,8 +33,8 @@ func (p *pod) mesh() *mesh {
 
 // The commands of probes. The image has the binary at /oncegate.
 var (
-	askReady = []string{"/oncegate", "check"}
-	askAlive = []string{"/oncegate", "check", "--live"}
+	askStarted = []string{"/oncegate", "check", "--startup"}
+	askAlive   = []string{"/oncegate", "check", "--live"}
 )
 
 // probeCommands returns the commands that replace the HTTP probes of a sidecar at position at, by
@@ -57,8 +57,8 @@ func probeCommands(p *pod, w *wishes, at int) (commands map[string][]string, war
 		warnings = append(warnings, fmt.Sprintf("%s is not a native sidecar, so Kafka can't be reached before it starts or after it ends: the application starts without waiting for Kafka; to change that, use %s", m.proxy, m.native))
 	case proxy >= at:
 		warnings = append(warnings, fmt.Sprintf("%s starts after the sidecar, so the application starts without waiting for Kafka: add %[1]s to sidecar.startAfter in the chart", m.proxy))
-	default:
-		commands["startupProbe"] = askReady
+	case w.mustWait || !p.ends():
+		commands["startupProbe"] = askStarted
 	}
 	return commands, warnings
 }

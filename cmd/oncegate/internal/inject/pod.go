@@ -21,6 +21,7 @@ func (m *metadata) says() string {
 type pod struct {
 	Metadata metadata
 	Spec     struct {
+		RestartPolicy                 string
 		HostNetwork                   bool
 		OS                            struct{ Name string }
 		NodeSelector                  map[string]string

@@ -88,6 +88,42 @@ func (p *pod) guaranteed() bool {
 // request would be too low as a limit: it would delay every acknowledgement.
 var guaranteedLimits = map[string]amount{"cpu": "250m", "memory": "512Mi"}
 
+// highestLimit returns the highest limit of the pod's containers. It is empty if one has none.
+func (p *pod) highestLimit(name string) (highest amount) {
+	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+		limit := c.Resources.of(name).limit
+		if !limit.above("0") {
+			return ""
+		}
+		if limit.above(highest) {
+			highest = limit
+		}
+	}
+	return highest
+}
+
+// ample has a sidecar's usual requests, and limits that it hardly reaches.
+var ample = map[string]bounds{"cpu": {"50m", "2"}, "memory": {"64Mi", "512Mi"}}
+
+// limitedLike adds a missing limit if all containers of the pod have one. A ResourceQuota on limits
+// refuses a pod in which one container has none.
+func (b bounds) limitedLike(p *pod, name string) bounds {
+	highest := p.highestLimit(name)
+	if b.limit != "" || highest == "" {
+		return b
+	}
+	b.limit = ample[name].limit
+	// A LimitRange allows what another container has. Too little memory would kill the sidecar.
+	if name == "cpu" && b.limit.above(highest) {
+		b.limit = highest
+	}
+	b.request = cmp.Or(b.request, ample[name].request) // otherwise Kubernetes requests the whole limit
+	if b.request.above(b.limit) {
+		b.limit = b.request
+	}
+	return b
+}
+
 // resourcesFor returns the bounds of the sidecar's CPU and memory. The pod's annotations win over
 // the template, whose values give way where Kubernetes would refuse the mix.
 func (s *template) resourcesFor(p *pod, w *wishes) (all map[string]bounds, warnings []string, err error) {
@@ -124,6 +160,9 @@ func (s *template) resourcesFor(p *pod, w *wishes) (all map[string]bounds, warni
 		}
 		switch {
 		case !guaranteed:
+			if p.Spec.Resources.of(name) == (bounds{}) {
+				b = b.limitedLike(p, name)
+			}
 		case both && b.limit.above(b.request):
 			warnings = append(warnings, fmt.Sprintf("the pod loses its QoS class Guaranteed, since %s%s-request is less than %[1]s%[2]s-limit: remove one of them", prefix, name))
 		default:

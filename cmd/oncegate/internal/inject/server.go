@@ -119,6 +119,17 @@ func (i *injector) serve(ctx context.Context, listener net.Listener, linger time
 	return err
 }
 
+// closing ends each connection after its answer once the injector is leaving. An API server would
+// go on using it, though the Service leads to other replicas by then.
+func (i *injector) closing(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if i.leaving.Load() {
+			w.Header().Set("Connection", "close")
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
 func (i *injector) handler() http.Handler {
 	registry := prometheus.NewRegistry()
 	i.reviews = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "oncegate_injector_reviews_total", Help: "Reviewed pods and namespaces, by result."}, []string{"result"})
@@ -141,7 +152,7 @@ func (i *injector) handler() http.Handler {
 	mux.Handle("GET /metrics", limit.OneAtATime(promhttp.HandlerFor(registry, promhttp.HandlerOpts{})))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", i.ready)
-	return mux
+	return i.closing(mux)
 }
 
 func (i *injector) pod(byNamespace bool) decide {

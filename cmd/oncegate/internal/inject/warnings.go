@@ -49,9 +49,7 @@ var (
 	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
 )
 
-// annotationWarnings returns what is wrong with the settings in a pod's annotations. Only their
-// names are checked, and how rules for keys are written. Files, and what a ConfigMap holds, are
-// not known here.
+// annotationWarnings returns what can work in a pod's annotations, but is hardly meant.
 func annotationWarnings(w *wishes) (all []string) {
 	var environ []string
 	for _, name := range slices.Sorted(maps.Keys(w.settings)) {
@@ -62,10 +60,7 @@ func annotationWarnings(w *wishes) (all []string) {
 	}
 	all = append(all, w.ignored...)
 	all = append(all, config.Misspelt(environ)...)
-	faults, doubts := config.RuleFaults(w.settings)
-	for _, fault := range faults {
-		all = append(all, "the sidecar will not start: "+fault)
-	}
+	_, doubts := config.RuleFaults(w.settings) // checkSettings refuses the faults
 	return append(all, doubts...)
 }
 
@@ -120,7 +115,7 @@ func keyWarnings(w *wishes, settings map[string]string) []string {
 	if !enforces {
 		text = "if IDEMPOTENCY_KEYS_FILE has a rule with enforce, " + text
 	}
-	if settings[store] == "" && len(w.configMaps)+len(w.secrets) > 0 {
+	if settings[store] == "" && w.hasSources() {
 		text += ", unless a ConfigMap or Secret of the sidecar does"
 	}
 	return []string{text}

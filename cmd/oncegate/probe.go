@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -11,9 +12,9 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
-// checkAlive asks a running Oncegate whether it listens, whatever Kafka does. It is the probe of
+// runProbe asks a running Oncegate for a path, and prints success if the answer is yes. It is for
 // pods in a service mesh, where Kubernetes can't reach ADMIN_ADDRESS.
-func checkAlive(ctx context.Context, stdout, stderr io.Writer) int {
+func runProbe(ctx context.Context, path, success string, stdout, stderr io.Writer) int {
 	// Other settings are not read: a file that has turned bad since the start must not get a
 	// working Oncegate killed.
 	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=unused:1", "ADMIN_ADDRESS=" + os.Getenv("ADMIN_ADDRESS")})
@@ -21,28 +22,31 @@ func checkAlive(ctx context.Context, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate: %v\n", err)
 		return 2
 	}
-	if err := askLiveness(ctx, cfg.AdminAddress); err != nil {
+	status, text, err := askAdmin(ctx, cfg.AdminAddress, path)
+	if err != nil {
 		fmt.Fprintf(stderr, "oncegate: no answer from ADMIN_ADDRESS=%s: %v; is Oncegate running, with the same ADMIN_ADDRESS?\n", cfg.AdminAddress, err)
 		return 1
 	}
-	fmt.Fprintln(stdout, "alive")
+	if status != http.StatusOK {
+		fmt.Fprintf(stderr, "oncegate: %s says %d: %s\n", path, status, bytes.TrimSpace(text))
+		return 1
+	}
+	fmt.Fprintln(stdout, success)
 	return 0
 }
 
-func askLiveness(ctx context.Context, admin config.Address) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(admin)+"/livez", nil)
+func askAdmin(ctx context.Context, admin config.Address, path string) (status int, text []byte, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(admin)+path, nil)
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
 	// This transport ignores HTTP_PROXY.
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Do(req)
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
 	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("/livez says %s", r.Status)
-	}
-	return nil
+	text, err = io.ReadAll(io.LimitReader(r.Body, 4096))
+	return r.StatusCode, text, err
 }

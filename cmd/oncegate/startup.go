@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+)
+
+// startedFile in STATE_DIR says that a startup probe has succeeded. It is empty.
+const startedFile = "started"
+
+// startup answers /readyz?startup, the startup probe of a sidecar. The answer is that of /readyz
+// until it has once been yes, also in an earlier process with this STATE_DIR.
+//
+// Kubernetes asks again after each restart of the sidecar, and keeps the pod out of its Service
+// meanwhile. But the application runs by then, and may have work that needs no Kafka.
+type startup struct {
+	admin   http.Handler
+	file    string // empty without STATE_DIR
+	started atomic.Bool
+	log     *zap.Logger
+}
+
+// withStartup adds the startup probe to the routes of admin.
+func withStartup(admin http.Handler, stateDir string, log *zap.Logger) http.Handler {
+	s := &startup{admin: admin, log: log}
+	if stateDir != "" {
+		s.file = filepath.Join(stateDir, startedFile)
+		_, err := os.Stat(s.file)
+		s.started.Store(err == nil)
+	}
+	return s
+}
+
+func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.URL.Path != "/readyz" || r.Method != http.MethodGet || !r.URL.Query().Has("startup"):
+		s.admin.ServeHTTP(w, r)
+	case s.started.Load():
+		fmt.Fprintln(w, "started")
+	default:
+		// The answer is small, so it is sent only when this handler returns.
+		answer := &statusWriter{w, http.StatusOK}
+		s.admin.ServeHTTP(answer, r)
+		if answer.status == http.StatusOK {
+			s.remember()
+		}
+	}
+}
+
+func (s *startup) remember() {
+	if s.started.Swap(true) || s.file == "" {
+		return
+	}
+	if err := os.WriteFile(s.file, nil, 0o600); err != nil {
+		s.log.Warn("the start can't be noted, so after a restart the pod is not ready until Kafka answers; check STATE_DIR", zap.Error(err))
+	}
+}
+
+// statusWriter notes the status of an answer.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/test/wait"
+)
+
+// The startup probe waits for Kafka at a pod's first start, and not after a restart of its sidecar.
+func TestStartupWaitsForKafkaOnce(t *testing.T) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	running := func(brokers, state string, look func()) {
+		cfg := podSettings(t, "UPSTREAM_BROKERS="+brokers, "STATE_DIR="+state)
+		ctx, terminate := context.WithCancel(t.Context())
+		served := make(chan error, 1)
+		go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+		defer func() { terminate(); <-served }()
+		wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
+		look()
+	}
+	withoutKafka := func(when, state string, want int) {
+		running("127.0.0.1:1", state, func() {
+			if code := probe(t, "check", "--startup"); code != want {
+				t.Errorf("%s, the startup probe has the exit code %d", when, code)
+			}
+			if code := probe(t, "check"); code != 1 {
+				t.Errorf("%s, check has the exit code %d", when, code)
+			}
+		})
+	}
+	state := t.TempDir()
+	withoutKafka("at the first start", state, 1)
+	withoutKafka("after a restart before Kafka has ever answered", state, 1)
+	running(broker.ListenAddrs()[0], state, func() {
+		wait.Until(t, "it has started", func() bool { return probe(t, "check", "--startup") == 0 })
+	})
+	withoutKafka("after a restart", state, 0)
+	withoutKafka("in a new pod", t.TempDir(), 1)
+}

@@ -1,0 +1,42 @@
+package config
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"strings"
+)
+
+// FaultsElsewhere returns faults that are sure to stop an Oncegate on another machine. given are its
+// variables by name. If complete is false, it may have more. No file that they name is opened.
+func FaultsElsewhere(given map[string]string, complete bool) Faults {
+	// Kubernetes replaces $(VARIABLE), so such a value may stand for anything.
+	values := maps.Clone(given)
+	maps.DeleteFunc(values, func(_, value string) bool { return strings.Contains(value, "$(") })
+	faults, _ := RuleFaults(values)
+	if len(faults) > 0 || !complete || len(values) < len(given) {
+		return faults
+	}
+	values = tidy(values)
+	environ := []string{"AWS_REGION=elsewhere"} // EKS adds it to pods
+	for name := range values {
+		switch {
+		case !isSetting(name):
+		case strings.HasSuffix(name, "PROPERTIES_FILE"):
+			return nil // it has further settings
+		case find(name).isPath():
+			environ = append(environ, name+"="+os.DevNull)
+		default:
+			environ = append(environ, name+"="+given[name])
+		}
+	}
+	// One file may hold both a certificate and its key.
+	for _, prefix := range tlsPrefixes {
+		if cert, key := prefix+"_CERT_FILE", prefix+"_KEY_FILE"; values[cert] != "" || values[key] != "" {
+			environ = append(environ, cert+"="+os.DevNull, key+"="+os.DevNull)
+		}
+	}
+	_, _, err := Load(environ)
+	faults, _ = errors.AsType[Faults](err)
+	return faults
+}
