@@ -6,7 +6,7 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube release
+.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube pods release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
@@ -95,7 +95,7 @@ others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(G
 # The slowest come first.
 UNITS = ./proxy ./cmd/oncegate $(call others,. ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...,$(CORES) $(DECODERS) ./cmd/oncegate/internal/ui)
 SUITES = ./test/hostile ./test/differential ./test/security \
-	$(call others,./cmd/oncegate/internal/ui ./packaging ./test/...,$(foreach p,e2e compat defaults simulate,./test/$p ./test/$p/%))
+	$(call others,./cmd/oncegate/internal/ui ./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
@@ -179,6 +179,9 @@ release: ## builds the files of a release in dist/, the image too; the version i
 
 kube: ## the chart in a real API server; the first run builds the server in 7 minutes, and installs etcd if it is missing
 	test/kube/run.sh
+
+pods: tools ## the chart with real pods, on a node of its own or in the cluster of PODS_KUBECONFIG; needs root (PODS: flags such as -test.short)
+	test/pods/run.sh $(PODS)
 
 .PHONY: stalls
 # The delays keep functions from being inlined, which changes what they allocate.

@@ -42,18 +42,18 @@ func TestReceiveBufferGrowsOnlyWhileFast(t *testing.T) {
 			t.Errorf("fixed %s: got %v, want %v", when, fixed, want)
 		}
 	}
-	pace := Pace{LimitUnsent: func(int) {}}
+	var pace Pace
 	c := clock.New()
 	readIn := func(d time.Duration) {
 		pace.Note(conn, 1, c)
-		pace.fast.since -= int64(d)
+		pace.since -= int64(d)
 		pace.Note(conn, fastBytes, c)
 	}
 	peer.Narrow(conn)
 	readIn(time.Second)
 	mustBeFixed("while slow", true)
 	readIn(-time.Hour) // in no time, however slow this machine is
-	at := pace.fast.upAt.Load()
+	at := pace.fastAt.Load()
 	pace.Watch(conn, at+int64(fastWithin))
 	mustBeFixed("while fast", false)
 	pace.Watch(conn, at+int64(time.Second))

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/oncegate/oncegate/proxy/internal/intake"
 )
 
 // Probe opens a session up for the tests of the whole proxy. They wait for its states and hold its locks,
@@ -49,9 +47,6 @@ func (p *Probe) Counts() Counts {
 
 // Upstream returns the upstream connection, nil if there is none yet.
 func (p *Probe) Upstream() net.Conn { return p.up.current() }
-
-// Pace returns what sizes the session's buffers.
-func (p *Probe) Pace() *intake.Pace { return &p.pace }
 
 // EndsIn makes the authentication of the upstream connection end after d, as a broker may (KIP-368). It
 // returns the connection.

@@ -56,7 +56,7 @@ func (u *uplink) adopt(up net.Conn, ends time.Time) {
 		close(u.renewal.replaced)
 		u.renewal.replaced = nil
 	}
-	peer.LimitUnsent(up, u.s.maxUnsent) // a backlog waits at the client, as it does without Oncegate
+	peer.LimitUnsent(up) // a backlog waits at the client, as it does without Oncegate
 	u.cancelRenewal()
 	if ends.IsZero() || u.s.client.Ctx.Err() != nil {
 		return

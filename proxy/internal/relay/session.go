@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -54,7 +53,6 @@ type Session struct {
 	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
 	quiet     quiet
 	idledOut  bool // closed for being idle; used by Watch only
-	maxUnsent int  // bytes that may wait in the kernel for the broker
 
 	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory
 	heldSince  atomic.Int64 // since when large answers wait to be written; 0 = none do
@@ -74,7 +72,6 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	s.client.SetName("")
 	s.pipe.Init(cfg.Produce, &s.client, s.rewriteProduced)
 	s.up.s, s.up.mu = s, make(chanMutex, 1)
-	s.maxUnsent, s.pace.LimitUnsent = intake.SlowUnsent, s.limitUnsent
 	s.out.s, s.out.arrived = s, sync.OnceValue(s.out.lastArrived)
 	r := &s.reader
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
@@ -97,22 +94,6 @@ func (s *Session) Client() *step.Client { return &s.client }
 
 // Pipeline returns what handles the client's Produce requests.
 func (s *Session) Pipeline() *produce.Pipeline { return &s.pipe }
-
-// anyUnsent lifts the limit of unsent bytes for good.
-const anyUnsent = math.MaxInt32
-
-// limitUnsent sets how many bytes may wait in the kernel for the broker, also on later upstream connections.
-func (s *Session) limitUnsent(bytes int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.maxUnsent == anyUnsent {
-		return
-	}
-	s.maxUnsent = bytes
-	if s.up.conn != nil {
-		peer.LimitUnsent(s.up.conn, bytes)
-	}
-}
 
 func (s *Session) wakeUp() {
 	select {

@@ -46,7 +46,9 @@ func (s *Session) Stop(deadline time.Time) {
 		s.mu.Unlock()
 	}
 	s.reader.in.Stop()
-	s.limitUnsent(anyUnsent) // what the kernel has taken is sent even after the process has ended
+	if up := s.up.current(); up != nil {
+		peer.TakeAll(up)
+	}
 }
 
 // isTooLate reports whether a shutdown has no time for another Produce request that wants an answer. The

@@ -1,0 +1,80 @@
+package pods
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/kafka"
+)
+
+// run.sh sets these. A folder has image.tar and charts/oncegate.
+var (
+	current = flag.String("current", "", "the folder with the image and the chart under test")
+	earlier = flag.String("earlier", "", "the folder with those of an earlier release")
+	app     = flag.String("app", "", "the archive with the application's image")
+	fetch   = flag.Bool("fetch", false, "only download Kafka")
+
+	kubeconfig = os.Getenv("PODS_KUBECONFIG")
+	host       = os.Getenv("PODS_HOST")
+)
+
+var brokers = kafka.SharedCluster{Options: kafka.Options{Version: kafka.V44, Brokers: 1, Steady: true}}
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *fetch {
+		if err := kafka.Fetch(brokers.Options.Version); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
+	os.Exit(kafka.Main(m))
+}
+
+// load gives the cluster's nodes the image under test, the application's, and any others.
+func load(t *testing.T, others ...string) {
+	t.Helper()
+	if *current == "" || kubeconfig == "" {
+		t.Skip("NOT RUN: use `make pods`")
+	}
+	for _, archive := range append(others, filepath.Join(*current, "image.tar"), *app) {
+		must(t, command("sh", "-c", os.Getenv("PODS_LOAD")+` "$0"`, archive))
+	}
+}
+
+// TestSidecar has the cases that share one release of the chart.
+func TestSidecar(t *testing.T) {
+	load(t)
+	brokers.Get(t)
+	release := newRelease(t, "injector")
+	release.helm(t, "install", *current, "sidecar.redirect.enabled=true", "upstream.brokers={unused.invalid:9092}")
+	awaitInjector(t, release.space)
+	for _, c := range []struct {
+		name  string
+		run   func(*testing.T, *stage)
+		short bool
+	}{
+		{"rollout", rollout, true},
+		{"killed", killed, true},
+		{"restart-without-kafka", restartWithoutKafka, true},
+		{"job-without-kafka", jobWithoutKafka, true},
+		{"job", jobCompletes, true},
+		{"job-with-wrong-setting", jobWithWrongSetting, true},
+		{"job-restart", jobRestart, false},
+		{"quota", quota, true},
+		{"shared-store", sharedStore, false},
+		{"redirect", redirect, false},
+		{"gateway", gateway, false},
+	} {
+		if c.short || !testing.Short() {
+			t.Run(c.name, func(t *testing.T) {
+				t.Parallel()
+				c.run(t, newStage(t, c.name))
+			})
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package pods
+
+import (
+	"strings"
+	"testing"
+)
+
+// A pod that a ResourceQuota and a LimitRange admit without the sidecar is admitted with it.
+func quota(t *testing.T, s *stage) {
+	must(t, s.kubectl("create", "quota", "all", "--hard=limits.cpu=4,limits.memory=4Gi,requests.cpu=1,requests.memory=1Gi"))
+	until(t, "the quota counts", func() bool { return s.get(t, "{.status.used}", "quota", "all") != "" })
+	if _, err := try(s.create(bare(workload{}), "--dry-run=server")); err == nil || !strings.Contains(err.Error(), "limits.cpu") {
+		t.Fatalf("the quota admits a pod without limits: %v", err)
+	}
+	ours, control := s.protected(t, "ours", "-count=20"), s.control(t, "control")
+	admit := func(cpu string) {
+		t.Helper()
+		for _, p := range []*producer{control, ours} {
+			p.resources = object{"requests": object{"cpu": "10m", "memory": "32Mi"}, "limits": object{"cpu": cpu, "memory": "256Mi"}}
+			must(t, s.create(bare(p.workload), "--dry-run=server"))
+		}
+	}
+	admit("1")
+	must(t, s.create(manifest("v1", "LimitRange", "small", object{"limits": []object{{"type": "Container", "max": object{"cpu": "200m"}}}})))
+	admit("200m")
+
+	must(t, s.create(job(ours.workload, "Never", 0)))
+	ours.expectEnd(t, "Complete")
+	ours.expectOnce(t)
+}
