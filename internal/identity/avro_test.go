@@ -15,13 +15,13 @@ import (
 // knowing returns a Registry that has no server, and knows these schemas. Their ids count from 1.
 func knowing(t fataler, schemas ...string) *Registry {
 	t.Helper()
-	r := &Registry{entries: make(map[uint32]*entry)}
+	r := &Registry{entries: make(map[schemaID]*entry), servers: []*server{{}}}
 	for i, text := range schemas {
 		schema, err := new(avroCompiler).add(text)
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
-		r.entries[uint32(i+1)] = &entry{schema: schema, bytes: entryBytes}
+		r.entries[schemaID{number: uint32(i + 1)}] = &entry{got: loaded{schema: schema}, bytes: entryBytes}
 	}
 	return r
 }

@@ -173,6 +173,12 @@ func (c *avroCompiler) find(name, namespace string) (*avroType, error) {
 	return nil, fmt.Errorf("the type %q is not defined", name)
 }
 
+// defines reports whether a type with this full name was read.
+func (c *avroCompiler) defines(name string) bool {
+	_, err := c.find(name, "")
+	return err == nil
+}
+
 func (c *avroCompiler) union(t *avroType, n *avro.SchemaNode, namespace string) error {
 	var families [len(avroWords)]int
 	for i := range n.Branches {

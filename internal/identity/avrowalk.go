@@ -1,9 +1,7 @@
 package identity
 
 import (
-	"context"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"slices"
 )
@@ -15,10 +13,6 @@ const (
 	spareItems   = 256
 )
 
-// mostUnknown is how many schema ids one Reader may find unknown. After that it asks the registry no
-// more, so that a batch of garbage does not take a request for each record.
-const mostUnknown = 16
-
 // avroWalker checks a value against the schema that it was written with, and finds several paths in
 // the same pass. Its first fault sticks: after it, everything reads as zero.
 type avroWalker struct {
@@ -29,7 +23,7 @@ type avroWalker struct {
 	found [MaxParts]avroValue
 	twice set
 
-	schemaID uint32 // of the last record
+	schemaID schemaID // of the last record
 	schema   *avroType
 	unknown  int
 }
@@ -39,45 +33,15 @@ type avroValue struct {
 	b  []byte
 }
 
-// avroSchema returns the schema that a value's prefix names.
-func (r *Reader) avroSchema(ctx context.Context, value []byte) (*avroType, Why, error) {
-	w := &r.avro
-	if !hasPrefix(value) {
-		return nil, Unreadable, nil
-	}
-	if r.Registry == nil {
-		return nil, Found, fmt.Errorf("%w: avro: needs SCHEMA_REGISTRY_URL", ErrRegistry)
-	}
-	id := binary.BigEndian.Uint32(value[1:])
-	if w.schema != nil && w.schemaID == id {
-		return w.schema, Found, nil
-	}
-	schema, asked, err := r.Registry.schema(ctx, id, w.unknown < mostUnknown)
-	switch {
-	case err != nil:
-		return nil, Found, err
-	case schema != nil:
-		w.schema, w.schemaID = schema, id
-		return schema, Found, nil
-	case asked:
-		w.unknown++
-	}
-	return nil, UnknownSchema, nil
-}
-
-func (r *Reader) scanAvro(ctx context.Context, value []byte, paths []path) (Why, error) {
-	schema, why, err := r.avroSchema(ctx, value)
-	if schema == nil {
-		return why, err
-	}
-	w := &r.avro
-	w.start(value[prefixLen:])
+// scan reads a whole value.
+func (w *avroWalker) scan(schema *avroType, value []byte, paths []path) Why {
+	w.start(value)
 	w.paths, w.twice = paths, 0
 	clear(w.found[:len(paths)])
 	if w.walk(schema, 0, allOf(paths)); len(w.b) > 0 {
 		w.fail(Unreadable)
 	}
-	return w.why, nil
+	return w.why
 }
 
 func (w *avroWalker) start(b []byte) { w.b, w.why, w.items = b, Found, len(b)*itemsPerByte+spareItems }

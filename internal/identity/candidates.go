@@ -50,11 +50,11 @@ func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, erro
 		return l.all, nil
 	}
 	if r.json.scan(rec.Value, []path{nil}) == Found {
-		list(&l, KindJSON, r.json.found[0], l.jsonChildren, l.jsonLeaf)
+		list(&l, KindJSON, jsonNode{text: r.json.found[0]}, l.jsonChildren, l.jsonLeaf)
 		return l.all, nil
 	}
 	if r.Registry != nil {
-		why, err := r.scanAvro(ctx, rec.Value, []path{nil})
+		why, err := r.scanAvro(ctx, rec, []path{nil})
 		if err != nil {
 			return l.all, err
 		}
@@ -63,7 +63,7 @@ func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, erro
 			return l.all, nil
 		}
 	}
-	if message, ok := protobufMessage(rec.Value); ok && isMessage(message) {
+	if message, ok := protobufMessage(rec); ok && isMessage(message) {
 		list(&l, KindProtobuf, []protobufField{{kind: protowire.BytesType, bytes: message}}, protobufChildren, l.protobufLeaf)
 	}
 	return l.all, nil
@@ -121,7 +121,19 @@ func list[V any](l *lister, kind Kind, root V, children func(V) (all []child[V],
 	}
 }
 
-func (l *lister) jsonChildren(b []byte) (all []child[[]byte], isLeaf bool) {
+// jsonNode is a valid value, and how many levels and strings lie around it.
+type jsonNode struct {
+	text           []byte
+	depth, strings int
+}
+
+// jsonChildren takes a string that holds an object for that object.
+func (l *lister) jsonChildren(n jsonNode) (all []child[jsonNode], isLeaf bool) {
+	if object := objectIn(n); object != nil {
+		n.text = object
+		n.strings++
+	}
+	b := n.text
 	if b[0] != '{' && b[0] != '[' {
 		return nil, true
 	}
@@ -133,16 +145,36 @@ func (l *lister) jsonChildren(b []byte) (all []child[[]byte], isLeaf bool) {
 			name, i = string(appendUnquoted(nil, b[i+1:end-1])), skipSign(b, end)
 		}
 		end := s.value(i, 0, 0)
-		all, i = append(all, child[[]byte]{name, b[i:end]}), skipSign(b, end)
+		all, i = append(all, child[jsonNode]{name, jsonNode{b[i:end], n.depth + 1, n.strings}}), skipSign(b, end)
 	}
 	return all, false
 }
 
-func (l *lister) jsonLeaf(b []byte) Why {
-	if isEmptyJSON(b) {
+// objectIn returns the object that a string holds as text, or nil.
+func objectIn(n jsonNode) []byte {
+	if n.text[0] != '"' || n.strings == MaxStrings {
+		return nil
+	}
+	text, ok := appendInner(nil, n.text[1:len(n.text)-1])
+	start := skipSpace(text, 0)
+	if !ok || !is(text, start, '{') {
+		return nil
+	}
+	s := jsonScanner{b: text}
+	end := s.value(start, n.depth, 0)
+	if end < 0 || skipSpace(text, end) < len(text) {
+		return nil
+	}
+	return text[start:end]
+}
+
+func (l *lister) jsonLeaf(n jsonNode) Why {
+	if isEmptyJSON(n.text) {
 		return Empty
 	}
-	l.jsonValue(b, 0, 0)
+	if l.jsonValue(n.text, 0, 0) == notFinite {
+		return NotFinite
+	}
 	return Found
 }
 

@@ -21,6 +21,8 @@ const (
 	MaxDepth = 100
 	// MaxFieldDepth is the same for a field that is part of an id. Each level of it is sorted.
 	MaxFieldDepth = 16
+	// MaxStrings is how often a path may go on inside a JSON string. Each time, the string is copied.
+	MaxStrings = 3
 )
 
 // Limits of an identity's text.

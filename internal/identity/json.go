@@ -15,6 +15,10 @@ func (r *Reader) jsonField(s *jsonScanner, index int) Why {
 	switch {
 	case s.twice&(1<<index) != 0:
 		return Ambiguous // decoders disagree on which one counts
+	case s.deep&(1<<index) != 0:
+		return TooLarge
+	case s.broken&(1<<index) != 0:
+		return Unreadable
 	case text == nil:
 		return Missing
 	case len(text) > MaxField:
@@ -23,8 +27,11 @@ func (r *Reader) jsonField(s *jsonScanner, index int) Why {
 		return Empty
 	}
 	r.members.all = r.members.all[:0]
-	if r.jsonValue(text, 0, 0) == tooDeep {
+	switch r.jsonValue(text, 0, 0) {
+	case tooDeep:
 		return TooLarge
+	case notFinite:
+		return NotFinite // many different values are written so
 	}
 	return Found
 }
@@ -40,7 +47,7 @@ func isEmptyJSON(text []byte) bool {
 }
 
 // jsonValue appends the value at i, which is known to be valid. It returns the value's end, or
-// tooDeep.
+// tooDeep or notFinite.
 func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 	if depth == MaxFieldDepth && (b[i] == '[' || b[i] == '{') {
 		return tooDeep
@@ -56,7 +63,7 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 	case '[':
 		r.out = append(r.out, tagArray)
 		for i = skipSpace(b, i+1); b[i] != ']'; i = skipSign(b, i) {
-			if i = r.jsonValue(b, i, depth+1); i == tooDeep {
+			if i = r.jsonValue(b, i, depth+1); i < 0 {
 				return i
 			}
 		}
@@ -67,7 +74,7 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 			m := member{start: len(r.out)}
 			i = skipSign(b, r.jsonValue(b, i, depth+1))
 			m.value = len(r.out)
-			if i = r.jsonValue(b, i, depth+1); i == tooDeep {
+			if i = r.jsonValue(b, i, depth+1); i < 0 {
 				return i
 			}
 			m.end = len(r.out)
@@ -85,6 +92,9 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 		return i + len("null")
 	default:
 		end = skipScalar(b, i)
+		if b[end-1] > '9' { // a number ends with a digit
+			return notFinite
+		}
 		r.out = append(append(append(r.out, tagNumber), b[i:end]...), tagEnd)
 		return end
 	}

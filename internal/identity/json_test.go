@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,12 +55,12 @@ func TestJSONWithoutID(t *testing.T) {
 	}
 	for want, texts := range map[Why][]string{
 		Found:     {nested(MaxDepth), inside(MaxFieldDepth), long(MaxField)},
-		Missing:   {`{}`, `{"a":1}`, `{"a":{"Id":1}}`, `{"a.id":1}`, `{"id":1}`, `{"a":[{"id":1}]}`, `{"b":{"a":{"id":1}}}`, `{"a":"{\"id\":1}"}`, `7`},
+		Missing:   {`{}`, `{"a":1}`, `{"a":{"Id":1}}`, `{"a.id":1}`, `{"id":1}`, `{"a":[{"id":1}]}`, `{"b":{"a":{"id":1}}}`, `{"a":"id"}`, `7`},
 		Empty:     {`{"a":{"id":null}}`, `{"a":{"id":""}}`, `{"a":{"id":{ }}}`, `{"a":{"id":[]}}`},
 		NoValue:   {""},
 		Ambiguous: {`{"a":{"id":1,"id":2}}`, `{"a":{"id":1},"\u0061":{}}`},
 		Unreadable: {`{"a":{"id":12`, `{"a":{"id":1},"b":`, `{"a":{"id":1}}x`, `{"a":{"id":1}}` + "\n" + `{"a":{"id":2}}`, `{"a":{"id":1},}`, `{"a":{"id":01}}`,
-			`{"a":{"id":NaN}}`, `{"a":{"id":"\x"}}`, "{\"a\":{\"id\":\"\n\"}}", `{'a':{'id':1}}`, "\x00\x00\x00\x00\x01", " "},
+			`{"a":{"id":None}}`, `{"a":{"id":"\x"}}`, "{\"a\":{\"id\":\"\n\"}}", `{'a':{'id':1}}`, "\x00\x00\x00\x00\x01", " "},
 		TooLarge: {nested(MaxDepth + 1), inside(MaxFieldDepth + 1), strings.Repeat("[", 1<<20), long(MaxField + 1), `{"a":{"id":1}}` + strings.Repeat(" ", MaxValue)},
 	} {
 		for _, text := range texts {
@@ -155,7 +156,7 @@ func TestJSONAgreesWithADecoder(t *testing.T) {
 		for range 8 {
 			p := somePath(t, v)
 			text := "json:" + p.String()
-			want, wantWhy := follow(decodeJSON(one.Value), p)
+			want, wantWhy, _ := followIntoStrings(decodeJSON(one.Value), p)
 			id, why := read(t, nil, text, one)
 			if why != wantWhy || why == Found && !reflect.DeepEqual(decodeID(id, true), want) {
 				t.Fatalf("%s of %s is %q (%v), want %#v (%v)", text, one.Value, id, why, want, wantWhy)
@@ -178,28 +179,59 @@ func TestJSONAgreesWithADecoder(t *testing.T) {
 
 // The scanner takes exactly what a strict library takes, and finds the same.
 func FuzzJSON(f *testing.F) {
-	for _, text := range []string{`{"a":{"id":"x\u00e9\ud83d\ude00 and some more"},"b":[1.5e-3,true,null,{}]}`, `{"a":[-0,{"z":1,"y":false}]}`, `{"specversion":"1","id":"1","source":"s"}`} {
+	for _, text := range []string{`{"a":{"id":"x\u00e9\ud83d\ude00 and some more"},"b":[1.5e-3,true,null,{}]}`, `{"a":[-0,{"z":1,"y":false}]}`, `{"specversion":"1","id":"1","source":"s"}`,
+		`{"a":"{\"id\":\"\\u00e9\ud800\",\"n\":NaN}"}`, `{"a":"[1,\"[2]\"]","b":-Infinity}`} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(checkJSON)
 }
 
+var stringOrNotFinite = regexp.MustCompile(`(?s)"(\\.|[^"\\])*"|NaN|-?Infinity`)
+
+// onlyFinite puts null in the place of NaN and Infinity.
+func onlyFinite(text []byte) []byte {
+	return stringOrNotFinite.ReplaceAllFunc(text, func(found []byte) []byte {
+		if found[0] == '"' {
+			return found
+		}
+		return []byte("null")
+	})
+}
+
+// followIntoStrings is follow, but decodes the objects and arrays in strings on the way. sure is false if
+// only a lenient decoder takes one of them.
+func followIntoStrings(v any, p path) (_ any, why Why, sure bool) {
+	for i := range p {
+		if text, _ := v.(string); strings.IndexAny(strings.TrimLeft(text, " \t\r\n"), "{[") == 0 {
+			if !jsontext.Value(text).IsValid() {
+				return nil, Unreadable, !json.Valid(onlyFinite([]byte(text)))
+			}
+			v = decodeJSON([]byte(text))
+		}
+		if v, why = follow(v, p[i:i+1]); why == Missing || why == Empty && i < len(p)-1 {
+			return nil, Missing, true
+		}
+	}
+	return v, why, true
+}
+
 func checkJSON(t *testing.T, text []byte) {
 	candidates(t, nil, Record{Value: text})
-	if len(text) == 0 || hasPrefix(text) || bytes.HasPrefix(text, byteOrderMark) {
+	if len(text) == 0 || hasPrefix(text) || hasGUID(text) || bytes.HasPrefix(text, byteOrderMark) {
 		return
 	}
-	valid := jsontext.Value(text).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	valid := jsontext.Value(onlyFinite(text)).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	for _, p := range []path{{{"a", -1}}, {{"a", -1}, {"id", -1}}, {{"a", -1}, {"1", 1}}} {
 		id, why := read(t, nil, "json:"+p.String(), Record{Value: text})
 		if why == TooLarge {
 			return
 		}
-		if valid != (why != Unreadable) {
+		unreadable := why == Unreadable || why == whyUnreadable(&Record{Value: text})
+		if valid == unreadable && (!valid || len(p) == 1) { // a longer path may lead into a string that is not JSON
 			t.Fatalf("%q: valid is %t, but the field %v", text, valid, why)
 		}
 		if utf8.Valid(text) && jsontext.Value(text).IsValid() {
-			if want, wantWhy := follow(decodeJSON(text), p); why != wantWhy || why == Found && !reflect.DeepEqual(decodeID(id, true), want) {
+			if want, wantWhy, sure := followIntoStrings(decodeJSON(text), p); sure && (why != wantWhy || why == Found && !reflect.DeepEqual(decodeID(id, true), want)) {
 				t.Fatalf("%s of %q is %q (%v), want %#v (%v)", p, text, id, why, want, wantWhy)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 // every record goes through it, and the strict libraries take several times as long.
 //
 // It follows RFC 8259, but takes any byte above 0x7f in a string: log lines are often not UTF-8.
+// It also takes NaN, Infinity and -Infinity, which Python writes.
 // Its methods take a position and return the next, which is negative after a fault.
 type jsonScanner struct {
 	b     []byte
@@ -17,21 +18,25 @@ type jsonScanner struct {
 	found [MaxParts][]byte // the text of each path's value
 	twice set              // paths on which a name comes twice
 	name  []byte
+
+	inner   []byte // the texts in the strings that paths have entered
+	strings int    // how many of them lie around b
+	broken  set    // paths that have entered a text that is not JSON
+	deep    set    // paths that have entered a text that is too deep
 }
 
 // Positions after a fault.
 const (
 	malformed = -1
 	tooDeep   = -2
+	notFinite = -3 // only in a field that is part of an id
 )
 
 var byteOrderMark = []byte("\xef\xbb\xbf")
 
 func (s *jsonScanner) scan(value []byte, paths []path) Why {
-	if hasPrefix(value) {
-		value = value[prefixLen:]
-	}
-	s.b, s.paths, s.twice = bytes.TrimPrefix(value, byteOrderMark), paths, 0
+	s.b, s.paths, s.inner = bytes.TrimPrefix(jsonPayload(value), byteOrderMark), paths, s.inner[:0]
+	s.twice, s.broken, s.deep = 0, 0, 0
 	clear(s.found[:len(paths)])
 	switch end := s.value(skipSpace(s.b, 0), 0, allOf(paths)); {
 	case end == tooDeep:
@@ -52,6 +57,9 @@ func (s *jsonScanner) value(i, depth int, on set) (end int) {
 	switch c := b[i]; {
 	case c == '"':
 		end = skipString(b, i)
+		if end >= 0 && on != ends {
+			s.inString(b[i+1:end-1], depth, on&^ends)
+		}
 	case c != '{' && c != '[':
 		end = skipScalar(b, i)
 	case depth == MaxDepth:
@@ -214,7 +222,7 @@ func codeUnit(b []byte) (unit rune) {
 	return unit
 }
 
-// skipScalar skips a number, true, false or null.
+// skipScalar skips a number, true, false, null, NaN or Infinity.
 func skipScalar(b []byte, i int) int {
 	switch rest := b[i:]; {
 	case b[i] <= '9':
@@ -222,9 +230,14 @@ func skipScalar(b []byte, i int) int {
 		return i + 4
 	case len(rest) >= 5 && string(rest[:5]) == "false":
 		return i + 5
+	case len(rest) >= 3 && string(rest[:3]) == "NaN":
+		return i + 3
 	}
 	if b[i] == '-' {
 		i++
+	}
+	if is(b, i, 'I') && bytes.HasPrefix(b[i:], []byte("Infinity")) {
+		return i + len("Infinity")
 	}
 	if i < len(b) && b[i] == '0' {
 		i++

@@ -2,72 +2,214 @@ package identity
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
-
-	"github.com/twmb/franz-go/pkg/sr"
+	"net/url"
+	"strings"
 )
 
-// errUnusable says that the registry has answered, and has no Avro schema that can be used.
-var errUnusable = errors.New("no usable Avro schema")
+// loaded is what the registry says of one id.
+type loaded struct {
+	schema *avroType // nil if there is none
+	why    Why       // there is none
+	bytes  int       // of its texts; 0 if the registry may get the schema yet
+}
+
+// described is a schema as Confluent's API describes it.
+type described struct {
+	Subject    string      `json:"subject"` // older registries don't tell it
+	Type       string      `json:"schemaType"`
+	Text       string      `json:"schema"`
+	References []reference `json:"references"`
+}
+
+type reference struct {
+	Name    string `json:"name"`
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+var (
+	errUnknown  = errors.New("no such schema")
+	errUnusable = errors.New("no usable Avro schema")
+)
 
 // loader gets one schema, and those that it refers to.
 type loader struct {
-	server   *sr.Client
+	server   *server
 	compiler avroCompiler
-	seen     map[sr.SchemaReference]bool
-	bytes    int // of their texts; 0 if the registry does not know the id
+	seen     map[reference]bool // without their names
+	subjects map[string]string  // by the name of each reference that was followed
+	bytes    int                // of the texts
 }
 
-func (l *loader) byID(ctx context.Context, id uint32) (*avroType, error) {
-	schema, err := l.server.SchemaByID(ctx, int(id))
-	if isUnknown(err) {
-		return nil, errUnusable
+// loadFrom asks a server for a schema. An error says that the server gave no usable answer.
+func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
+	l := loader{server: s, seen: make(map[reference]bool), subjects: make(map[string]string)}
+	schema, err := l.byID(ctx, id)
+	switch {
+	case errors.Is(err, errUnknown), isUnknown(err):
+		return loaded{why: UnknownSchema}, nil
+	case isHidden(err):
+		return loaded{why: HiddenSchema}, nil
+	case errors.Is(err, errUnusable), errors.Is(err, errTooLong):
+		return loaded{why: UnusableSchema, bytes: max(1, l.bytes)}, nil
 	}
-	return l.add(ctx, &schema, err)
+	return loaded{schema: schema, bytes: l.bytes}, err
 }
 
-// add takes the result of a request.
-func (l *loader) add(ctx context.Context, schema *sr.Schema, err error) (*avroType, error) {
-	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
-		l.bytes += mostSchemaBytes
-		return nil, errUnusable
+func (l *loader) byID(ctx context.Context, id schemaID) (*avroType, error) {
+	switch id.kind {
+	case byGUID:
+		return l.byGUID(ctx, id.guid)
+	case byGlobalID:
+		return l.byGlobalID(ctx, id.number)
+	}
+	return l.byNumber(ctx, id.number, id.topic)
+}
+
+// byNumber sends the topic's subject with the number, as Confluent's deserializers do. The registry then
+// looks for that subject in all its contexts, before it takes the number from the default context.
+func (l *loader) byNumber(ctx context.Context, number uint32, topic string) (*avroType, error) {
+	path, query := fmt.Sprint("/schemas/ids/", number), url.Values{}
+	if topic != "" {
+		query.Set("subject", topic+"-value")
+	}
+	schema, err := l.server.describe(ctx, path, query)
+	if topic != "" && l.mayHaveOtherSubject(err) {
+		other, otherErr := l.server.describe(ctx, path, nil)
+		// If the topic's subject is forbidden, another topic's schema may only have the same number.
+		ofATopic := strings.HasSuffix(other.Subject, "-value") || strings.HasSuffix(other.Subject, "-key")
+		if isUnknown(err) || isHidden(err) || !ofATopic {
+			schema, err, query = other, otherErr, url.Values{}
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	if schema.Schema == "" {
-		return nil, errors.New("its answer has no schema; check the URL")
+	return l.whole(ctx, &schema, path, query)
+}
+
+// mayHaveOtherSubject reports whether a request may have failed only because of its subject. Producers can
+// name subjects after their records. With a context in the URL, and in some registries, the subject must fit.
+func (l *loader) mayHaveOtherSubject(err error) bool {
+	if isHidden(err) {
+		return strings.Contains(l.server.url, "/contexts/")
 	}
-	if l.bytes += len(schema.Schema); l.bytes > mostSchemaBytes || schema.Type != sr.TypeAvro {
+	return isUnknown(err) || refusalIn(err).status == http.StatusForbidden
+}
+
+func (l *loader) byGUID(ctx context.Context, g [16]byte) (*avroType, error) {
+	path := fmt.Sprintf("/schemas/guids/%x-%x-%x-%x-%x", g[:4], g[4:6], g[6:8], g[8:10], g[10:])
+	schema, err := l.server.describe(ctx, path, nil)
+	if refusalIn(err).status == http.StatusNotFound { // most registries have no GUIDs
+		return nil, errUnknown
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l.whole(ctx, &schema, path, url.Values{})
+}
+
+// byGlobalID asks Apicurio's own API. Apicurio 2 has only its older version.
+func (l *loader) byGlobalID(ctx context.Context, number uint32) (_ *avroType, err error) {
+	for _, path := range []string{"/registry/v3/ids/globalIds/%d?references=DEREFERENCE", "/registry/v2/ids/globalIds/%d?dereference=true"} {
+		var text []byte
+		text, err = l.server.get(ctx, l.server.apicurio+fmt.Sprintf(path, number), "*/*")
+		switch r := refusalIn(err); {
+		case err == nil:
+			return l.add(ctx, &described{Text: string(text)})
+		case r.status != http.StatusNotFound:
+			return nil, err
+		case r.Name == "ArtifactNotFoundException", r.Name == "VersionNotFoundException":
+			return nil, errUnknown
+		}
+	}
+	return nil, err
+}
+
+// whole compiles the schema that a request has given. If it refers to others, the registry is asked to put
+// them in. Only the registry knows Apicurio's group of a reference, or its context if the id is a GUID.
+func (l *loader) whole(ctx context.Context, schema *described, path string, query url.Values) (*avroType, error) {
+	if len(schema.References) == 0 || !schema.isAvro() {
+		return l.add(ctx, schema)
+	}
+	query.Set("format", "resolved")
+	resolved, err := l.server.describe(ctx, path, query)
+	if err != nil && refusalIn(err).status == 0 {
+		return nil, err
+	}
+	if t, err := new(avroCompiler).add(resolved.Text); err == nil {
+		l.bytes = len(resolved.Text)
+		return t, nil
+	}
+	return l.add(ctx, schema) // not every registry can do that
+}
+
+// add compiles a schema, after those that it refers to.
+func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) {
+	if l.bytes += len(schema.Text); l.bytes > mostSchemaBytes || !schema.isAvro() {
 		return nil, errUnusable
 	}
 	for _, ref := range schema.References {
-		if ref.Name = ""; l.seen[ref] {
+		if ref.Subject = qualified(ref.Subject, schema.Subject); l.has(ref) {
 			continue
 		}
-		if l.seen[ref] = true; len(l.seen) > mostReferences {
+		l.seen[reference{Subject: ref.Subject, Version: ref.Version}] = true
+		l.subjects[ref.Name] = ref.Subject
+		if len(l.seen) > mostReferences {
 			return nil, errUnusable
 		}
-		other, err := l.server.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), ref.Subject, ref.Version)
-		if isUnknown(err) {
-			l.bytes = 0 // it may come yet
-			return nil, errUnusable
+		other, err := l.server.describe(ctx, fmt.Sprint("/subjects/", url.PathEscape(ref.Subject), "/versions/", ref.Version), url.Values{"deleted": {"true"}})
+		if err != nil {
+			return nil, err
 		}
-		if _, err := l.add(ctx, &other.Schema, err); err != nil {
+		if _, err := l.add(ctx, &other); err != nil {
 			return nil, err
 		}
 	}
-	t, err := l.compiler.add(schema.Schema)
+	t, err := l.compiler.add(schema.Text)
 	if err != nil {
 		return nil, errUnusable
 	}
 	return t, nil
 }
 
-// isUnknown reports whether the registry itself says that it has no such subject, version or schema.
-// Any web server says 404, so the status is not enough.
-func isUnknown(err error) bool {
-	answer, ok := errors.AsType[*sr.ResponseError](err)
-	return ok && answer.StatusCode == http.StatusNotFound && 40401 <= answer.ErrorCode && answer.ErrorCode <= 40403
+// has reports whether a reference adds nothing. Of two versions of one type, the first counts, as in
+// Confluent's clients.
+func (l *loader) has(ref reference) bool {
+	subject, named := l.subjects[ref.Name]
+	if named && (subject == ref.Subject || l.compiler.defines(ref.Name)) {
+		return true
+	}
+	return l.seen[reference{Subject: ref.Subject, Version: ref.Version}]
+}
+
+// qualified puts a subject into the context of another one, unless it names its own. A subject in a context
+// is written :.CONTEXT:NAME.
+func qualified(subject, other string) string {
+	if !strings.HasPrefix(other, ":.") || strings.HasPrefix(subject, ":.") {
+		return subject
+	}
+	name, _, _ := strings.Cut(other[1:], ":")
+	return ":" + name + ":" + subject
+}
+
+func (d *described) isAvro() bool { return d.Type == "" || strings.EqualFold(d.Type, "AVRO") }
+
+// describe asks Confluent's API for a schema.
+func (s *server) describe(ctx context.Context, path string, query url.Values) (d described, _ error) {
+	if len(query) > 0 {
+		path += "?" + query.Encode()
+	}
+	body, err := s.get(ctx, s.url+path, "application/vnd.schemaregistry.v1+json")
+	if err != nil {
+		return d, err
+	}
+	if json.Unmarshal(body, &d) != nil || d.Text == "" {
+		return described{}, errors.New("its answer has no schema; check the URL")
+	}
+	return d, nil
 }

@@ -11,8 +11,8 @@ import (
 // Without the schema, a field that comes several times may be a list, or a single field of which
 // the last value counts. All its values are taken, since two lists may end alike. For the same
 // reason a message counts by its bytes: it may be a string.
-func (r *Reader) protobufField(value []byte, p path) Why {
-	message, ok := protobufMessage(value)
+func (r *Reader) protobufField(rec *Record, p path) Why {
+	message, ok := protobufMessage(rec)
 	if !ok {
 		return Unreadable
 	}
@@ -54,26 +54,6 @@ func (r *Reader) protobufValue(f *protobufField) Why {
 	}
 	r.out = binary.AppendUvarint(append(r.out, byte(f.kind)), f.scalar)
 	return Found
-}
-
-// protobufMessage returns the message behind the registry's prefix, if the value has one. That
-// prefix ends with a list, which says which message of the schema this is.
-func protobufMessage(value []byte) (message []byte, ok bool) {
-	if !hasPrefix(value) {
-		return value, true
-	}
-	count, n := binary.Varint(value[prefixLen:])
-	if n <= 0 || count < 0 || count > MaxDepth {
-		return nil, false
-	}
-	for message = value[prefixLen+n:]; count > 0; count-- {
-		index, n := binary.Varint(message)
-		if n <= 0 || index < 0 {
-			return nil, false
-		}
-		message = message[n:]
-	}
-	return message, true
 }
 
 type protobufField struct {

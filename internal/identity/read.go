@@ -74,6 +74,9 @@ func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []by
 		if err != nil {
 			return nil, Lack{}, err
 		}
+		if why == Unreadable {
+			why = whyUnreadable(rec)
+		}
 		if why != Found {
 			return nil, Lack{p.text, why}, nil
 		}
@@ -85,11 +88,11 @@ func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []by
 // Reset makes the Reader like a new one without a registry. It keeps buffers that are small.
 func (r *Reader) Reset() {
 	const small = 64 << 10
-	if cap(r.out) > small {
+	if cap(r.out) > small || cap(r.json.inner) > small {
 		*r = Reader{}
 		return
 	}
-	*r = Reader{out: r.out, members: r.members}
+	*r = Reader{out: r.out, members: r.members, json: jsonScanner{inner: r.json.inner}}
 }
 
 // open leaves room for the length of what follows, and close writes it.
@@ -140,13 +143,13 @@ func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (
 		return r.jsonField(&r.json, p.index), nil
 	case KindAvro:
 		if p.index == 0 {
-			if why, err := r.scanAvro(ctx, rec.Value, id.avro); why != Found || err != nil {
+			if why, err := r.scanAvro(ctx, rec, id.avro); why != Found || err != nil {
 				return why, err
 			}
 		}
 		return r.avroField(p.index), nil
 	default:
-		return r.protobufField(rec.Value, p.path), nil
+		return r.protobufField(rec, p.path), nil
 	}
 }
 
@@ -166,9 +169,3 @@ func appendNullable(to, b []byte) []byte {
 	}
 	return append(binary.AppendUvarint(to, uint64(len(b))+1), b...)
 }
-
-// prefixLen is the length of what a Schema Registry's serializers put before a value: a zero, and
-// the schema's id. Neither JSON nor Protobuf can begin with a zero.
-const prefixLen = 5
-
-func hasPrefix(value []byte) bool { return len(value) >= prefixLen && value[0] == 0 }

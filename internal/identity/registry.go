@@ -7,14 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
-	"net/url"
-	"strings"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/sr"
 )
 
 // ErrRegistry is in every error that says that the Schema Registry gave no usable answer.
@@ -47,7 +43,7 @@ const (
 
 // Registry gets Avro schemas from a Schema Registry, and keeps them. Goroutines may share it.
 type Registry struct {
-	servers   []*sr.Client
+	servers   []*server
 	transport *http.Transport
 	timeout   time.Duration
 	requests  chan struct{}
@@ -55,7 +51,7 @@ type Registry struct {
 	cancel    context.CancelFunc
 
 	mu      sync.Mutex
-	entries map[uint32]*entry
+	entries map[schemaID]*entry
 	known   shelf // schemas have room of their own, so garbage can't push them out
 	others  shelf
 	first   int // the server that answered last
@@ -63,12 +59,12 @@ type Registry struct {
 
 // entry is the answer for one id. Registry.mu guards it. done is closed with the first answer.
 type entry struct {
-	id     uint32
-	done   chan struct{}
-	schema *avroType // nil if there is none
-	err    error
-	until  time.Time // zero while a request is under way
-	bytes  int       // 0 before the first answer
+	id    schemaID
+	done  chan struct{}
+	got   loaded
+	err   error
+	until time.Time // zero while a request is under way
+	bytes int       // 0 before the first answer
 }
 
 // shelf has entries in the order in which they came.
@@ -85,18 +81,15 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
 	r := &Registry{
 		transport: newTransport(cfg.TLS, timeout), timeout: timeout,
-		requests: make(chan struct{}, mostRequests), entries: make(map[uint32]*entry),
+		requests: make(chan struct{}, mostRequests), entries: make(map[schemaID]*entry),
 	}
+	transport := newProxied(r.transport, cfg.TLS)
 	for _, text := range cfg.URLs {
-		if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return nil, errors.New("write the Schema Registry's URL like https://registry.example:8081") // it may hold a password
-		}
-		server, err := sr.NewClient(sr.URLs(text), sr.UserAgent("oncegate"), sr.PreReq(cfg.authorize),
-			sr.HTTPClient(&http.Client{Transport: limited{r.transport}}))
+		s, err := newServer(text, transport, cfg.authorize)
 		if err != nil {
 			return nil, err
 		}
-		r.servers = append(r.servers, server)
+		r.servers = append(r.servers, s)
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
@@ -122,33 +115,6 @@ func (cfg *RegistryConfig) authorize(req *http.Request) error {
 	return err
 }
 
-func newTransport(config func(host string) (*tls.Config, error), timeout time.Duration) *http.Transport {
-	dialer := &net.Dialer{Timeout: timeout} // a dial goes on when its request has ended
-	t := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}
-	if config != nil {
-		t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-			host, _, _ := net.SplitHostPort(address)
-			cfg, err := config(host)
-			if err != nil {
-				return nil, err
-			}
-			return (&tls.Dialer{Config: cfg, NetDialer: dialer}).DialContext(ctx, network, address)
-		}
-	}
-	return t
-}
-
-// limited ends an answer that is too long.
-type limited struct{ http.RoundTripper }
-
-func (l limited) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := l.RoundTripper.RoundTrip(req)
-	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, mostSchemaBytes)
-	}
-	return resp, err
-}
-
 // Close ends all requests and connections.
 func (r *Registry) Close() {
 	r.cancel()
@@ -157,30 +123,35 @@ func (r *Registry) Close() {
 
 // Check reports whether a server answers as a Schema Registry, and takes the login.
 func (r *Registry) Check(ctx context.Context) error {
-	return r.ask(ctx, func(ctx context.Context, server *sr.Client) error {
-		_, err := server.SchemaByID(ctx, math.MaxInt32) // it needs the same right as any schema
-		if isUnknown(err) {
+	return r.ask(ctx, func(ctx context.Context, s *server) error {
+		_, err := s.describe(ctx, fmt.Sprint("/schemas/ids/", math.MaxInt32), nil) // it needs the same right as any schema
+		if isUnknown(err) || isHidden(err) {
 			return nil
 		}
 		return err
 	})
 }
 
-// schema returns the schema with this id, nil if the registry has no such Avro schema. Unless
-// mayAsk, it looks only at what is known. asked says whether it had to wait for an answer.
-func (r *Registry) schema(ctx context.Context, id uint32, mayAsk bool) (schema *avroType, asked bool, err error) {
-	if id > math.MaxInt32 {
-		return nil, false, nil
+// isApicurio reports whether all URLs are Apicurio's.
+func (r *Registry) isApicurio() bool {
+	return !slices.ContainsFunc(r.servers, func(s *server) bool { return s.apicurio == "" })
+}
+
+// schema returns what the registry says of an id. Unless mayAsk, it looks only at what is
+// known. asked says whether it had to wait for an answer.
+func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got loaded, asked bool, err error) {
+	if id.number > math.MaxInt32 {
+		return loaded{why: UnknownSchema}, false, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, now := r.entries[id], time.Now()
 	switch old := e != nil && !e.until.IsZero() && now.After(e.until); {
-	case old && e.schema != nil:
+	case old && e.got.schema != nil:
 		e.until = time.Time{}
 		go r.refresh(e)
 	case (e == nil || old) && !mayAsk:
-		return nil, false, nil
+		return loaded{why: UnknownSchema}, false, nil
 	case e == nil || old:
 		e = &entry{id: id, done: make(chan struct{})}
 		r.entries[id] = e
@@ -193,50 +164,46 @@ func (r *Registry) schema(ctx context.Context, id uint32, mayAsk bool) (schema *
 		case <-ctx.Done():
 		}
 		if r.mu.Lock(); e.bytes == 0 {
-			return nil, true, fmt.Errorf("%w: %w", ErrRegistry, ctx.Err())
+			return loaded{}, true, fmt.Errorf("%w: %w", ErrRegistry, ctx.Err())
 		}
 	}
-	return e.schema, asked, e.err
+	return e.got, asked, e.err
 }
 
-// load asks for a schema. bytes is the length of its text, 0 if the registry does not know it.
-func (r *Registry) load(id uint32) (schema *avroType, bytes int, err error) {
-	err = r.ask(r.ctx, func(ctx context.Context, server *sr.Client) (err error) {
-		l := loader{server: server, seen: make(map[sr.SchemaReference]bool)}
-		schema, err = l.byID(ctx, id)
-		if bytes = l.bytes; errors.Is(err, errUnusable) {
-			return nil
-		}
+// load asks for a schema.
+func (r *Registry) load(id schemaID) (got loaded, err error) {
+	err = r.ask(r.ctx, func(ctx context.Context, s *server) (err error) {
+		got, err = loadFrom(ctx, s, id)
 		return err
 	})
-	return schema, bytes, err
+	return got, err
 }
 
 // refresh asks for a known schema again. It stays unless the registry has another one: producers
 // go on with a schema that was deleted.
 func (r *Registry) refresh(e *entry) {
-	schema, bytes, err := r.load(e.id)
+	got, err := r.load(e.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e.until = time.Now().Add(rememberSchema); err == nil && bytes > 0 {
-		e.schema = schema
+	if e.until = time.Now().Add(rememberSchema); err == nil && got.bytes > 0 {
+		e.got = got
 	}
 }
 
 func (r *Registry) fetch(e *entry) {
-	schema, bytes, err := r.load(e.id)
+	got, err := r.load(e.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer close(e.done)
-	e.schema, e.err, e.bytes = schema, err, entryBytes
+	e.got, e.err, e.bytes = got, err, entryBytes
 	s, most, remember := &r.others, mostOtherBytes, rememberSchema
 	switch {
 	case err != nil:
 		remember = rememberFailure
-	case bytes == 0:
+	case got.bytes == 0:
 		remember = rememberUnknown
-	case schema != nil:
-		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+bytes
+	case got.schema != nil:
+		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+got.bytes
 	}
 	e.until = time.Now().Add(remember)
 	for s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes; s.bytes > most; {
@@ -249,7 +216,7 @@ func (r *Registry) fetch(e *entry) {
 }
 
 // ask puts a question to one server after another, until one answers.
-func (r *Registry) ask(ctx context.Context, question func(context.Context, *sr.Client) error) (err error) {
+func (r *Registry) ask(ctx context.Context, question func(context.Context, *server) error) (err error) {
 	r.mu.Lock()
 	first := r.first
 	r.mu.Unlock()
@@ -262,26 +229,16 @@ func (r *Registry) ask(ctx context.Context, question func(context.Context, *sr.C
 			return nil
 		}
 	}
-	if answer, ok := errors.AsType[*sr.ResponseError](err); ok { // its text may be a whole web page
-		status := strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode)))
-		return fmt.Errorf("%w: %s answers %s%s", ErrRegistry, answer.URL, status, advice[answer.StatusCode])
-	}
 	return fmt.Errorf("%w: %w", ErrRegistry, err)
 }
 
-var advice = map[int]string{
-	http.StatusUnauthorized: "; check the login",
-	http.StatusForbidden:    "; the user needs the right to read schemas",
-	http.StatusNotFound:     "; check the URL's path",
-}
-
-func (r *Registry) askOne(ctx context.Context, server *sr.Client, question func(context.Context, *sr.Client) error) error {
+func (r *Registry) askOne(ctx context.Context, s *server, question func(context.Context, *server) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	select {
 	case r.requests <- struct{}{}:
 		defer func() { <-r.requests }()
-		return question(ctx, server)
+		return question(ctx, s)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

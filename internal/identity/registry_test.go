@@ -175,13 +175,13 @@ func TestRegistryAnswers(t *testing.T) {
 	}{
 		"known":             {known, Found, false, rememberSchema},
 		"unknown":           {unknown, UnknownSchema, false, rememberUnknown},
-		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnknownSchema, false, rememberSchema},
-		"invalid":           {answer(200, `{"schema":"{"}`), UnknownSchema, false, rememberSchema},
-		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", mostSchemaBytes)+`"}`), UnknownSchema, false, rememberSchema},
+		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnusableSchema, false, rememberSchema},
+		"invalid":           {answer(200, `{"schema":"{"}`), UnusableSchema, false, rememberSchema},
+		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", mostSchemaBytes)+`"}`), UnusableSchema, false, rememberSchema},
 		"a reference":       {refers(known), Found, false, rememberSchema},
 		"a lost reference":  {refers(answer(404, `{"error_code":40401}`)), UnknownSchema, false, rememberUnknown},
 		"a failed one":      {refers(answer(500, "")), Found, true, rememberFailure},
-		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnknownSchema, false, rememberSchema},
+		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnusableSchema, false, rememberSchema},
 		"a wrong path":      {answer(404, `{"error_code":404,"message":"HTTP 404 Not Found"}`), Found, true, rememberFailure},
 		"a web page":        {answer(200, "<html>"), Found, true, rememberFailure},
 		"another service":   {answer(200, "{}"), Found, true, rememberFailure},
@@ -282,8 +282,8 @@ func TestGarbageCostsFewRequestsAndLittleMemory(t *testing.T) {
 		for schema := range 2 * mostOtherBytes / entryBytes {
 			look(t.Context(), &Reader{Registry: r}, 1000+schema)
 		}
-		if len(r.entries) > 1+mostOtherBytes/entryBytes || r.entries[1] == nil {
-			t.Errorf("%d entries, and the known one is %v", len(r.entries), r.entries[1])
+		if len(r.entries) > 1+mostOtherBytes/entryBytes || r.entries[schemaID{number: 1}] == nil {
+			t.Errorf("%d entries, and the known one is %v", len(r.entries), r.entries[schemaID{number: 1}])
 		}
 	})
 }

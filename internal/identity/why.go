@@ -5,15 +5,25 @@ type Why uint8
 
 // The reasons.
 const (
-	Found         Why = iota // it has one
-	Missing                  // there is no such header or field
-	Empty                    // it is null or empty
-	NoValue                  // the value is null or empty, so it has no fields
-	Unreadable               // the value is not in the format
-	Ambiguous                // a name on the path comes twice
-	TooLarge                 // beyond a limit of size or depth
-	UnknownSchema            // the registry has no schema with the value's id
+	Found          Why = iota // it has one
+	Missing                   // there is no such header or field
+	Empty                     // it is null or empty
+	NoValue                   // the value is null or empty, so it has no fields
+	Unreadable                // the value is not in the format
+	Ambiguous                 // a name on the path comes twice
+	TooLarge                  // beyond a limit of size or depth
+	UnknownSchema             // the registry has no schema with the value's id
+	HiddenSchema              // the same, or the user may not read it: the registry does not tell
+	UnusableSchema            // the schema is not Avro, is not valid, or is too large
+	TwoSchemas                // the value's id may stand for two schemas, and they disagree
+	ApicurioID                // only Apicurio has such ids, and the registry's URL is not Apicurio's
+	NotFinite                 // it is NaN or Infinity, or holds one
+	GlueFraming
+	SingleObject
+	ContainerFile
 )
+
+const useHeader = "send the id in a header, and use header:NAME in the rule"
 
 var reasons = [...]struct{ text, remedy string }{
 	Found:         {text: "is there"},
@@ -24,6 +34,26 @@ var reasons = [...]struct{ text, remedy string }{
 	Ambiguous:     {text: "is there twice"},
 	TooLarge:      {text: "can't be read, since the value is too large or too deep"},
 	UnknownSchema: {text: "can't be read, since the registry has no such Avro schema"},
+	HiddenSchema: {
+		"can't be read, since the registry has no such schema, or Oncegate's user may not read it",
+		"give the registry's user the right to read the topic's subjects, or set SCHEMA_REGISTRY_URL to the registry that the producers use",
+	},
+	UnusableSchema: {
+		"can't be read, since the registry's schema is not Avro, is not valid, or is too large",
+		"for JSON Schema use json:PATH in the rule, and for Protobuf protobuf:NUMBERS; or " + useHeader,
+	},
+	TwoSchemas: {
+		"can't be read, since Apicurio's id of 8 bytes may be a global id or a content id, and their schemas disagree",
+		"set apicurio.registry.headers.enabled=true in the producers, or " + useHeader,
+	},
+	ApicurioID: {
+		"can't be read, since the record names its schema as only Apicurio does",
+		"set SCHEMA_REGISTRY_URL to Apicurio's URL with /apis/ccompat/v7 at its end",
+	},
+	NotFinite:     {"is NaN or Infinity, or holds one", "give that part a value of its own in every message, or correct the rule"},
+	GlueFraming:   {"can't be read, since the value has the framing of the AWS Glue Schema Registry", useHeader},
+	SingleObject:  {"can't be read, since the value has Avro's single-object encoding", useHeader},
+	ContainerFile: {"can't be read, since the value is an Avro container file", useHeader},
 }
 
 // String returns the end of a sentence that begins with a part.

@@ -109,7 +109,7 @@ func (s *sampler) take(ctx context.Context, reader *identity.Reader, e *audit.En
 	if err != nil {
 		return err
 	}
-	if s.Registry == nil && hasPrefix(e.Value) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
+	if s.Registry == nil && identity.NamesSchema(&record) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
 		s.opaque++
 	}
 	s.add(e, parts, transactional)

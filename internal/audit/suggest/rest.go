@@ -47,34 +47,36 @@ func (s *Sample) restOf(e *audit.Entry, parts []identity.Candidate, listed listi
 			sum += digest([]byte(h.Key), h.Value)
 		}
 	}
-	value, format := e.Value, identity.KindContent
+	format := identity.KindContent
 	if len(parts) > 0 {
 		format = parts[len(parts)-1].Kind
 	}
-	if hasPrefix(value) {
-		value = value[prefixLen:]
-	}
+	record := e.Record()
+	value := identity.Payload(format, &record)
 	switch format {
 	case identity.KindJSON:
 		return sum + restOfJSON(value, parts)
 	case identity.KindAvro:
 		return sum + restOfAvro(value, parts)
 	case identity.KindProtobuf:
-		if hasPrefix(e.Value) {
-			value = skipIndexes(value)
-		}
 		return sum + digest(e.Value[:len(e.Value)-len(value)]) + restOfProtobuf(value, "protobuf:", listed)
 	}
 	return sum + digest(nil, e.Value)
 }
 
-// prefixLen is the length of what a Schema Registry's serializers put before a value.
-const prefixLen = 5
+// restOfJSON takes strings and numbers for the pieces.
+func restOfJSON(value []byte, parts []identity.Candidate) uint64 {
+	sum := sumOfJSON(value, 0)
+	for i := range parts {
+		if _, text := scalarOf(&parts[i]); parts[i].Kind == identity.KindJSON && text != nil {
+			sum -= sumOfText(text, 0)
+		}
+	}
+	return sum
+}
 
-func hasPrefix(value []byte) bool { return len(value) >= prefixLen && value[0] == 0 }
-
-// restOfJSON takes strings and numbers for the pieces. The value is valid.
-func restOfJSON(value []byte, parts []identity.Candidate) (sum uint64) {
+// sumOfJSON returns the sum over the pieces of a value, which lies inside so many strings.
+func sumOfJSON(value []byte, inside int) (sum uint64) {
 	for i := 0; i < len(value); i++ {
 		start := i
 		switch c := value[i]; {
@@ -84,7 +86,7 @@ func restOfJSON(value []byte, parts []identity.Candidate) (sum uint64) {
 					i++
 				}
 			}
-			sum += xxhash.Sum64(unquote(value[start:min(i+1, len(value))]))
+			sum += sumOfText(unquote(value[start:min(i+1, len(value))]), inside)
 		case c > ' ' && !isSign(c):
 			for i+1 < len(value) && value[i+1] > ' ' && !isSign(value[i+1]) {
 				i++
@@ -92,12 +94,15 @@ func restOfJSON(value []byte, parts []identity.Candidate) (sum uint64) {
 			sum += xxhash.Sum64(value[start : i+1])
 		}
 	}
-	for i := range parts {
-		if _, text := scalarOf(&parts[i]); parts[i].Kind == identity.KindJSON && text != nil {
-			sum -= xxhash.Sum64(text)
-		}
-	}
 	return sum
+}
+
+// sumOfText takes a string that holds an object for the pieces of that object.
+func sumOfText(text []byte, inside int) uint64 {
+	if inside < identity.MaxStrings && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		return sumOfJSON(text, inside+1)
+	}
+	return xxhash.Sum64(text)
 }
 
 func isSign(c byte) bool { return strings.IndexByte("{}[],:", c) >= 0 }
@@ -142,16 +147,6 @@ func sumOfBytes(b []byte) (sum uint64) {
 		sum += byteDigests[c]
 	}
 	return sum
-}
-
-// skipIndexes skips the list that says which message of a Protobuf schema this is. It is valid.
-func skipIndexes(b []byte) []byte {
-	count, size := binary.Varint(b)
-	for b = b[max(size, 0):]; count > 0; count-- {
-		_, size = binary.Varint(b)
-		b = b[max(size, 0):]
-	}
-	return b
 }
 
 // restOfProtobuf takes fields for the pieces.

@@ -40,6 +40,17 @@ var situations = []struct {
 			}
 		})
 	}},
+	{"Filebeat has the application's JSON in a string", "rule=json:message.event_id sure=true", func(g *generator) {
+		g.messages(300, func(int) func() {
+			event := fmt.Sprintf(`{"event_id":%q,"note":"a \"SECRET\"","amount":%d}`, g.uuid(), g.IntN(500))
+			return func() { g.json(`{"ts_ms":%d,"message":%q}`, g.now(), event) }
+		})
+	}},
+	{"events in a string differ only in a long text", "none=no_candidate warning=json:payload.event_id", func(g *generator) {
+		for i := range 300 {
+			g.json(`{"payload":%q}`, fmt.Sprintf(`{"event_id":"E-%d","text":"%s%d"}`, i%200, strings.Repeat("SECRET", 200), i))
+		}
+	}},
 	{"a header, and values that are plain text", "rule=header:Idempotency-Key sure=true", func(g *generator) {
 		g.equal(300, func(i int) *kgo.Record { return g.raw([]byte("SECRET"), "Idempotency-Key", fmt.Sprint("job.csv:", i)) })
 	}},

@@ -1,0 +1,166 @@
+package identity
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpproxy"
+)
+
+// server is one server of a registry.
+type server struct {
+	url       string
+	apicurio  string // the URL below which Apicurio has its APIs; empty for other registries
+	client    *http.Client
+	authorize func(*http.Request) error
+}
+
+// apicurioURL matches the URL of the API in which Apicurio answers as Confluent's registry does.
+var apicurioURL = regexp.MustCompile(`^(.*)/ccompat/v\d+$`)
+
+func newServer(text string, transport http.RoundTripper, authorize func(*http.Request) error) (*server, error) {
+	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return nil, errors.New("write the Schema Registry's URL like https://registry.example:8081") // it may hold a password
+	}
+	s := &server{url: strings.TrimRight(text, "/"), client: &http.Client{Transport: transport}, authorize: authorize}
+	if m := apicurioURL.FindStringSubmatch(s.url); m != nil {
+		s.apicurio = m[1]
+	}
+	return s, nil
+}
+
+// errTooLong says that an answer has more than mostSchemaBytes.
+var errTooLong = errors.New("its answer is too long")
+
+// get returns the body of an answer. If the status is not a success, the error is a *refusal.
+func (s *server) get(ctx context.Context, address, accept string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return nil, errors.New("a request has no valid URL") // the error may hold a password
+	}
+	req.Header.Set("Accept", accept)
+	req.Header.Set("User-Agent", "oncegate")
+	if err := s.authorize(req); err != nil {
+		return nil, err
+	}
+	resp, err := s.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, mostSchemaBytes+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", req.URL.Redacted(), err)
+	case resp.StatusCode >= 300:
+		r := &refusal{url: req.URL.Redacted(), status: resp.StatusCode}
+		_ = json.Unmarshal(body, r) // it may be a web page
+		return nil, r
+	case len(body) > mostSchemaBytes:
+		return nil, errTooLong
+	}
+	return body, nil
+}
+
+// refusal is an answer that is no success.
+type refusal struct {
+	url    string
+	status int
+
+	Code    int    `json:"error_code"`
+	Message string `json:"message"`
+	Name    string `json:"name"` // of Apicurio's exception
+}
+
+var advice = map[int]string{
+	http.StatusUnauthorized: "; check the login",
+	http.StatusForbidden:    "; the user needs the right to read schemas",
+	http.StatusNotFound:     "; check the URL's path",
+}
+
+func (r *refusal) Error() string {
+	status := strings.TrimSpace(fmt.Sprint(r.status, " ", http.StatusText(r.status)))
+	return r.url + " answers " + status + advice[r.status]
+}
+
+// refusalIn returns the refusal in an error, or a zero one.
+func refusalIn(err error) refusal {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return *r
+	}
+	return refusal{}
+}
+
+// isUnknown reports whether the registry itself says that it has no such subject, version or schema.
+// Any web server says 404, so the status is not enough.
+func isUnknown(err error) bool {
+	r := refusalIn(err)
+	return r.status == http.StatusNotFound && 40401 <= r.Code && r.Code <= 40403
+}
+
+// isHidden reports whether Redpanda's registry has accepted the login, and does not show a schema. With
+// ACLs, it gives this answer also for a schema that does not exist.
+func isHidden(err error) bool {
+	r := refusalIn(err)
+	return r.status == http.StatusForbidden && strings.Contains(r.Message, "missing required ACLs")
+}
+
+func newTransport(config func(host string) (*tls.Config, error), timeout time.Duration) *http.Transport {
+	dialer := &net.Dialer{Timeout: timeout} // a dial goes on when its request has ended
+	t := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}
+	if config != nil {
+		t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+			host, _, _ := net.SplitHostPort(address)
+			cfg, err := config(host)
+			if err != nil {
+				return nil, err
+			}
+			return (&tls.Dialer{Config: cfg, NetDialer: dialer}).DialContext(ctx, network, address)
+		}
+	}
+	return t
+}
+
+// proxied sends encrypted requests through HTTPS_PROXY, unless NO_PROXY names their host.
+type proxied struct {
+	direct   *http.Transport
+	config   func(host string) (*tls.Config, error) // may be nil
+	proxyFor func(*url.URL) (*url.URL, error)
+}
+
+func newProxied(direct *http.Transport, config func(host string) (*tls.Config, error)) proxied {
+	environment := httpproxy.FromEnvironment()
+	environment.HTTPProxy = "" // a proxy would see the login
+	return proxied{direct, config, environment.ProxyFunc()}
+}
+
+// RoundTrip implements http.RoundTripper.
+func (p proxied) RoundTrip(req *http.Request) (*http.Response, error) {
+	proxy, err := p.proxyFor(req.URL)
+	if err != nil {
+		return nil, err
+	}
+	if proxy == nil {
+		return p.direct.RoundTrip(req)
+	}
+	// Behind a proxy, a transport has one fixed configuration for TLS. But certificates may change.
+	t := &http.Transport{Proxy: http.ProxyURL(proxy), DialContext: p.direct.DialContext, TLSHandshakeTimeout: p.direct.TLSHandshakeTimeout, DisableKeepAlives: true}
+	if p.config != nil {
+		if t.TLSClientConfig, err = p.config(req.URL.Hostname()); err != nil {
+			return nil, err
+		}
+	}
+	// This is only for a proxy that has TLS itself. The registry's certificates are not for it.
+	t.DialTLSContext = (&tls.Dialer{NetDialer: &net.Dialer{Timeout: t.TLSHandshakeTimeout}}).DialContext
+	return t.RoundTrip(req)
+}
