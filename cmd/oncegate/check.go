@@ -170,6 +170,7 @@ func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	if err != nil && usesStore(cfg) { // fileFaults has reported it
 		return
 	} else if err == nil {
+		shared.Doubt = func(text string) { report.Note(text, "") }
 		err = keystore.Probe(ctx, shared)
 	}
 	const do = "check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO"

@@ -85,27 +85,26 @@ func (s *backend) addNews(all news) {
 	}
 }
 
-// settle changes keys that are still pending in the same slot. If the store has lost a key, it
+// Each script has one key. A cluster refuses one with keys of several hash slots, and so do proxies that
+// look like a single server.
+
+// settle changes a key that is still pending in the same slot. If the store has lost the key, it
 // learns again that the key is stored.
-const settle = `for i, name in ipairs(KEYS) do
-local was, is = redis.call('GET', name), ARGV[i + 2]
-if is == '' then
-if was == ARGV[1] then redis.call('DEL', name) end
-elseif was == ARGV[1] or not was then redis.call('SET', name, is, 'PX', ARGV[2]) end
-end
+const settle = `local was = redis.call('GET', KEYS[1])
+if ARGV[3] == '' then
+if was == ARGV[1] then redis.call('DEL', KEYS[1]) end
+elseif was == ARGV[1] or not was then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end
 return 0`
 
-// settleExact is settle for keys that may be pending with their content.
-const settleExact = `for i, name in ipairs(KEYS) do
-local was, is = redis.call('GET', name), ARGV[i + 2]
+// settleExact is settle for a key that may be pending with its content.
+const settleExact = `local was = redis.call('GET', KEYS[1])
 local pending = was == ARGV[1] or was and string.sub(was, 1, -9) == 'Q' .. string.sub(ARGV[1], 2)
-if is == '' then
-if pending then redis.call('DEL', name) end
-elseif pending or not was then redis.call('SET', name, is, 'PX', ARGV[2]) end
-end
+if ARGV[3] == '' then
+if pending then redis.call('DEL', KEYS[1]) end
+elseif pending or not was then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end
 return 0`
 
-// tell adds the news to a pipeline. A command for a cluster can only have keys of the same node.
+// tell adds the news to a pipeline.
 func (s *backend) tell(ctx context.Context, pipe redis.Pipeliner, sets *setList, n *news) {
 	var left any = milliseconds(time.Until(n.until))
 	if time.Now().Before(n.fresh) {
@@ -119,16 +118,8 @@ func (s *backend) tell(ctx context.Context, pipe redis.Pipeliner, sets *setList,
 	if n.exact {
 		script = settleExact
 	}
-	step := len(n.names)
-	if s.cfg.Cluster {
-		step = 1
-	}
-	for i := 0; i < len(n.names); i += step {
-		args := append(make([]any, 0, 2+step), n.claim, left)
-		for _, value := range n.values[i : i+step] {
-			args = append(args, value)
-		}
-		pipe.Eval(ctx, script, n.names[i:i+step], args...)
+	for i := range n.names {
+		pipe.Eval(ctx, script, n.names[i:i+1], n.claim, left, n.values[i])
 	}
 }
 
@@ -187,36 +178,4 @@ func (s *backend) catchUp(ctx context.Context) error {
 		left -= len(some)
 	}
 	return nil
-}
-
-// send tells the store some news, and then asks more. If it fails, the news wait again.
-func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
-	pipe, sets := s.client.Pipeline(), newSetList()
-	defer sets.release()
-	for _, n := range unsent {
-		s.tell(ctx, pipe, sets, n)
-	}
-	more(pipe)
-	within, cancel := context.WithTimeout(ctx, s.patience())
-	defer cancel()
-	cmds, err := pipe.Exec(within)
-	if err == redis.Nil { // the answer for a key that was free
-		err = nil
-		for _, cmd := range cmds {
-			if cmd.Err() != nil && cmd.Err() != redis.Nil {
-				err = cmd.Err()
-				break
-			}
-		}
-	}
-	if err == nil {
-		return nil
-	}
-	s.mu.Lock()
-	s.unsent = append(unsent, s.unsent...)
-	s.mu.Unlock()
-	if ctx.Err() != nil { // the client has gone
-		return err
-	}
-	return s.failed(err)
 }

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
@@ -18,18 +16,23 @@ func Probe(ctx context.Context, cfg Config) (err error) {
 	if s.near, err = newNear(0); err != nil {
 		return err
 	}
-	s.client = s.newClient(func(ctx context.Context, conn *redis.Conn) error {
-		_, err := s.examine(ctx, conn)
+	s.first = s.newClient(cfg.Cluster, s.admit)
+	defer s.closeClients()
+	if err := s.first.Info(ctx, "server").Err(); err != nil {
 		return err
-	})
-	defer s.client.Close()
+	}
+	s.adoptCluster(ctx)
 
-	// So many keys reach each node of a usual cluster, and show a node that is taken for a single server.
+	// So many keys reach each node of a usual cluster.
 	b := &Batch{Records: make([]keys.Record, 64), At: time.Now().UnixMilli(), Window: time.Second}
 	for i := range b.Records {
 		b.Records[i] = keys.Record{Key: keys.Key{rand.Uint64(), rand.Uint64()}, Mark: uint64(i)}
 	}
 	err = s.Claim(ctx, []*Batch{b})
 	s.Free(b) // also after an error: some may have been claimed
-	return cmp.Or(err, s.catchUp(ctx))
+	err = cmp.Or(err, s.catchUp(ctx))
+	for _, refusal := range s.refusals.Range {
+		err = cmp.Or(err, refusal.(error))
+	}
+	return err
 }

@@ -60,12 +60,12 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 		want           []string
 	}{
 		"the owner":          {waits: time.Second, want: []string{"set 59000", "set 59000"}},
-		"its second attempt": {attempts: 1, want: []string{"eval 60000"}},
-		"somebody else":      {foreign: true, want: []string{"eval 60000"}},
-		"exact records":      {exact: true, want: []string{"eval 60000"}},
-		"an old claim":       {inKafka: 30 * time.Second, want: []string{"eval 60000"}},
-		"late news":          {waits: 10 * time.Second, want: []string{"eval 50000"}},
-		"after the window":   {waits: 2 * time.Minute, want: []string{"eval 1"}},
+		"its second attempt": {attempts: 1, want: []string{"eval 60000", "eval 60000"}},
+		"somebody else":      {foreign: true, want: []string{"eval 60000", "eval 60000"}},
+		"exact records":      {exact: true, want: []string{"eval 60000", "eval 60000"}},
+		"an old claim":       {inKafka: 30 * time.Second, want: []string{"eval 60000", "eval 60000"}},
+		"late news":          {waits: 10 * time.Second, want: []string{"eval 50000", "eval 50000"}},
+		"after the window":   {waits: 2 * time.Minute, want: []string{"eval 1", "eval 1"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, b := unconnected(t), batch(1, "ab")
@@ -152,7 +152,7 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 		}
 		settleAs(s.backend, s.insist(t, 1, string(letters)), !c.foreign)
 		s.insist(t, 2, "a")
-		isStored := func() bool { return s.client.Get(t.Context(), nameOf(keys.Key{1000, 1})).Val()[0] == kindStored }
+		isStored := func() bool { return s.client().Get(t.Context(), nameOf(keys.Key{1000, 1})).Val()[0] == kindStored }
 		if behind := !isStored(); behind != c.behind || behind != (len(s.wake) > 0) {
 			t.Errorf("%s: behind the claim: %t; %d calls for them", name, behind, len(s.wake))
 		}

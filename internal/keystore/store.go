@@ -38,6 +38,7 @@ type Config struct {
 	Window time.Duration // how long a key is kept after its record was stored, unless its rule says otherwise
 	Bytes  int64         // memory for keys that are known to be stored
 	Log    *zap.Logger
+	Doubt  func(string) // is told what Probe could not check; it may be nil
 
 	// Network connects to an address; nil for TCP or TLS. It is set in simulations.
 	Network func(ctx context.Context, addr string) (net.Conn, error)
@@ -50,25 +51,33 @@ type Config struct {
 
 // backend is what a Store holds.
 type backend struct {
-	cfg    Config
-	client redis.UniversalClient
-	near   *nearCache
+	cfg   Config
+	first redis.UniversalClient               // as the settings name the store
+	found atomic.Pointer[redis.ClusterClient] // see adoptCluster
+	near  *nearCache
 
 	mu     sync.Mutex
 	unsent []*news       // what the store is yet to be told
 	wake   chan struct{} // see tellSoon
 
 	process string        // in the names of its marks
+	single  *shard        // what first reaches, unless that is a cluster
 	shards  []*shard      // for the goroutine that runs tend. Without a cluster, the list never changes
 	watches atomic.Uint64 // connections that the shards have had
 	era     atomic.Uint64 // see retire
 	lost    atomic.Bool   // the store has lost keys, and has not been told so
-	losses  atomic.Uint64 // times that a mark had gone back
+	losses  atomic.Uint64 // times that a mark had gone back, or keys were evicted
+
+	isNode     atomic.Bool // first has reached a node of a cluster, but takes it for a single server
+	adoptAfter time.Time   // for the goroutine that runs tend
 
 	down       atomic.Pointer[error]
 	errors     atomic.Uint64
 	restored   atomic.Uint64 // keys that the store had lost
 	unreadable sync.Once     // logged
+	untold     sync.Once     // logged: a server does not tell whether it evicts keys
+	evicting   sync.Once     // logged
+	refusals   sync.Map      // the first error of each kind of command that was refused for good
 	since      atomic.Int64  // since when the store has lost no keys; 0 if that must be asked
 
 	stop  context.CancelFunc
@@ -87,9 +96,10 @@ func openBackend(cfg Config) (*backend, error) {
 	if s.near, err = newNear(cfg.Bytes); err != nil {
 		return nil, err
 	}
-	s.client = s.newClient(s.meet)
-	if master, ok := s.client.(*redis.Client); ok {
-		s.shards = []*shard{{mark: s.markName(0), master: master}}
+	s.first = s.newClient(cfg.Cluster, s.meet)
+	if master, ok := s.first.(*redis.Client); ok {
+		s.single = &shard{mark: s.markName(0), master: master}
+		s.shards = []*shard{s.single}
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
@@ -98,11 +108,11 @@ func openBackend(cfg Config) (*backend, error) {
 }
 
 // newClient returns a client that calls meet for each new connection.
-func (s *backend) newClient(meet func(context.Context, *redis.Conn) error) redis.UniversalClient {
+func (s *backend) newClient(cluster bool, meet func(context.Context, *redis.Conn) error) redis.UniversalClient {
 	cfg := &s.cfg
 	redis.SetLogger(quiet{cfg.Log})
 	return redis.NewUniversalClient(&redis.UniversalOptions{
-		Addrs: cfg.Addresses, IsClusterMode: cfg.Cluster, MasterName: cfg.Master, DB: cfg.Database,
+		Addrs: cfg.Addresses, IsClusterMode: cluster, MasterName: cfg.Master, DB: cfg.Database,
 		Dialer: s.dial, OnConnect: meet, CredentialsProviderContext: s.credentials,
 		DialTimeout: s.patience(), DialerRetries: 1, ReadTimeout: s.patience(), ContextTimeoutEnabled: true,
 		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause,
@@ -116,7 +126,7 @@ func (s *backend) Close() {
 	<-s.ended
 	s.look(context.Background())
 	s.leave()
-	s.client.Close()
+	s.closeClients()
 }
 
 func (s *backend) credentials(context.Context) (user, password string, err error) {
@@ -150,8 +160,11 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 		}
 		return nil, nil
 	}
-	if policy := info["maxmemory_policy"]; policy != "" && policy != "noeviction" {
-		return nil, fmt.Errorf("its maxmemory-policy is %s, so it may drop keys at any time; set noeviction", policy)
+	if _, err := s.checkPolicy(ctx, conn, info); err != nil {
+		return nil, err
+	}
+	if info["cluster_enabled"] == "1" && !s.cfg.Cluster && s.cfg.Master == "" && s.cfg.Database == 0 {
+		s.isNode.Store(true)
 	}
 	if info["loading"] == "1" { // it would refuse the keys that it lacks
 		return nil, errors.New("it is still loading its data")
@@ -167,10 +180,10 @@ func (s *backend) meet(ctx context.Context, conn *redis.Conn) error {
 	if info == nil {
 		return err
 	}
-	if _, cluster := s.client.(*redis.ClusterClient); cluster || info["run_id"] == "" || info["role"] == "slave" {
+	if s.single == nil || s.found.Load() != nil || info["run_id"] == "" || info["role"] == "slave" {
 		return nil
 	}
-	sh, life := s.shards[0], lifeOf(info["run_id"], info)
+	sh, life := s.single, lifeOf(info["run_id"], info)
 	if sh.has(life) {
 		return nil
 	}

@@ -321,7 +321,7 @@ func TestFailover(t *testing.T) {
 	s.look(t.Context())
 	direct := open(t, withPassword, replica.Addr)
 	await(t, "the replica has the key", func() bool {
-		n, err := direct.client.Exists(t.Context(), nameOf(keys.Key{'a', 1})).Result()
+		n, err := direct.client().Exists(t.Context(), nameOf(keys.Key{'a', 1})).Result()
 		return err == nil && n == 1
 	})
 	s.claim(t, 2, "b")
@@ -336,7 +336,7 @@ func TestKeysExpire(t *testing.T) {
 	server := redis.Start(t)
 	s, name := open(t, nil, server.Addr), nameOf(keys.Key{'a', 1})
 	hours := func(name string) time.Duration {
-		return s.client.PTTL(t.Context(), name).Val().Round(time.Hour) / time.Hour
+		return s.client().PTTL(t.Context(), name).Val().Round(time.Hour) / time.Hour
 	}
 	s.claim(t, 1, "p")
 	if left := hours(nameOf(keys.Key{'p', 1})); left != 25 {
@@ -344,9 +344,9 @@ func TestKeysExpire(t *testing.T) {
 	}
 	s.store(t, 2, "a", 5)
 	await(t, "the stored key is kept for an hour", func() bool { return hours(name) == 1 })
-	s.client.PExpire(t.Context(), name, 10*time.Minute)
+	s.client().PExpire(t.Context(), name, 10*time.Minute)
 	expect(t, "duplicate", open(t, nil, server.Addr).claim(t, 3, "a"), "@5")
-	if left := s.client.PTTL(t.Context(), name).Val(); left <= 0 || left > 10*time.Minute {
+	if left := s.client().PTTL(t.Context(), name).Val(); left <= 0 || left > 10*time.Minute {
 		t.Errorf("after a duplicate, the key is kept for %v, want at most 10 minutes", left)
 	}
 
@@ -384,7 +384,7 @@ func TestCluster(t *testing.T) {
 	}
 	server := redis.Start(t, "--cluster-enabled", "yes", "--cluster-port", fmt.Sprint(bus))
 	direct := open(t, nil, server.Addr)
-	if err := direct.client.Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", 0, 16383).Err(); err != nil {
+	if err := direct.client().Do(t.Context(), "CLUSTER", "ADDSLOTSRANGE", 0, 16383).Err(); err != nil {
 		t.Fatal(err)
 	}
 	s := open(t, func(c *Config) { c.Cluster = true }, server.Addr)
@@ -477,14 +477,14 @@ func TestRestartThatLoadsSlowly(t *testing.T) {
 	a := open(t, nil, server.Addr)
 	must := func(args ...any) {
 		t.Helper()
-		if err := a.client.Do(t.Context(), args...).Err(); err != nil {
+		if err := a.client().Do(t.Context(), args...).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	must("eval", "for i = 1, 4000 do redis.call('SET', i, 'an older key') end return 0", 0)
 	must("bgrewriteaof")
 	await(t, "the snapshot", func() bool {
-		return strings.Contains(a.client.Info(t.Context()).Val(), "aof_rewrite_in_progress:0")
+		return strings.Contains(a.client().Info(t.Context()).Val(), "aof_rewrite_in_progress:0")
 	})
 	must("config", "set", "appendonly", "no")
 	a.store(t, 1, "a", 7)

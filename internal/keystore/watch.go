@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -35,6 +36,11 @@ type shard struct {
 	conn   *redis.Conn // it is never idle, and it is not replaced unnoticed; nil if there is none
 	run    string      // tells the server's process from all others
 
+	// These are about the server on conn. See watchEviction.
+	onDisk  bool
+	untold  bool
+	evicted int64
+
 	mu   sync.Mutex
 	life string // in which the master has got the keys of the near cache
 }
@@ -54,6 +60,9 @@ func parseInfo(text string) map[string]string {
 // tend looks after the store. It counts as down until each of its masters takes writes.
 func (s *backend) tend(ctx context.Context) {
 	err := s.watch(ctx)
+	if s.adoptCluster(ctx) {
+		err = s.watch(ctx)
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
@@ -87,7 +96,7 @@ const namesPerMaster = 256
 // findMasters asks a cluster who has which keys now. The client library would ask only once a minute,
 // unless a node redirects it. A dead node redirects nobody.
 func (s *backend) findMasters(ctx context.Context) error {
-	cluster, ok := s.client.(*redis.ClusterClient)
+	cluster, ok := s.client().(*redis.ClusterClient)
 	if !ok {
 		return nil
 	}
@@ -188,15 +197,19 @@ func (s *backend) countUp(ctx context.Context, sh *shard) error {
 			return err
 		}
 		// Kvrocks has no run id. Only an unbroken connection proves that it has not restarted.
-		sh.run = cmp.Or(parseInfo(text)["run_id"], fmt.Sprint("connection ", s.watches.Add(1)))
+		info := parseInfo(text)
+		sh.run = cmp.Or(info["run_id"], fmt.Sprint("connection ", s.watches.Add(1)))
+		sh.onDisk, sh.untold = info["kvrocks_version"] != "", false
+		sh.evicted, _ = strconv.ParseInt(info["evicted_keys"], 10, 64)
 	}
 	pipe := sh.conn.Pipeline()
 	was := pipe.Get(within, sh.mark)
 	set := pipe.Set(within, sh.mark, sh.count+1, markFor)
 	info := pipe.Info(within, "replication")
+	memory := pipe.Info(within, "memory")
 	_, err := pipe.Exec(within)
 	if isRefusal(err) { // a mark may be missing, and not every service tells about replication
-		err = cmp.Or(unless(was.Err(), was.Err() == redis.Nil), set.Err(), unless(info.Err(), isRefusal(info.Err())))
+		err = cmp.Or(unless(was.Err(), was.Err() == redis.Nil), set.Err(), unless(info.Err(), isRefusal(info.Err())), unless(memory.Err(), isRefusal(memory.Err())))
 	}
 	if isRedirection(err) { // the next check asks the new master
 		return nil
@@ -209,6 +222,9 @@ func (s *backend) countUp(ctx context.Context, sh *shard) error {
 	sh.count, sh.counted = sh.count+1, time.Now()
 	if lost {
 		s.noteLoss(sh)
+	}
+	if err := s.watchEviction(within, sh, parseInfo(memory.Val())); err != nil {
+		return err
 	}
 	return s.restore(ctx, sh, sh.conn, lifeOf(sh.run, parseInfo(info.Val())))
 }
@@ -273,24 +289,28 @@ const sinceName = prefix + "since"
 // was restarted without its keys, it gets them back now (see meet).
 func (s *backend) look(ctx context.Context) {
 	now, lost := time.Now().UnixMilli(), s.lost.Load()
-	var since *redis.StringCmd
+	var since *redis.StatusCmd
 	// A write comes first. The library leaves a master that has become a replica only if that
-	// refuses the first command.
+	// refuses the first command. SET has the options of a claim, so a server that is too old stays down.
 	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		if lost {
 			pipe.Set(ctx, sinceName, now, 0)
-		} else {
-			pipe.SetNX(ctx, sinceName, now, 0)
 		}
-		since = pipe.Get(ctx, sinceName)
+		since = pipe.SetArgs(ctx, sinceName, now, redis.SetArgs{Mode: "nx", Get: true})
 	})
+	if isFinal(err) {
+		s.failed(err)
+	}
 	if err != nil || s.catchUp(ctx) != nil {
 		return
 	}
 	if lost {
 		s.lost.Store(false)
 	}
-	at, _ := since.Int64()
+	at := now
+	if since.Err() != redis.Nil {
+		at, _ = strconv.ParseInt(since.Val(), 10, 64)
+	}
 	if wasNew, wasDown := s.since.Swap(at) == 0, s.down.Swap(nil) != nil; wasNew || wasDown {
 		s.cfg.Log.Info("the shared store of keys answers", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses))
 	}

@@ -1,0 +1,95 @@
+package keystore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"go.uber.org/zap"
+)
+
+// send tells the store some news, and then asks more. If it fails, the news wait again.
+//
+// A command that the store refuses for good concerns only itself. If it is among the news, its key stays
+// pending: whoever sends that record again finds out whether it is stored. If it is among the others, send
+// returns the refusal, but the store does not count as down.
+func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
+	pipe, sets := s.client().Pipeline(), newSetList()
+	defer sets.release()
+	for _, n := range unsent {
+		s.tell(ctx, pipe, sets, n)
+	}
+	told := pipe.Len()
+	more(pipe)
+	within, cancel := context.WithTimeout(ctx, s.patience())
+	defer cancel()
+	cmds, err := pipe.Exec(within)
+	if err == redis.Nil || isFinal(err) {
+		err = passingError(cmds)
+		if err == nil {
+			s.noteRefusal(cmds[:told])
+			return s.noteRefusal(cmds[told:])
+		}
+	}
+	if err == nil {
+		return nil
+	}
+	s.mu.Lock()
+	s.unsent = append(unsent, s.unsent...)
+	s.mu.Unlock()
+	if ctx.Err() != nil { // the client has gone
+		return err
+	}
+	if isTooOld(err) {
+		err = fmt.Errorf("it does not know SET with both NX and GET (%w); use Redis 7 or newer, Valkey or Kvrocks", err)
+	}
+	return s.failed(err)
+}
+
+// passingError returns the first error that concerns the whole store. redis.Nil is the answer for a free key.
+func passingError(cmds []redis.Cmder) error {
+	for _, cmd := range cmds {
+		if err := cmd.Err(); err != nil && err != redis.Nil && !isFinal(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// isFinal reports whether the store would refuse a command again, while it takes others.
+func isFinal(err error) bool {
+	answer, ok := errors.AsType[redis.Error](err)
+	if !ok {
+		return false
+	}
+	kind, text, _ := strings.Cut(answer.Error(), " ")
+	switch kind {
+	case "CROSSSLOT", "WRONGTYPE", "NOPERM":
+		return true
+	case "ERR": // it is also the word for much that passes, such as too many clients
+		return strings.HasPrefix(text, "unknown command") || strings.Contains(text, "WRONGTYPE") || strings.Contains(text, "user executing the script")
+	}
+	return false
+}
+
+// isTooOld reports whether a server does not understand a claim. Its version would not tell: other
+// engines claim to be an old Redis.
+func isTooOld(err error) bool { return redis.HasErrorPrefix(err, "syntax error") }
+
+// noteRefusal returns the first refusal of a command, if there is one. It logs each kind of command once.
+func (s *backend) noteRefusal(cmds []redis.Cmder) error {
+	for _, cmd := range cmds {
+		if cmd.Err() == nil || cmd.Err() == redis.Nil {
+			continue
+		}
+		err := fmt.Errorf("the shared store of keys refuses %s: %w", strings.ToUpper(cmd.Name()), cmd.Err())
+		s.errors.Add(1)
+		if _, known := s.refusals.LoadOrStore(cmd.Name(), err); !known {
+			s.cfg.Log.Error("the shared store refuses a command for good; its key stays undecided, and other keys go on; allow GET, SET, DEL, EVAL and INFO, and let nothing else write keys that begin with oncegate:", zap.Error(err))
+		}
+		return err
+	}
+	return nil
+}
