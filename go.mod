@@ -4,6 +4,9 @@ go 1.26.0
 
 toolchain go1.26.10
 
+// Trust stores have old CAs with such serial numbers. Java and OpenSSL accept them.
+godebug x509negativeserial=1
+
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/alicebob/miniredis/v2 v2.40.0

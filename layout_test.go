@@ -20,7 +20,7 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore match peer proxy records redirect scan suggest telemetry upstream",
+	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore match oauth peer proxy records redirect scan suggest telemetry upstream",
 	"cmd/oncegate/internal/check":     "identity journal logs match ports records sizing upstream",
 	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "certs config limit",
@@ -52,6 +52,7 @@ var allowed = map[string]string{
 	"internal/match":                  "",
 	"internal/meaning":                "",
 	"internal/numbering":              "",
+	"internal/oauth":                  "certs secrets",
 	"internal/peer":                   "",
 	"internal/ports":                  "",
 	"internal/properties":             "",
@@ -96,7 +97,7 @@ var allowed = map[string]string{
 	"upstream":                        "backoff certs dial logs pool sasl standin",
 	"upstream/internal/dial":          "certs sasl",
 	"upstream/internal/pool":          "",
-	"upstream/internal/sasl":          "secrets",
+	"upstream/internal/sasl":          "oauth secrets",
 	"upstream/internal/standin":       "emulate logs records",
 }
 

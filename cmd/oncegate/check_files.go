@@ -22,6 +22,10 @@ func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
 	log, up := zap.NewNop(), upstreamConfig(cfg, zap.NewNop())
 	_, listener := clientNetwork(cfg, log)
 	all := []error{up.Check(), listener}
+	if cas := tokenCAs(cfg, log); cas != nil {
+		_, err := cas.Config("")
+		all = append(all, err)
+	}
 	if cfg.ListenSASLFile != "" {
 		file, err := credentials.Open("LISTEN_SASL_FILE", string(cfg.ListenSASLFile), log)
 		if all = append(all, err); err == nil {

@@ -3,7 +3,9 @@ package main
 import (
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/oauth"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -21,7 +23,7 @@ func upstreamConfig(cfg *config.Config, log *zap.Logger) upstream.Config {
 			Mechanism:  upstream.Mechanism(cfg.UpstreamSASLMechanism),
 			User:       cfg.UpstreamSASLUser,
 			Password:   secret(cfg.UpstreamSASLPassword, cfg.UpstreamSASLPasswordFile),
-			Token:      token(cfg),
+			Token:      token(cfg, log),
 			Extensions: cfg.UpstreamSASLExtensions,
 			AWSRegion:  cfg.UpstreamSASLAWSRegion,
 			Kerberos: upstream.Kerberos{
@@ -49,15 +51,26 @@ func secret(value config.Secret, file config.File) upstream.Secret {
 }
 
 // token returns nil if no source is set.
-func token(cfg *config.Config) upstream.TokenSource {
+func token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
 	switch {
 	case cfg.UpstreamSASLTokenFile != "":
 		return upstream.TokenFromFile(string(cfg.UpstreamSASLTokenFile))
 	case cfg.UpstreamSASLTokenCommand != "":
 		return upstream.TokenFromCommand(string(cfg.UpstreamSASLTokenCommand))
 	case cfg.UpstreamSASLTokenURL != "":
-		return upstream.TokenFromEndpoint(string(cfg.UpstreamSASLTokenURL), cfg.UpstreamSASLClientID,
-			secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile), cfg.UpstreamSASLScopes)
+		endpoint := oauth.Endpoint{
+			URL: string(cfg.UpstreamSASLTokenURL), ClientID: cfg.UpstreamSASLClientID, ClientSecret: secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
+			Scopes: cfg.UpstreamSASLScopes, Audience: cfg.UpstreamSASLAudience, TLS: tokenCAs(cfg, log),
+		}
+		return endpoint.Token
 	}
 	return nil
+}
+
+// tokenCAs returns nil if the system's CAs count for the token endpoint.
+func tokenCAs(cfg *config.Config, log *zap.Logger) *certs.Client {
+	if cfg.UpstreamSASLOAuthCAFile == "" {
+		return nil
+	}
+	return certs.NewClient("UPSTREAM_SASL_OAUTH", cfg.TokenCerts(), log)
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/properties"
 )
 
 // Files says how connections to servers are secured. A file may be PEM, DER, JKS or PKCS12.
@@ -17,6 +19,7 @@ type Files struct {
 	ServerName string // the name that the server's certificate must contain; empty for the host in the address
 	MinVersion uint16 // tls.VersionTLS12 (also for 0) or tls.VersionTLS13
 	AnyName    bool   // the server's certificate must come from a trusted CA, but may be for any name
+	ForTokens  bool   // if CAFile has Kafka's properties, those for the token endpoint count
 	Passwords  Passwords
 }
 
@@ -48,7 +51,13 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 	}
 	var stale []error
 	if f.CAFile != "" {
-		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) { return Pool(c.prefix+"_CA", f.CAFile, f.Passwords.CA) }, caFiles(f.CAFile)...))
+		inline := properties.InlineCA
+		if f.ForTokens {
+			inline = properties.InlineTokenCA
+		}
+		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) {
+			return poolFor(forServers, c.prefix+"_CA", f.CAFile, f.Passwords.CA, inline)
+		}, caFiles(f.CAFile)...))
 		cfg.RootCAs = c.roots.Value
 	}
 	if f.CertFile != "" || f.KeyFile != "" {

@@ -152,6 +152,9 @@ func decryptPKCS8(der []byte, password Password, cert []byte) (_ []byte, err err
 			err = errCipher
 		}
 	}()
+	if roundsIn(der, 0) > mostRounds {
+		return nil, errRounds
+	}
 	key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))
 	switch {
 	case err == nil:

@@ -33,11 +33,15 @@ func isPKCS12(raw []byte) bool {
 	return bytes.HasPrefix(raw[min(len(raw), 2+int(raw[1]&0x7f)):], []byte{2, 1, 3, 0x30})
 }
 
-// readPKCS12 reads a store. If it has no key, all its certificates are trusted.
-func readPKCS12(raw []byte, password Password) (store, error) {
-	s, err := decodePKCS12(raw, password)
+// readPKCS12 reads a store. If it has no key, all its certificates are trusted. In Java, a key may have
+// a password of its own.
+func readPKCS12(raw []byte, password, ofKey Password) (store, error) {
+	if roundsIn(raw, 0) > mostRounds {
+		return store{}, errRounds
+	}
+	s, err := decodePKCS12(raw, password, ofKey)
 	if err != nil && password != "" {
-		if open, err := decodePKCS12(raw, ""); err == nil { // it needs no password
+		if open, err := decodePKCS12(raw, "", ofKey); err == nil { // it needs no password
 			return open, nil
 		}
 	}
@@ -46,7 +50,7 @@ func readPKCS12(raw []byte, password Password) (store, error) {
 
 var errNoCertificate = errors.New("it has no certificate for its key")
 
-func decodePKCS12(raw []byte, password Password) (s store, _ error) {
+func decodePKCS12(raw []byte, password, ofKey Password) (s store, _ error) {
 	var envelope pfx
 	if _, err := asn1.Unmarshal(raw, &envelope); err != nil {
 		return s, errors.New("it is damaged, or is not DER: " + convertStore)
@@ -54,8 +58,9 @@ func decodePKCS12(raw []byte, password Password) (s store, _ error) {
 	key, first, others, err := pkcs12.DecodeChain(raw, string(password))
 	keys, all, unchecked := []any{key}, append([]*x509.Certificate{first}, others...), len(envelope.MAC.FullBytes) == 0
 	// The library finds these after it has checked the checksum.
-	if unchecked && err != nil || says(err, "private key missing") || says(err, "exactly one key") || says(err, "items in the authenticated safe") {
-		keys, all, err = decodeInPieces(envelope, password)
+	late := []string{"private key missing", "exactly one key", "items in the authenticated safe", "decrypting PKCS#8", "decrypted private key"}
+	if unchecked && err != nil || slices.ContainsFunc(late, func(text string) bool { return says(err, text) }) {
+		keys, all, err = decodeInPieces(envelope, password, ofKey)
 	}
 	switch {
 	case errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, pkcs12.ErrDecryption):
@@ -64,6 +69,8 @@ func decodePKCS12(raw []byte, password Password) (s store, _ error) {
 		return s, errPassword
 	case errors.As(err, new(pkcs12.NotImplementedError)):
 		return s, fmt.Errorf("%w: %s", err, convertStore)
+	case says(err, "x509:"):
+		return s, fmt.Errorf("%w: remove that entry, or convert the store with keytool -importkeystore -deststoretype JKS", err)
 	case err != nil:
 		return s, err
 	}
@@ -84,6 +91,32 @@ func decodePKCS12(raw []byte, password Password) (s store, _ error) {
 	}
 	s.trusted = append(s.trusted, ders(further)...)
 	return s, nil
+}
+
+// mostRounds is Java's limit for the rounds in which a password becomes a key. A damaged file can ask for
+// so many that they take days.
+const mostRounds = 5_000_000
+
+var errRounds = errors.New("it is damaged, or its password takes more than 5,000,000 rounds")
+
+// roundsIn returns the most rounds that some DER asks for. Wherever they are, they follow a salt.
+func roundsIn(der []byte, depth int) (most int64) {
+	const deepest = 32
+	for salted := false; len(der) > 0 && depth < deepest; {
+		var v asn1.RawValue
+		var err error
+		if der, err = asn1.Unmarshal(der, &v); err != nil {
+			break
+		}
+		var rounds int64
+		if v.IsCompound || v.Tag == asn1.TagOctetString {
+			rounds = roundsIn(v.Bytes, depth+1)
+		} else if salted {
+			asn1.Unmarshal(v.FullBytes, &rounds) // it may be no number
+		}
+		most, salted = max(most, rounds), v.Tag == asn1.TagOctetString
+	}
+	return most
 }
 
 // says reports whether err has this text. The library has no values for most of its errors.

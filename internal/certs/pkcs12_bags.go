@@ -65,8 +65,9 @@ func splitParts(envelope pfx) (parts, keys []any, _ error) {
 	return parts, keys, nil
 }
 
-// decodeInPieces returns all keys and certificates of a store. It does not check the store's checksum.
-func decodeInPieces(envelope pfx, password Password) (keys []any, certs []*x509.Certificate, _ error) {
+// decodeInPieces returns the certificates of a store, and the keys that one of the passwords opens. It does
+// not check the store's checksum.
+func decodeInPieces(envelope pfx, password, ofKey Password) (keys []any, certs []*x509.Certificate, _ error) {
 	parts, bags, err := splitParts(envelope)
 	if err != nil {
 		return nil, nil, err
@@ -89,11 +90,18 @@ func decodeInPieces(envelope pfx, password Password) (keys []any, certs []*x509.
 		return nil, nil, errNoCertificate
 	}
 	for _, bag := range bags {
-		key, err := decodeKeyBag(bag, password, certs[0].Raw)
-		if err != nil {
+		key, err := decodeKeyBag(bag, ofKey, certs[0].Raw)
+		if err == errPassword && ofKey != password {
+			key, err = decodeKeyBag(bag, password, certs[0].Raw)
+		}
+		if err == nil {
+			keys = append(keys, key)
+		} else if err != errPassword {
 			return nil, nil, err
 		}
-		keys = append(keys, key)
+	}
+	if len(keys) == 0 && len(bags) > 0 {
+		return nil, nil, errPassword
 	}
 	return keys, certs, nil
 }

@@ -78,7 +78,7 @@ func open(path string, inline []string) (f file, err error) {
 			text = f.raw // PEM may stand among other bytes
 		}
 		if all, err := properties.Parse(text); err == nil {
-			if value, _ := all.First(inline...); value != "" {
+			if value := all.Inline(inline...); value != "" {
 				text = []byte(strings.ReplaceAll(value, "-----BEGIN", "\n-----BEGIN"))
 			}
 		}
@@ -131,11 +131,11 @@ func (f *file) lacks(what string) error {
 
 // Pool reads trusted certificates. Errors name the settings prefix_FILE and prefix_PASSWORD.
 func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
-	return poolFor(forServers, prefix, path, password)
+	return poolFor(forServers, prefix, path, password, properties.InlineCA)
 }
 
-// poolFor is Pool for the certificates of servers, or for those of clients.
-func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Password) (_ *x509.CertPool, err error) {
+// poolFor is Pool for the certificates of servers, or for those of clients. inline is as in open.
+func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Password, inline []string) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("%s_FILE: %w", prefix, err)
@@ -145,7 +145,7 @@ func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Passwo
 	if isFolder(path) {
 		f, err = openFolder(path)
 	} else {
-		f, err = open(path, properties.InlineCA)
+		f, err = open(path, inline)
 	}
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Passwo
 	case formatJKS:
 		s.trusted, err = trustedInJKS(f.raw, password)
 	case formatPKCS12:
-		s, err = readPKCS12(f.raw, password)
+		s, err = readPKCS12(f.raw, password, password)
 	}
 	if err != nil {
 		return nil, f.explain(err, f.format, prefix+"_PASSWORD", password)
@@ -298,8 +298,8 @@ func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 	case formatJKS:
 		s, err = keysInJKS(f.raw, p)
 	case formatPKCS12:
-		if s, err = readPKCS12(f.raw, cmp.Or(p.Store, p.Key)); errors.Is(err, errPassword) && p.Store != "" && p.Key != "" {
-			s, err = readPKCS12(f.raw, p.Key)
+		if s, err = readPKCS12(f.raw, cmp.Or(p.Store, p.Key), cmp.Or(p.Key, p.Store)); errors.Is(err, errPassword) && p.Store != "" && p.Key != "" {
+			s, err = readPKCS12(f.raw, p.Key, p.Key)
 		}
 	default:
 		return []entry{{chain: certificates(f.blocks)}}, nil

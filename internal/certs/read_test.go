@@ -90,6 +90,8 @@ func TestTrustStores(t *testing.T) {
 		{"both.p12", password, "other.pem", ""},
 		{"trust-nomac.p12", password, "root.pem", ""},
 		{"two-keys.p12", password, "other.pem", ""}, // the certificate of its second key
+		{"old.jks", password, "root.pem", ""},
+		{"old.p12", password, "root.pem", ""},
 		{"trusted.pem", "", "root.pem", ""},
 		{"distrusted.pem", "", "other.pem", ""},
 		{"for-clients.pem", "", "", "trust settings forbid this use"},
@@ -165,6 +167,9 @@ func TestKeyStores(t *testing.T) {
 	works("two-passwords.jks", "two-passwords.jks", Passwords{Key: "for-the-key", Store: password})
 	works("two-passwords.jks", "two-passwords.jks", Passwords{Key: "for-the-key"})
 	fails("two-passwords.jks", "two-passwords.jks", Passwords{Store: password}, "does not open it")
+	works("two-passwords.p12", "two-passwords.p12", Passwords{Key: "for-the-key", Store: password})
+	fails("two-passwords.p12", "two-passwords.p12", Passwords{Store: password}, "does not open it")
+	fails("two-passwords.p12", "two-passwords.p12", Passwords{Key: "for-the-key", Store: "mistaken"}, "does not open it")
 	works("chain.pem", "two-keys.jks", Passwords{Key: password})
 	works("chain.pem", "two-keys.p12", Passwords{Key: password})
 	works("plain-nomac.p12", "plain-nomac.p12", Passwords{})

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/properties"
 )
 
 // Server holds the TLS settings for connections from clients.
@@ -45,7 +47,7 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	err := s.pair.Refresh(s.Pairs, s.Passwords.with(s.CertFile, s.KeyFile)...)
 	if s.ClientCAFile != "" {
 		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
-			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA)
+			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA, properties.InlineCA)
 		}, caFiles(s.ClientCAFile)...))
 	}
 	if err != nil {

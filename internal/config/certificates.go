@@ -34,6 +34,11 @@ func (c *Config) UpstreamCerts() *certs.Files {
 	return f
 }
 
+// TokenCerts says which CAs count for UPSTREAM_SASL_TOKEN_URL.
+func (c *Config) TokenCerts() certs.Files {
+	return certs.Files{CAFile: string(c.UpstreamSASLOAuthCAFile), ForTokens: true, Passwords: passwords(c.UpstreamSASLOAuthCAPassword, "", "")}
+}
+
 // ListenCerts says how connections from clients are secured. It is nil for plaintext.
 func (c *Config) ListenCerts() *certs.Server {
 	if c.ListenTLSCertFile == "" {

@@ -37,10 +37,13 @@ type Config struct {
 	UpstreamSASLTokenFile          Secret `env:"UPSTREAM_SASL_TOKEN_FILE" doc:"OAUTHBEARER: a file that holds the token; read for each connection"`
 	UpstreamSASLTokenCommand       Secret `env:"UPSTREAM_SASL_TOKEN_COMMAND" doc:"OAUTHBEARER: a program and its arguments, separated by spaces, that prints the token; no shell reads it"`
 	UpstreamSASLTokenURL           Secret `env:"UPSTREAM_SASL_TOKEN_URL" doc:"OAUTHBEARER: an endpoint that gives tokens for client credentials; https, or http on this machine"`
+	UpstreamSASLOAuthCAFile        File   `env:"UPSTREAM_SASL_OAUTH_CA_FILE" unset:"the system's" doc:"CA certificates to check that endpoint's certificate with"`
+	UpstreamSASLOAuthCAPassword    Secret `env:"UPSTREAM_SASL_OAUTH_CA_PASSWORD" doc:"that file's password"`
 	UpstreamSASLClientID           string `env:"UPSTREAM_SASL_CLIENT_ID" doc:"UPSTREAM_SASL_TOKEN_URL: the client"`
 	UpstreamSASLClientSecret       Secret `env:"UPSTREAM_SASL_CLIENT_SECRET" doc:"UPSTREAM_SASL_TOKEN_URL: its secret"`
 	UpstreamSASLClientSecretFile   File   `env:"UPSTREAM_SASL_CLIENT_SECRET_FILE" doc:"a file that holds the secret; read for each token"`
 	UpstreamSASLScopes             Words  `env:"UPSTREAM_SASL_SCOPES" doc:"UPSTREAM_SASL_TOKEN_URL: the scopes to ask for"`
+	UpstreamSASLAudience           string `env:"UPSTREAM_SASL_AUDIENCE" doc:"UPSTREAM_SASL_TOKEN_URL: the audience to ask for"`
 	UpstreamSASLExtensions         Pairs  `env:"UPSTREAM_SASL_EXTENSIONS" doc:"OAUTHBEARER: SASL extensions (KIP-342), such as logicalCluster=lkc-1"`
 	UpstreamSASLAWSRegion          string `env:"UPSTREAM_SASL_AWS_REGION" unset:"AWS_REGION" doc:"AWS_MSK_IAM: the cluster's region; credentials come from the same places as for AWS' own tools"`
 	UpstreamSASLKerberosService    string `env:"UPSTREAM_SASL_KERBEROS_SERVICE" envDefault:"kafka" doc:"GSSAPI: the first part of the brokers' principals"`

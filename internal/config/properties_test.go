@@ -47,6 +47,7 @@ const (
 	isEncrypted = "BROKERS=a:1 | TLS=on | "
 	isPlain     = isEncrypted + "SASL_MECHANISM=PLAIN | SASL_USER=u | "
 	isToken     = isEncrypted + "SASL_MECHANISM=OAUTHBEARER | "
+	isClient    = isToken + "SASL_TOKEN_URL=https://idp/t | SASL_CLIENT_ID=c | SASL_CLIENT_SECRET=hush | "
 	isMSK       = "BROKERS=b-1.x.c2.kafka.eu-west-1.amazonaws.com:9098 | TLS=on | SASL_MECHANISM=AWS_MSK_IAM | SASL_AWS_REGION=eu-west-1"
 )
 
@@ -84,6 +85,13 @@ func TestProperties(t *testing.T) {
 			same: isToken + "SASL_TOKEN_URL=https://idp/t | SASL_CLIENT_ID=c | SASL_CLIENT_SECRET=hush | SASL_EXTENSIONS=a=b"},
 		{name: "OAuth, Strimzi", text: tokenLogin + `oauth.client.id="c" oauth.client.secret="hush" oauth.token.endpoint.uri="https://idp/t";` + "\nsasl.login.callback.handler.class=io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler",
 			same: isToken + "SASL_TOKEN_URL=https://idp/t | SASL_CLIENT_ID=c | SASL_CLIENT_SECRET=hush"},
+		{name: "Strimzi with a CA and an audience", text: tokenLogin + `oauth.client.id=c oauth.client.secret=hush oauth.token.endpoint.uri="https://idp/t" oauth.audience=kafka ` +
+			`oauth.ssl.truststore.location="DATA/trust.p12" oauth.ssl.truststore.password=hush2 oauth.ssl.truststore.type=PKCS12 oauth.ssl.endpoint.identification.algorithm=HTTPS;`,
+			same: isClient + "SASL_AUDIENCE=kafka | SASL_OAUTH_CA_FILE=DATA/trust.p12 | SASL_OAUTH_CA_PASSWORD=hush2"},
+		{name: "Java with the endpoint's CA", text: tokenLogin + `clientId=c clientSecret=hush ssl.truststore.location="DATA/trust.jks";` + "\nsasl.oauthbearer.token.endpoint.url=https://idp/t",
+			same: isClient + "SASL_OAUTH_CA_FILE=DATA/trust.jks"},
+		{name: "librdkafka with the endpoint's CA", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/root.pem",
+			same: isClient + "SASL_OAUTH_CA_FILE=DATA/root.pem"},
 		{name: "a token in a file", text: tokenLogin + ";\nsasl.oauthbearer.token.endpoint.url=file:///run/token", same: isToken + "SASL_TOKEN_FILE=/run/token"},
 		{name: "Kerberos is the default", text: overSASL + "sasl.kerberos.service.name=k\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"DATA/root.der\" principal=\"u/h@R\";",
 			same: isEncrypted + "SASL_MECHANISM=GSSAPI | SASL_USER=u/h | SASL_KERBEROS_REALM=R | SASL_KERBEROS_SERVICE=k | SASL_KERBEROS_KEYTAB_FILE=DATA/root.der"},

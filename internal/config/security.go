@@ -102,7 +102,7 @@ var saslRules = map[string]rule{
 	"SCRAM-SHA-256": {needs: []string{"USER"}, oneOf: []string{"PASSWORD", "PASSWORD_FILE"}},
 	"SCRAM-SHA-512": {needs: []string{"USER"}, oneOf: []string{"PASSWORD", "PASSWORD_FILE"}},
 	"OAUTHBEARER":   {oneOf: []string{"TOKEN_FILE", "TOKEN_COMMAND", "TOKEN_URL"}, may: []string{"EXTENSIONS"}},
-	"TOKEN_URL":     {needs: []string{"CLIENT_ID"}, oneOf: []string{"CLIENT_SECRET", "CLIENT_SECRET_FILE"}, may: []string{"SCOPES"}},
+	"TOKEN_URL":     {needs: []string{"CLIENT_ID"}, oneOf: []string{"CLIENT_SECRET", "CLIENT_SECRET_FILE"}, may: []string{"SCOPES", "AUDIENCE", "OAUTH_CA_FILE", "OAUTH_CA_PASSWORD"}},
 	"AWS_MSK_IAM":   {may: []string{"AWS_REGION"}},
 	"GSSAPI": {
 		needs: []string{"USER", "KERBEROS_REALM"},
@@ -159,6 +159,7 @@ func saslFaults(c *Config, values map[string]string) (faults Faults) {
 		if !safeURL(string(c.UpstreamSASLTokenURL)) {
 			faults = append(faults, "UPSTREAM_SASL_TOKEN_URL can't be used: it must be an https URL without a user, or an http URL of a loopback host")
 		}
+		faults = append(faults, passwordFaults(prefix+"OAUTH", values)...)
 	}
 	if mechanism == "AWS_MSK_IAM" && c.UpstreamSASLAWSRegion == "" {
 		faults = append(faults, "UPSTREAM_SASL_MECHANISM=AWS_MSK_IAM needs UPSTREAM_SASL_AWS_REGION or AWS_REGION")

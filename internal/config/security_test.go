@@ -162,7 +162,7 @@ func TestSecretsAreNotTold(t *testing.T) {
 			environ = append(environ, name+"=http://"+marker+"\x00")
 		}
 	}
-	if len(environ) != 21 {
+	if len(environ) != 22 {
 		t.Errorf("%d variables: %v", len(environ), environ)
 	}
 	_, warnings, err := Load(environ)

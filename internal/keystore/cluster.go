@@ -56,8 +56,7 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	return false
 }
 
-const onlyOneNode = "the shared store is a cluster whose nodes can't be found, so it works only while the named node has all keys; " +
-	"allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
+const onlyOneNode = "the shared store is a cluster whose nodes can't be found, so it works only while the named node has all keys; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
 
 // admit is called for a new connection that needs no more than examine.
 func (s *backend) admit(ctx context.Context, conn *redis.Conn) error {

@@ -136,6 +136,8 @@ var (
 	InlineCA    = []string{"ssl.truststore.certificates", "ssl.ca.pem"}
 	InlineChain = []string{"ssl.keystore.certificate.chain", "ssl.certificate.pem"}
 	InlineKey   = []string{"ssl.keystore.key", "ssl.key.pem"}
+	// InlineTokenCA is for the token endpoint. Strimzi and Java have options of the JAAS line for it.
+	InlineTokenCA = []string{jaas + " oauth.ssl.truststore.certificates", jaas + " ssl.truststore.certificates", "https.ca.pem"}
 )
 
 // First returns the first of these properties that has a value.
@@ -146,4 +148,19 @@ func (f File) First(names ...string) (value, name string) {
 		}
 	}
 	return "", ""
+}
+
+// Inline is First for the names of PEM texts. These may also name an option of the JAAS line.
+func (f File) Inline(names ...string) string {
+	for _, name := range names {
+		value := f[name]
+		if option, ok := strings.CutPrefix(name, jaas+" "); ok {
+			_, options, _ := parseJAAS(f[jaas]) // Read reports a fault
+			value = options[option]
+		}
+		if value != "" {
+			return value
+		}
+	}
+	return ""
 }

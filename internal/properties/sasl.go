@@ -191,7 +191,38 @@ func (l *login) token() (replaced bool) {
 			l.set(sasl+setting, value, from)
 		}
 	}
+	if audience := l.option("oauth.audience"); l.value(sasl+"TOKEN_URL") != "" {
+		l.set(sasl+"AUDIENCE", audience, jaas)
+	}
+	l.tokenTrust()
 	return l.has(sasl+"TOKEN_URL") && l.has(sasl+"CLIENT_ID") && l.has(sasl+"CLIENT_SECRET", sasl+"CLIENT_SECRET_FILE")
+}
+
+// tokenTrust translates the CAs of the token endpoint.
+func (l *login) tokenTrust() {
+	const setting = sasl + "OAUTH_CA_FILE"
+	option := func(name string) string { return l.option("oauth.ssl."+name, "ssl."+name) }
+	path, from := l.either(option("truststore.location"), "https.ca.location")
+	if text, textFrom := l.either(option("truststore.certificates"), "https.ca.pem"); text != "" {
+		path, from = l.path, textFrom // package certs finds the text there
+	}
+	password, kind, names := option("truststore.password"), option("truststore.type"), option("endpoint.identification.algorithm")
+	option("secure.random.implementation")
+	if l.value(sasl+"TOKEN_URL") == "" {
+		return
+	}
+	if !isStoreType(kind) && !l.has(setting) {
+		l.refuse("%s has a truststore.type that is not JKS, PKCS12 or PEM: convert the store with keytool -importkeystore -deststoretype PKCS12", jaas)
+	}
+	if names != "" && !strings.EqualFold(names, "https") {
+		l.refuse("%s has an endpoint.identification.algorithm that is not https, but Oncegate always checks the name of the token endpoint", jaas)
+	}
+	if path != "probe" { // librdkafka's word for the system's
+		l.setPath(setting, path, from)
+	}
+	if l.value(setting) != "" {
+		l.set(sasl+"OAUTH_CA_PASSWORD", password, jaas)
+	}
 }
 
 var mskHost = regexp.MustCompile(`\.kafka(?:-serverless)?\.([a-z]{2}(?:-[a-z]+)+-\d)\.amazonaws\.com`)

@@ -98,9 +98,14 @@ func (r *reader) location(inline []string, names ...string) (path, from string) 
 // storeType refuses stores that are no files of a known format. The format itself is told by the content.
 func (r *reader) storeType(property, setting string) {
 	kind, _ := r.take(property)
-	if _, err := input.Word(kind, "JKS", "PKCS12", "P12", "PEM"); kind != "" && err != nil && !r.has(setting) {
+	if !isStoreType(kind) && !r.has(setting) {
 		r.refuse("%s must be JKS, PKCS12 or PEM: convert the store with keytool -importkeystore -deststoretype PKCS12", property)
 	}
+}
+
+func isStoreType(kind string) bool {
+	_, err := input.Word(kind, "JKS", "PKCS12", "P12", "PEM")
+	return kind == "" || err == nil
 }
 
 // versions translates the versions of TLS. The newest that both sides know is always allowed.

@@ -70,4 +70,12 @@ openssl x509 -in root.pem -addtrust clientAuth -out for-clients.pem
 for use in client server; do
   keytool -genkeypair -keystore purposes.p12 -storepass "$pw" -alias "$use" -dname "CN=$use" -keyalg EC -validity 36500 -ext "eku=${use}Auth"
 done
+java Stores.java "$pw"
+# Stores with an old CA, whose serial number is negative.
+issue old -set_serial -5
+cp "$work/old.pem" .
+for kind in JKS:jks PKCS12:p12; do
+  trust "old.${kind#*:}" "${kind%:*}" old
+  trust "old.${kind#*:}" "${kind%:*}" root
+done
 chmod 644 ./*.{pem,key,der,jks,p12,jceks,p7b}

@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
-	"strings"
 
 	"github.com/IBM/sarama"
 	"github.com/xdg-go/scram"
@@ -222,18 +220,5 @@ func (a *Authenticator) Refused(secrets []string) {
 	}
 }
 
-// Scrubbed returns err with each secret in its text replaced, even if it is escaped for a URL.
-// The original error is not wrapped, since a caller might print it.
-func Scrubbed(err error, secrets ...string) error {
-	text := err.Error()
-	clean := text
-	for _, s := range secrets {
-		if s != "" {
-			clean = strings.NewReplacer(s, "[redacted]", url.QueryEscape(s), "[redacted]").Replace(clean)
-		}
-	}
-	if clean == text {
-		return err
-	}
-	return errors.New(clean)
-}
+// Scrubbed is secrets.Scrubbed.
+func Scrubbed(err error, hidden ...string) error { return secrets.Scrubbed(err, hidden...) }

@@ -3,20 +3,16 @@ package sasl
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/aws/aws-msk-iam-sasl-signer-go/signer"
-	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/oncegate/oncegate/internal/oauth"
 	"github.com/oncegate/oncegate/internal/secrets"
 )
 
@@ -62,18 +58,10 @@ func TokenFromCommand(command string) TokenSource {
 		case token == "":
 			return "", time.Time{}, fmt.Errorf("the token command %s printed nothing", words[0])
 		case strings.ContainsAny(token, " \t\r\n"):
-			return "", time.Time{}, fmt.Errorf("the token command %s printed more than a token%s", words[0], doubt("what it printed", token))
+			return "", time.Time{}, fmt.Errorf("the token command %s printed more than a token%s", words[0], secrets.Remark("what it printed", token))
 		}
-		return token, expiry(token), nil
+		return token, oauth.Expiry(token), nil
 	}
-}
-
-// doubt returns the end of an error's text, if a secret does not look like one.
-func doubt(name, secret string) string {
-	if reason := secrets.Doubt(secret); reason != "" {
-		return "; " + name + " " + reason
-	}
-	return ""
 }
 
 // secretArguments returns which of a command's arguments must not appear in an error: those
@@ -91,38 +79,10 @@ func secretArguments(arguments []string) (secrets []string) {
 	return secrets
 }
 
-// secretParts returns which parts of a URL must not appear in an error: all but the host. Some
-// providers put a key into the path or the query.
-func secretParts(text string) (secrets []string) {
-	secrets = []string{text}
-	if u, err := url.Parse(text); err == nil {
-		secrets = append(secrets, u.RequestURI(), u.Path, u.EscapedPath())
-		for _, values := range u.Query() {
-			secrets = append(secrets, values...)
-		}
-	}
-	return slices.DeleteFunc(secrets, func(s string) bool { return s == "/" })
-}
-
 // TokenFromEndpoint gets tokens by the client credentials grant (RFC 6749, section 4.4).
 func TokenFromEndpoint(tokenURL, clientID string, clientSecret Secret, scopes []string) TokenSource {
-	return func(ctx context.Context) (string, time.Time, error) {
-		secret, err := clientSecret()
-		if err != nil {
-			return "", time.Time{}, fmt.Errorf("the client secret can't be read: %w", err)
-		}
-		cfg := clientcredentials.Config{ClientID: clientID, ClientSecret: secret, TokenURL: tokenURL, Scopes: scopes}
-		token, err := cfg.Token(withWholeSeconds(ctx))
-		if err != nil {
-			// The error contains the endpoint's answer.
-			return "", time.Time{}, Scrubbed(fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w%s", err, doubt("the client secret", secret)), append(secretParts(tokenURL), secret)...)
-		}
-		expires := token.Expiry
-		if expires.IsZero() {
-			expires = expiry(token.AccessToken)
-		}
-		return token.AccessToken, expires, nil
-	}
+	endpoint := oauth.Endpoint{URL: tokenURL, ClientID: clientID, ClientSecret: clientSecret, Scopes: scopes}
+	return endpoint.Token
 }
 
 // TokenFromAWS signs a token for MSK. It finds its credentials where AWS's own tools do:
@@ -135,26 +95,6 @@ func TokenFromAWS(region string) TokenSource {
 		}
 		return token, time.UnixMilli(expires), nil
 	}
-}
-
-// expiry returns the exp claim of a JSON Web Token (RFC 7519), and zero for other tokens. It
-// doesn't check the signature; the broker does.
-func expiry(token string) time.Time {
-	parts := strings.Split(token, ".")
-	if len(parts) != 3 {
-		return time.Time{}
-	}
-	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil {
-		return time.Time{}
-	}
-	var claims struct {
-		Expires float64 `json:"exp"`
-	}
-	if json.Unmarshal(payload, &claims) != nil || claims.Expires <= 0 {
-		return time.Time{}
-	}
-	return time.Unix(int64(claims.Expires), 0)
 }
 
 // tokenCache keeps a token for the many connections that are opened at the same time after a

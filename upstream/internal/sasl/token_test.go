@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/oauth"
+
 	"github.com/oncegate/oncegate/test/secured"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -40,7 +42,7 @@ func TestTokenExpiry(t *testing.T) {
 		{"opaque", time.Time{}},
 		{"a.b.c", time.Time{}},
 	} {
-		if got := expiry(c.token); !got.Equal(c.want) {
+		if got := oauth.Expiry(c.token); !got.Equal(c.want) {
 			t.Errorf("%s: %v, want %v", c.token, got, c.want)
 		}
 	}
