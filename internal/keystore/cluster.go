@@ -23,6 +23,8 @@ func (s *backend) closeClients() {
 	s.first.Close()
 }
 
+const onlyOneNode = "the shared store is a cluster whose nodes can't be found, so it works only while the named node has all keys; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
+
 // adoptAgain is the time between two tries of adoptCluster while the store works without it.
 const adoptAgain = time.Minute
 
@@ -55,8 +57,6 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	s.adoptAfter = time.Now().Add(adoptAgain)
 	return false
 }
-
-const onlyOneNode = "the shared store is a cluster whose nodes can't be found, so it works only while the named node has all keys; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
 
 // admit is called for a new connection that needs no more than examine.
 func (s *backend) admit(ctx context.Context, conn *redis.Conn) error {

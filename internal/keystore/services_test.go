@@ -127,7 +127,7 @@ func TestRefusedCommandBlocksNoOthers(t *testing.T) {
 // turns GET into a word that no server knows.
 func TestServerThatIsTooOld(t *testing.T) {
 	t.Parallel()
-	older := strings.NewReplacer("nx\r\n$3\r\nget\r\n", "nx\r\n$3\r\nxyz\r\n")
+	older := strings.NewReplacer("nx\r\n$3\r\nget\r\n", "nx\r\n$3\r\nxyz\r\n", "NX\r\n$3\r\nGET\r\n", "NX\r\n$3\r\nXYZ\r\n")
 	relay, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) { copy(p.Bytes, older.Replace(string(p.Bytes))) })
 	if err != nil {
 		t.Fatal(err)

@@ -289,14 +289,15 @@ const sinceName = prefix + "since"
 // was restarted without its keys, it gets them back now (see meet).
 func (s *backend) look(ctx context.Context) {
 	now, lost := time.Now().UnixMilli(), s.lost.Load()
-	var since *redis.StatusCmd
+	// With the options of a claim, a server that is too old stays down. Their capitals tell it from a claim in a trace.
+	since := redis.NewStatusCmd(ctx, "set", sinceName, now, "NX", "GET")
 	// A write comes first. The library leaves a master that has become a replica only if that
-	// refuses the first command. SET has the options of a claim, so a server that is too old stays down.
+	// refuses the first command.
 	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		if lost {
 			pipe.Set(ctx, sinceName, now, 0)
 		}
-		since = pipe.SetArgs(ctx, sinceName, now, redis.SetArgs{Mode: "nx", Get: true})
+		pipe.Process(ctx, since)
 	})
 	if isFinal(err) {
 		s.failed(err)
