@@ -14,7 +14,7 @@ func TestAbandonedSlotIsCountedOnce(t *testing.T) {
 	t.Parallel()
 	var late atomic.Bool
 	way, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {
-		if at := bytes.Index(p.Bytes, []byte("'DEL', name")); at >= 0 && late.Swap(false) {
+		if at := bytes.Index(p.Bytes, []byte("'DEL', KEYS")); at >= 0 && late.Swap(false) {
 			copy(p.Bytes[at:], "'GET'") // the news has no effect yet
 		}
 	})
