@@ -19,8 +19,9 @@ var Java39 = Library{Name: "java-3.9", About: Java.About, folder: Java.folder, t
 //	defaults BOOTSTRAP TOPIC
 //	group BOOTSTRAP TOPIC
 //
-// The first reads lines "KEY VALUE", and hands the records to the library as they come. It prints the
-// library's answer, "ack KEY" or "error KEY MESSAGE", and never sends a record again by itself.
+// The first reads lines "NAME VALUE", and hands the records to the library as they come. A record's
+// key is its name up to the first "#". The program prints the library's answer, "ack NAME" or
+// "error NAME MESSAGE", and never sends a record again by itself.
 // The second is a member of the consumer group TOPIC, and prints "read PARTITION OFFSET KEY".
 // Both end when their input has ended.
 type Untuned struct {
@@ -29,7 +30,7 @@ type Untuned struct {
 }
 
 // ProduceUntuned starts a producer, and calls on for each answer. When ctx ends, the program is killed.
-func (l Library) ProduceUntuned(ctx context.Context, bootstrap []string, topic string, on func(key string, err error)) (*Untuned, error) {
+func (l Library) ProduceUntuned(ctx context.Context, bootstrap []string, topic string, on func(name string, err error)) (*Untuned, error) {
 	return l.untuned(ctx, "defaults", bootstrap, topic, func(line string) {
 		switch words := strings.SplitN(line, " ", 3); {
 		case len(words) == 2 && words[0] == "ack":
@@ -64,10 +65,10 @@ func (l Library) untuned(ctx context.Context, command string, bootstrap []string
 	return &Untuned{p, input}, p.start(on)
 }
 
-// Send hands a record to a producer. It waits while the program reads no input. Neither key nor
+// Send hands a record to a producer. It waits while the program reads no input. Neither name nor
 // value may contain white space.
-func (u *Untuned) Send(key, value string) error {
-	_, err := fmt.Fprintln(u.input, key, value)
+func (u *Untuned) Send(name, value string) error {
+	_, err := fmt.Fprintln(u.input, name, value)
 	return err
 }
 

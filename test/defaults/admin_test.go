@@ -73,7 +73,13 @@ func spread(brokers []*kafka.Broker) (replicas [][]int32) {
 // the first ones lead.
 func (st *stage) balance(t *testing.T, brokers []*kafka.Broker) {
 	t.Helper()
-	replicas, topics := spread(brokers), slices.Collect(maps.Keys(st.sides()))
+	st.assign(t, spread(brokers))
+}
+
+// assign gives the partitions of all topics these replicas, and returns like balance.
+func (st *stage) assign(t *testing.T, replicas [][]int32) {
+	t.Helper()
+	topics := slices.Collect(maps.Keys(st.sides()))
 	var change kadm.AlterPartitionAssignmentsReq
 	var all kadm.TopicsSet
 	for _, topic := range topics {

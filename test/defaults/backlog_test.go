@@ -27,12 +27,12 @@ const (
 func TestBacklog(t *testing.T) {
 	t.Parallel()
 	// Twins have the same client id. Each has a broker of its own, or they would share a quota.
-	st := startStage(t, 2, func(all []*kafka.Broker, twin bool) [][]int32 {
+	st := startStage(t, setting{libraries: chosen(t), brokers: 2, replicas: func(all []*kafka.Broker, twin bool) [][]int32 {
 		if twin {
 			return [][]int32{{all[1].ID}}
 		}
 		return [][]int32{{all[0].ID}}
-	})
+	}})
 	st.setQuota(t)
 	st.play(t, situation{rounds: 1, strike: st.backlog})
 	st.recount(t)

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	full   = flag.Bool("full", false, "run all libraries, and each situation more often")
+	full   = flag.Bool("full", false, "run all libraries and situations, each more often, and compare order and waits too")
 	only   = flag.String("only", "", "run these libraries, separated by commas")
 	binary = flag.String("binary", "", "the absolute path of the Oncegate to test; by default, it is built from this tree")
 )
@@ -42,11 +42,11 @@ func allLibraries() []library {
 		{Library: clients.Java39, short: true, backlog: 5000},
 		{Library: clients.Java, backlog: 5000},
 		// A request may take 60 s, and the backlog lasts longer; see rdkafkaQuota.
-		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2)},
-		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{impatient: true}},
-		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{impatient: true, noAcks: true}},
+		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2), habits: habits{reorders: true}},
+		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{reorders: true, impatient: true}},
+		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{reorders: true, impatient: true, noAcks: true}},
 		{Library: clients.FranzGo, backlog: 8000},
-		{Library: clients.KafkaJS, backlog: 3500, habits: habits{impatient: true}},
+		{Library: clients.KafkaJS, backlog: 3500, habits: habits{reorders: true, impatient: true}},
 	}
 }
 
@@ -85,5 +85,13 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// onlyInFull skips a test that judges by time, or takes long.
+func onlyInFull(t *testing.T) {
+	t.Helper()
+	if !*full {
+		t.Skip("it runs only with -full")
 	}
 }

@@ -11,23 +11,25 @@ import (
 // restarts among other brokers than it has started with.
 func TestOperation(t *testing.T) {
 	t.Parallel()
-	st := startStage(t, 3, func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all) })
-	run := func(name string, play func(*testing.T)) {
-		aborted := false
-		t.Run(name, func(t *testing.T) {
-			aborted = true
-			play(t)
-			aborted = false
-		})
-		if aborted {
-			t.FailNow() // the cluster may be in any state
-		}
-	}
-	run("rolling restart", st.rollingRestart)
-	run("broker added", st.addBroker)
-	run("broker replaced", st.replaceBroker)
-	run("Oncegate restarts", st.restartGates)
+	st := startStage(t, setting{libraries: chosen(t), brokers: 3, replicas: func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all) }})
+	run(t, "rolling restart", st.rollingRestart)
+	run(t, "broker added", st.addBroker)
+	run(t, "broker replaced", st.replaceBroker)
+	run(t, "Oncegate restarts", st.restartGates)
 	st.recount(t)
+}
+
+// run plays a situation as a subtest.
+func run(t *testing.T, name string, play func(*testing.T)) {
+	aborted := false
+	t.Run(name, func(t *testing.T) {
+		aborted = true
+		play(t)
+		aborted = false
+	})
+	if aborted {
+		t.FailNow() // the cluster may be in any state
+	}
 }
 
 // rollingRestart restarts one broker in each round, and gives it its partitions back.

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestHarmOfAContent(t *testing.T) {
@@ -24,7 +25,6 @@ func TestHarmOfAContent(t *testing.T) {
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
-	const passes, fails, again = "passes", "fails", "again"
 	var patient habits
 	impatient, noAcks := habits{impatient: true}, habits{impatient: true, noAcks: true}
 	worse := round{through: harm{errors: 3}, twin: harm{errors: 2}}
@@ -37,7 +37,7 @@ func TestJudge(t *testing.T) {
 		want   string
 	}{
 		{"no harm", patient, []round{{}}, passes},
-		{"only the twin suffers", patient, []round{{twin: harm{5, 5, 5}}}, passes},
+		{"only the twin suffers", patient, []round{{twin: harm{5, 5, 5, 5, 5}}}, passes},
 		{"as many duplicates", impatient, []round{{through: harm{duplicates: 2}, twin: harm{duplicates: 2}}}, passes},
 		{"one more duplicate", impatient, []round{{through: harm{duplicates: 3}, twin: harm{duplicates: 2}}}, fails},
 		{"another round doesn't make up for it", impatient, []round{{twin: harm{duplicates: 9}}, {through: harm{duplicates: 1}}}, fails},
@@ -58,14 +58,109 @@ func TestJudge(t *testing.T) {
 		{"a loss while Oncegate is down", impatient, []round{{down: harm{losses: 1}}}, fails},
 		{"a loss without acks while Oncegate is down", noAcks, []round{{down: harm{losses: 1}}}, passes},
 	} {
-		v, got := judge(c.habits, c.rounds), passes
-		if v.again {
-			got = again
-		} else if len(v.faults) > 0 {
-			got = fails
+		if v := (referee{habits: c.habits}).judge(c.rounds); word(v) != c.want {
+			t.Errorf("%s: %s %q, want %s", c.name, word(v), v.faults, c.want)
 		}
-		if got != c.want {
-			t.Errorf("%s: %s %q, want %s", c.name, got, v.faults, c.want)
+	}
+}
+
+const passes, fails, again = "passes", "fails", "again"
+
+func word(v verdict) string {
+	switch {
+	case v.again:
+		return again
+	case len(v.faults) > 0:
+		return fails
+	}
+	return passes
+}
+
+func TestThoroughJudge(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	quick := referee{habits: habits{reorders: true}, away: 70 * ms}
+	thorough, faultless, idempotent, long := quick, quick, referee{thorough: true}, quick
+	thorough.thorough = true
+	faultless.thorough, faultless.faultless = true, true
+	long.thorough, long.least = true, 6
+	worse := round{through: harm{disorder: 3}}
+	better := round{twin: harm{disorder: 1}}
+	stale := round{through: harm{stale: 1}}
+	longest := func(through, twin time.Duration) round {
+		return round{throughWaits: waits{longest: through}, twinWaits: waits{longest: twin}}
+	}
+	p99 := func(through, twin time.Duration) round {
+		return round{throughWaits: waits{p99: through}, twinWaits: waits{p99: twin}}
+	}
+	always := func(r round) []round { return slices.Repeat([]round{r}, convicting) }
+	for _, c := range []struct {
+		name    string
+		referee referee
+		rounds  []round
+		want    string
+	}{
+		{"one round can't show harm in the second", thorough, []round{{}}, again},
+		{"two draws", thorough, []round{{}, {}}, passes},
+		{"one better round", thorough, []round{worse, better}, again},
+		{"two better rounds", thorough, []round{worse, better, better}, passes},
+		{"one worse round after the acquittal", thorough, []round{{}, {}, worse}, passes},
+		{"always worse after the acquittal", thorough, append([]round{{}, {}}, always(worse)...), fails},
+		{"no acquittal before the situation's last round", long, []round{{}, {}, {}, {}, {}, worse}, again},
+		{"worse and better in turns", thorough, slices.Repeat([]round{worse, better}, lasting/2), fails},
+		{"in turns, and no worse in all", thorough, slices.Repeat([]round{worse, {twin: harm{disorder: 3}}}, lasting/2), passes},
+		{"always a wrong last value", thorough, always(stale), fails},
+		{"an idempotent producer's disorder", idempotent, []round{worse}, fails},
+		{"an idempotent producer's last value", idempotent, []round{stale}, fails},
+		{"disorder while Oncegate is down", thorough, always(round{down: harm{disorder: 1, stale: 1}}), passes},
+		{"that of an idempotent producer", idempotent, []round{{down: harm{disorder: 1}}}, fails},
+		{"twice the longest wait", thorough, always(longest(600*ms, 300*ms)), passes},
+		{"more than twice", thorough, always(longest(601*ms, 300*ms)), fails},
+		{"waits too short to compare", thorough, always(longest(90*ms, 5*ms)), passes},
+		{"p99 at its bound", faultless, always(p99(264*ms, 80*ms)), passes},
+		{"p99 over its bound", faultless, always(p99(265*ms, 80*ms)), fails},
+		{"p99 has no bound in a fault", thorough, always(p99(265*ms, 80*ms)), passes},
+		{"the short form doesn't judge by time", quick, always(longest(time.Minute, ms)), passes},
+	} {
+		if v := c.referee.judge(c.rounds); word(v) != c.want {
+			t.Errorf("%s: %s %q, want %s", c.name, word(v), v.faults, c.want)
+		}
+	}
+}
+
+// playOut judges runs whose rounds have noise on both sides. extra is added behind Oncegate.
+func playOut(r referee, runs, noise int, extra func(n int) int) (convicted, played int) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range runs {
+		var rounds []round
+		v := verdict{again: true}
+		for v.again {
+			rounds = append(rounds, round{through: harm{losses: extra(len(rounds)) + random.IntN(noise)}, twin: harm{losses: random.IntN(noise)}})
+			v = r.judge(rounds)
+		}
+		convicted += len(v.faults)
+		played += len(rounds)
+	}
+	return convicted, played
+}
+
+// Harm in every second round is found, though the rounds between are better as often as worse.
+func TestThoroughJudgeAndChance(t *testing.T) {
+	t.Parallel()
+	quick, thorough := referee{habits: habits{noAcks: true}}, referee{habits: habits{noAcks: true}, thorough: true}
+	for _, noise := range []int{2, 10, 1000} {
+		const runs, plantedRuns = 20000, 500
+		if convicted, played := playOut(thorough, runs, noise, func(int) int { return 0 }); convicted > runs/2000 || played > 7*runs {
+			t.Errorf("noise below %d on both sides: %d of %d runs convict, with %d rounds", noise, convicted, runs, played)
+		}
+		for first := range 2 {
+			planted := func(n int) int { return noise * ((n + first) % 2) }
+			if convicted, _ := playOut(thorough, plantedRuns, noise, planted); convicted != plantedRuns {
+				t.Errorf("harm above the noise of %d in every second round: only %d of %d runs convict", noise, convicted, plantedRuns)
+			}
+			if convicted, _ := playOut(quick, plantedRuns, noise, planted); convicted > plantedRuns/2 {
+				t.Errorf("the control has failed: the short form convicts in %d of %d runs", convicted, plantedRuns)
+			}
 		}
 	}
 }
@@ -73,20 +168,9 @@ func TestJudge(t *testing.T) {
 // Noise alone hardly ever convicts, and costs few rounds. Harm that the twin doesn't have is found.
 func TestJudgeAndChance(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2))
 	const runs = 20000
 	try := func(extra, noise int) (convicted, played int) {
-		for range runs {
-			var rounds []round
-			v := verdict{again: true}
-			for v.again {
-				rounds = append(rounds, round{through: harm{losses: extra + random.IntN(noise)}, twin: harm{losses: random.IntN(noise)}})
-				v = judge(habits{noAcks: true}, rounds)
-			}
-			convicted += len(v.faults)
-			played += len(rounds)
-		}
-		return convicted, played
+		return playOut(referee{habits: habits{noAcks: true}}, runs, noise, func(int) int { return extra })
 	}
 	for _, noise := range []int{2, 10, 1000} {
 		if convicted, played := try(0, noise); convicted > runs/2000 || played > 3*runs {

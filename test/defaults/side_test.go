@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,20 +16,46 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-// message is a content and its fate. The key decides the value, so equal messages have one message.
+// message is a content and its fate. The name decides key and value, so equal messages have one
+// message. The name is the key, or for a row "KEY#VERSION".
 type message struct {
 	content
-	key       string
+	name      string
+	version   int // of a row, from 1; 0 for other messages
 	size      int // of the value
 	phase     int
-	partition int32 // of the latest copy
+	partition int32       // of the latest copy
+	waiting   []time.Time // when the producer got those that have no answer yet
 }
 
-// value returns text that can't be compressed by the libraries' default codecs.
+// value returns text that can't be compressed by the libraries' default codecs. A row's value
+// begins with "#VERSION:".
 func (m *message) value() string {
 	noise := make([]byte, m.size*3/4)
-	rand.NewChaCha8(sha256.Sum256([]byte(m.key))).Read(noise)
-	return base64.StdEncoding.EncodeToString(noise)
+	rand.NewChaCha8(sha256.Sum256([]byte(m.name))).Read(noise)
+	text := base64.StdEncoding.EncodeToString(noise)
+	if m.version > 0 {
+		return fmt.Sprintf("#%d:%s", m.version, text)
+	}
+	return text
+}
+
+// nameOf returns the name of a record's message.
+func nameOf(r *kgo.Record) string {
+	if version, _, isRow := strings.Cut(string(r.Value), ":"); isRow {
+		return string(r.Key) + version
+	}
+	return string(r.Key)
+}
+
+// versions is how many values a row gets. It then stays as it is, so a wrong last value doesn't heal.
+const versions = 5
+
+// place is a key in one partition. kafka-go spreads a key over all partitions, and there is no order
+// between those.
+type place struct {
+	key       string
+	partition int32
 }
 
 // side is a producer with a topic of its own, and the books on it.
@@ -36,10 +63,13 @@ type side struct {
 	topic     string
 	bootstrap []string
 	queue     chan *message // to the producer
+	withRows  bool          // half of the messages are values of rows
 
 	mu         sync.Mutex
-	byKey      map[string]*message
+	byName     map[string]*message
 	unique     []*message // those that are sent once, in order
+	rows       map[place]*row
+	waits      map[int][]time.Duration // by phase
 	handed     int
 	unanswered int
 	lastError  error
@@ -51,12 +81,17 @@ type side struct {
 // mostQueued is more than any backlog.
 const mostQueued = 1 << 16
 
+func newSide(bootstrap []string, topic string, withRows bool) *side {
+	return &side{
+		topic: topic, bootstrap: bootstrap, queue: make(chan *message, mostQueued), withRows: withRows,
+		byName: make(map[string]*message), rows: make(map[place]*row), waits: make(map[int][]time.Duration),
+		ends: make(map[int32]int64), epochs: make(map[int32]int32),
+	}
+}
+
 func startSide(t *testing.T, l clients.Library, bootstrap []string, topic string) *side {
 	t.Helper()
-	s := &side{
-		topic: topic, bootstrap: bootstrap, queue: make(chan *message, mostQueued),
-		byKey: make(map[string]*message), ends: make(map[int32]int64), epochs: make(map[int32]int32),
-	}
+	s := newSide(bootstrap, topic, *full)
 	producer, err := l.ProduceUntuned(t.Context(), bootstrap, topic, s.answered)
 	must(t, err)
 	s.watch(t, producer)
@@ -64,7 +99,7 @@ func startSide(t *testing.T, l clients.Library, bootstrap []string, topic string
 		for {
 			select {
 			case m := <-s.queue:
-				producer.Send(m.key, m.value()) // if the program has ended, watch tells why
+				producer.Send(m.name, m.value()) // if the program has ended, watch tells why
 			case <-t.Context().Done():
 				return
 			}
@@ -100,14 +135,21 @@ func (s *side) next(phase, size int) *message {
 	s.handed++
 	s.unanswered++
 	equal := s.handed%4 == 0
-	key := fmt.Sprint("order-", s.handed)
-	if equal {
-		key = fmt.Sprintf("click-%d-%d", phase, size)
+	name, version := fmt.Sprint("order-", s.handed), 0
+	switch {
+	case equal:
+		name = fmt.Sprintf("click-%d-%d", phase, size)
+	case s.withRows && s.handed%2 == 1:
+		// Two rows take turns. A row ends with its phase.
+		turn := s.handed / 4
+		version = 1 + turn%versions
+		name = fmt.Sprintf("row-%d-%d-%d#%d", phase, turn/versions, s.handed%4, version)
 	}
-	m := s.message(key)
+	m := s.message(name)
 	if m.sent == 0 {
-		m.phase, m.size = phase, size
+		m.phase, m.size, m.version = phase, size, version
 	}
+	m.waiting = append(m.waiting, time.Now())
 	if !equal {
 		s.unique = append(s.unique, m)
 	}
@@ -115,19 +157,24 @@ func (s *side) next(phase, size int) *message {
 	return m
 }
 
-// message returns the entry for a key; mu is held.
-func (s *side) message(key string) *message {
-	if s.byKey[key] == nil {
-		s.byKey[key] = &message{key: key}
+// message returns the entry for a name; mu is held.
+func (s *side) message(name string) *message {
+	if s.byName[name] == nil {
+		s.byName[name] = &message{name: name}
 	}
-	return s.byKey[key]
+	return s.byName[name]
 }
 
-func (s *side) answered(key string, err error) {
+func (s *side) answered(name string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unanswered--
-	if m := s.message(key); err == nil {
+	m := s.message(name)
+	if len(m.waiting) > 0 {
+		s.waits[m.phase] = append(s.waits[m.phase], time.Since(m.waiting[0]))
+		m.waiting = m.waiting[1:]
+	}
+	if err == nil {
 		m.successes++
 	} else {
 		m.errors++
@@ -140,10 +187,20 @@ func (s *side) stored(r *kgo.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ends[r.Partition], s.epochs[r.Partition] = r.Offset+1, r.LeaderEpoch
-	if m := s.message(string(r.Key)); m.sent == 0 || m.value() == string(r.Value) {
-		m.copies++
-		m.partition = r.Partition
+	m := s.message(nameOf(r))
+	if m.sent > 0 && m.value() != string(r.Value) {
+		return
 	}
+	m.copies++
+	m.partition = r.Partition
+	if m.version == 0 {
+		return
+	}
+	at := place{string(r.Key), r.Partition}
+	if s.rows[at] == nil {
+		s.rows[at] = &row{phase: m.phase}
+	}
+	s.rows[at].log = append(s.rows[at].log, value{m.version, &m.content})
 }
 
 // recovered reports whether the producer works in a phase, and has all answers of earlier phases.
@@ -152,7 +209,7 @@ func (s *side) stored(r *kgo.Record) {
 func (s *side) recovered(phase, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range s.byKey {
+	for _, m := range s.byName {
 		if m.phase < phase && m.successes+m.errors < m.sent {
 			return false
 		}
@@ -177,12 +234,28 @@ func (s *side) recovered(phase, partitions int) bool {
 func (s *side) count(first, last int) (h harm, sent int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range s.byKey {
+	for _, m := range s.byName {
 		if first <= m.phase && m.phase <= last {
 			h, sent = h.plus(m.harm()), sent+m.sent
 		}
 	}
+	for _, r := range s.rows {
+		if first <= r.phase && r.phase <= last {
+			h = h.plus(r.harm())
+		}
+	}
 	return h, sent
+}
+
+// waited returns how long the messages of the phases from first to last have waited for their answers.
+func (s *side) waited(first, last int) waits {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []time.Duration
+	for phase := first; phase <= last; phase++ {
+		all = append(all, s.waits[phase]...)
+	}
+	return waitsOf(all)
 }
 
 // leaderships returns a number that rises whenever a new leader has stored a record of this side.

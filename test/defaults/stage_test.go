@@ -29,6 +29,7 @@ func (p *pair) sides() []*side { return []*side{p.through, p.twin} }
 type stage struct {
 	cluster    *kafka.Growing
 	partitions int // of each topic
+	away       time.Duration
 	pairs      []*pair
 
 	mu    sync.Mutex // held while messages are handed out, so that twins get the same ones
@@ -46,10 +47,19 @@ const (
 	grace = 90 * time.Second
 )
 
-// startStage returns when all producers work. replicas says where a side's partitions are.
-func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, twin bool) [][]int32) *stage {
-	libraries := chosen(t)
-	st := &stage{cluster: kafka.StartGrowing(kafka.LogsFirst(t), kafka.Options{Version: kafka.V44, Brokers: brokers, Config: map[string]string{
+// setting describes a stage.
+type setting struct {
+	libraries []library
+	brokers   int
+	away      time.Duration // a round trip to Kafka, for Oncegates and twins
+	// replicas says where a side's partitions are.
+	replicas func(all []*kafka.Broker, twin bool) [][]int32
+}
+
+// startStage returns when all producers work.
+func startStage(t *testing.T, s setting) *stage {
+	libraries, replicas := s.libraries, s.replicas
+	st := &stage{away: s.away, cluster: kafka.StartGrowing(kafka.LogsFirst(t), kafka.Options{Version: kafka.V44, Brokers: s.brokers, Config: map[string]string{
 		// Kafka's own defaults. With less, a busy machine causes faults that no test has asked for.
 		"broker.session.timeout.ms": "9000",
 		"replica.lag.time.max.ms":   "30000",
@@ -58,6 +68,7 @@ func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, tw
 	}}, firstBroker)}
 	through, twin := replicas(st.cluster.Brokers(), false), replicas(st.cluster.Brokers(), true)
 	st.partitions = len(through)
+	bootstrap := st.moveAway(t)
 	for _, l := range libraries {
 		st.createTopic(t, l.Name+"-through", through)
 		st.createTopic(t, l.Name+"-twin", twin)
@@ -65,18 +76,33 @@ func startStage(t *testing.T, brokers int, replicas func(all []*kafka.Broker, tw
 	for _, l := range libraries {
 		base, err := kafka.FreePorts(brokerPorts)
 		must(t, err)
-		g := gate.Start(kafka.LogsFirst(t), *binary, st.cluster.Bootstrap(), "127.0.0.1", "LOG_LEVEL=info",
+		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", "LOG_LEVEL=info",
 			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts))
 		st.pairs = append(st.pairs, &pair{library: l, gate: g})
 	}
 	for _, p := range st.pairs {
 		p.through = startSide(t, p.Library, []string{p.gate.Bootstrap()}, p.Name+"-through")
-		p.twin = startSide(t, p.Library, st.cluster.Bootstrap(), p.Name+"-twin")
+		p.twin = startSide(t, p.Library, bootstrap, p.Name+"-twin")
 	}
 	st.readLogs(t)
 	go st.feed(t)
 	st.settle(t)
 	return st
+}
+
+// moveAway puts the stage's distance before the brokers, and returns the bootstrap servers.
+func (st *stage) moveAway(t *testing.T) []string {
+	if st.away == 0 {
+		return st.cluster.Bootstrap()
+	}
+	var distance kafka.Distance
+	distance.Set(st.away)
+	t.Cleanup(distance.Close)
+	for _, b := range st.cluster.Brokers() {
+		_, err := distance.Serve(b.Port(kafka.Faulty))
+		must(t, err)
+	}
+	return st.cluster.FaultyBootstrap()
 }
 
 // playing returns the pairs that are not stuck.
@@ -174,6 +200,7 @@ type situation struct {
 	rounds       int // at least
 	movesLeaders bool
 	gateDown     bool
+	faultless    bool // nothing but the distance holds messages up
 	// strike causes the fault, and returns when it is over. The pairs are those that still need a verdict.
 	strike func(t *testing.T, pairs []*pair)
 }
@@ -181,12 +208,20 @@ type situation struct {
 // play repeats a situation until the referee has a verdict on each pair. A pair that has passed
 // can still fail in the further rounds of others.
 func (st *stage) play(t *testing.T, s situation) {
+	st.try(t, s, func(fault string) { t.Error(fault) })
+}
+
+// try is play, but calls convict for each fault.
+func (st *stage) try(t *testing.T, s situation, convict func(fault string)) {
 	rounds, failed := make(map[*pair][]round), make(map[*pair]bool)
 	open := st.playing()
+	if len(open) == 0 {
+		t.Skip("all producers are stuck")
+	}
 	var faults []string
 	defer func() { // behind the lines of further rounds
 		for _, fault := range faults {
-			t.Error(fault)
+			convict(fault)
 		}
 	}()
 	for n := 1; len(open) > 0; n++ {
@@ -198,7 +233,7 @@ func (st *stage) play(t *testing.T, s situation) {
 			if failed[p] {
 				continue
 			}
-			v := judge(p.habits, rounds[p])
+			v := referee{habits: p.habits, thorough: *full, least: s.rounds, faultless: s.faultless, away: st.away}.judge(rounds[p])
 			for _, fault := range v.faults {
 				faults = append(faults, p.Name+": "+fault)
 			}
@@ -229,9 +264,14 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 		var sent int
 		r.twin, sent = p.twin.count(struck, calm)
 		r.through, _ = p.through.count(struck, calm)
+		r.throughWaits, r.twinWaits = p.through.waited(struck, calm), p.twin.waited(struck, calm)
+		if r.twinWaits.median < st.away && !p.noAcks {
+			t.Fatalf("no verdict: the distance has missed %s: with Kafka alone it %v", p.Name, r.twinWaits)
+		}
 		if s.gateDown && slices.Contains(open, p) {
 			r.down, _ = p.through.count(struck, recovery)
 			r.through, _ = p.through.count(calm, calm)
+			r.throughWaits = p.through.waited(calm, calm)
 		}
 		p.report(t, n, sent, r)
 		all[p] = r
@@ -242,7 +282,7 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 func (p *pair) report(t *testing.T, n, sent int, r round) {
 	t.Helper()
 	all := r.through.plus(r.down)
-	line := fmt.Sprintf("round %d: %-10s %5d messages; Oncegate: %v; Kafka alone: %v", n, p.Name, sent, all, r.twin)
+	line := fmt.Sprintf("round %d: %-10s %5d messages; Oncegate: %v, %v; Kafka alone: %v, %v", n, p.Name, sent, all, r.throughWaits, r.twin, r.twinWaits)
 	if _, lastError, _ := p.through.state(); all.errors > 0 {
 		line += fmt.Sprintf("; last error through Oncegate: %v", lastError)
 	}
@@ -256,7 +296,7 @@ func (st *stage) recount(t *testing.T) {
 		var r round
 		r.down, _ = p.through.count(0, last) // the rounds have judged the errors
 		r.twin, _ = p.twin.count(0, last)
-		if len(judge(p.habits, []round{r}).faults) > 0 {
+		if len(referee{habits: p.habits}.judge([]round{r}).faults) > 0 {
 			t.Errorf("%s, in the whole run: Oncegate: %v; Kafka alone: %v", p.Name, r.down, r.twin)
 		}
 	}

@@ -80,7 +80,7 @@ public final class Client {
             BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
             for (String line; (line = in.readLine()) != null; ) {
                 String[] record = line.split(" ");
-                producer.send(new ProducerRecord<>(topic, record[0], record[1]), (m, e) ->
+                producer.send(new ProducerRecord<>(topic, record[0].split("#")[0], record[1]), (m, e) ->
                         System.out.println(e == null ? "ack " + record[0] : "error " + record[0] + " " + e));
             }
         }

@@ -84,8 +84,9 @@ async function defaults(bootstrap, topic) {
   const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]()
   const work = async () => {
     for (let line = await lines.next(); !line.done; line = await lines.next()) {
-      const [key, value] = line.value.split(' ')
-      await producer.send({ topic, messages: [{ key, value }] }).then(() => console.log('ack', key), e => console.log('error', key, e.message))
+      const [name, value] = line.value.split(' ')
+      const [key] = name.split('#')
+      await producer.send({ topic, messages: [{ key, value }] }).then(() => console.log('ack', name), e => console.log('error', name, e.message))
     }
   }
   await Promise.all(Array.from({ length: workers }, work))

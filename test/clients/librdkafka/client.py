@@ -72,8 +72,8 @@ def produce(bootstrap, topic, client, idempotent, codec):
 def defaults(bootstrap: str, topic: str) -> None:
     producer = Producer(connection(bootstrap))
 
-    def answer(key: str, err: KafkaError | None, _: Message) -> None:
-        say(f"ack {key}" if err is None else f"error {key} {err}")
+    def answer(name: str, err: KafkaError | None, _: Message) -> None:
+        say(f"ack {name}" if err is None else f"error {name} {err}")
 
     def serve() -> None:
         while True:
@@ -81,8 +81,8 @@ def defaults(bootstrap: str, topic: str) -> None:
 
     threading.Thread(target=serve, daemon=True).start()
     for line in sys.stdin:
-        key, value = line.split()
-        producer.produce(topic, key=key, value=value, on_delivery=partial(answer, key))
+        name, value = line.split()
+        producer.produce(topic, key=name.split("#")[0], value=value, on_delivery=partial(answer, name))
     producer.flush()
 
 

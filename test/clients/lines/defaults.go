@@ -38,15 +38,16 @@ func sendEach(send Send) error {
 	var unanswered sync.WaitGroup
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
-		key, value, _ := strings.Cut(in.Text(), " ")
+		name, value, _ := strings.Cut(in.Text(), " ")
+		key, _, _ := strings.Cut(name, "#")
 		unanswered.Add(1)
 		send(key, value, func(err error) {
 			defer unanswered.Done()
 			if err != nil {
-				fmt.Printf("error %s %q\n", key, err)
+				fmt.Printf("error %s %q\n", name, err)
 				return
 			}
-			fmt.Println("ack", key)
+			fmt.Println("ack", name)
 		})
 	}
 	unanswered.Wait()

@@ -1,0 +1,100 @@
+package defaults
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/test/kafka"
+)
+
+// The tests with a distant Kafka run before the others, whose load would add to their waits. Each
+// producer writes to one partition, so that many of its requests are on their way there.
+const far = 70 * time.Millisecond
+
+// Nothing goes wrong, and the producers send for long enough that a backlog would show.
+func TestDistantKafka(t *testing.T) {
+	onlyInFull(t)
+	st := startStage(t, setting{libraries: chosen(t), brokers: 1, away: far, replicas: onFirstBroker})
+	st.play(t, situation{rounds: 2, faultless: true, strike: func(t *testing.T, pairs []*pair) {
+		defer st.steadily(t, pairs, 200)()
+		time.Sleep(5 * time.Second)
+	}})
+	st.recount(t)
+}
+
+func onFirstBroker(all []*kafka.Broker, _ bool) [][]int32 { return [][]int32{{all[0].ID}} }
+
+func TestDistantLeadersMove(t *testing.T) {
+	onlyInFull(t)
+	st := startStage(t, setting{libraries: chosen(t), brokers: 3, away: far, replicas: func(all []*kafka.Broker, _ bool) [][]int32 {
+		return spread(all)[:1]
+	}})
+	l := &leaders{stage: st, order: st.cluster.Brokers()}
+	run(t, "elections", l.elections)
+	run(t, "rolling restart", l.rollingRestart)
+	st.recount(t)
+}
+
+// steadily gives the pairs further messages until stop is called, at a rate per second. Unlike feed,
+// it doesn't slow down for a producer that is behind.
+func (st *stage) steadily(t *testing.T, pairs []*pair, rate int) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var handing sync.WaitGroup
+	handing.Go(func() {
+		for next := time.Now(); ctx.Err() == nil; next = next.Add(time.Second / time.Duration(rate)) {
+			time.Sleep(time.Until(next))
+			for _, p := range pairs {
+				st.hand(p, 1, small)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		handing.Wait()
+	}
+}
+
+// leaders moves the leader of a stage's only partition.
+type leaders struct {
+	*stage
+	order []*kafka.Broker // of the replicas; the first one leads
+}
+
+const (
+	movingRate = 100 // messages a second while leaders move
+	// margin is how long producers send before and after a leader moves.
+	margin = time.Second
+)
+
+// electLast makes the last replica the preferred one, and returns when it leads.
+func (l *leaders) electLast(t *testing.T) {
+	l.order = []*kafka.Broker{l.order[2], l.order[0], l.order[1]}
+	l.assign(t, spread(l.order)[:1])
+}
+
+// elections has three preferred leader elections in each round. No broker ends, and no answer is lost.
+func (l *leaders) elections(t *testing.T) {
+	l.play(t, situation{rounds: 3, movesLeaders: true, strike: func(t *testing.T, pairs []*pair) {
+		defer l.steadily(t, pairs, movingRate)()
+		for range 3 {
+			time.Sleep(margin)
+			l.electLast(t)
+			time.Sleep(margin)
+		}
+	}})
+}
+
+// rollingRestart restarts the leader in each round. An election then makes the broker lead whose
+// turn is next.
+func (l *leaders) rollingRestart(t *testing.T) {
+	l.play(t, situation{rounds: len(l.order), movesLeaders: true, strike: func(t *testing.T, pairs []*pair) {
+		defer l.steadily(t, pairs, movingRate)()
+		time.Sleep(margin)
+		must(t, l.order[0].Stop())
+		must(t, l.order[0].Start())
+		l.electLast(t)
+		time.Sleep(margin)
+	}})
+}
