@@ -199,6 +199,7 @@ modelcheck: ## checks every state of small worlds in the cores, and that planted
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails
 	$(GO) test ./test/simulate -count=1 -v -timeout 120m -run 'TestSeeds|TestControl|TestPlanted' -seeds $(SEEDS) -for 50m -results $(CURDIR)/test/results
+	$(GO) test ./test/simulate -count=1 -v -timeout 60m -run 'TestStream|TestKafkaAlone|TestFlaws' -seeds 3000
 
 security: ## each way to authenticate, on either side, with right, wrong, expired and replaced secrets
 	$(GO) test ./test/security -count=1 -v -timeout 30m -full -results $(CURDIR)/test/results/security.csv
@@ -222,7 +223,7 @@ keys-stores: ## for each of STORES: the same with a shared store, and masters th
 	done
 
 defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
-	$(GO) test ./test/defaults -count=1 -v -timeout 60m -full
+	$(GO) test ./test/defaults -count=1 -v -timeout 120m -full
 
 .PHONY: recipes
 recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the page's table

@@ -20,4 +20,4 @@ fi
 "$tools/bin/ruff" check -q --no-cache test/bench test/recipes
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy" test/bench/senders
 "$tools/bin/shellcheck" packaging/build.sh packaging/manual.sh internal/certs/testdata/make.sh test/lint.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
-javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/Sender.java
+javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java

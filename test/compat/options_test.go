@@ -18,7 +18,7 @@ func withOptions(env []string, conflict string) []string {
 // STATE_DIR and in a store that both share.
 func TestOptionsComeAndGo(t *testing.T) {
 	t.Parallel()
-	was, is := released(t, releases[len(releases)-1]), current(t)
+	was, is := released(t, firstWithKeys), current(t)
 	for name, conflict := range map[string]string{"STATE_DIR": "reject", "store": "drop"} {
 		for _, forward := range []bool{true, false} {
 			t.Run(name+map[bool]string{true: " forward", false: " back"}[forward], func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestRolloutOfRejections(t *testing.T) {
 	t.Parallel()
 	s, env := (&story{env: rules, redis: true}).prepare(t)
 	env = append(env, "STATE_DIR=")
-	was, is := released(t, releases[len(releases)-1]), current(t)
+	was, is := released(t, firstWithKeys), current(t)
 	old, next := withKeys[0].message, withKeys[1].message
 	s.Gate = s.kafka.gate(t, was, env...)
 	send(t, s.Bootstrap(), old)

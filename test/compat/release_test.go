@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 	"testing"
 
@@ -17,8 +18,15 @@ import (
 // releases are the revisions that users may have, the oldest first.
 var releases = []string{
 	"e92a58f",
-	"fbfb38f",
+	firstWithKeys,
+	"965a731",
 }
+
+// firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.
+const firstWithKeys = "fbfb38f"
+
+// sinceKeys are that release and the later ones.
+var sinceKeys = releases[slices.Index(releases, firstWithKeys):]
 
 const root = "../.."
 

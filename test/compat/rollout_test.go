@@ -6,11 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// During a rollout, the newest release and this tree share a store.
+// During a rollout, a release and this tree share a store.
 func TestRollout(t *testing.T) {
 	t.Parallel()
-	was, is := released(t, releases[len(releases)-1]), current(t)
-	for name, pair := range map[string][2]tree{"forward": {was, is}, "back": {is, was}} {
+	pairs := map[string][2]tree{}
+	for _, revision := range sinceKeys {
+		was, is := released(t, revision), current(t)
+		pairs["from "+revision], pairs["back to "+revision] = [2]tree{was, is}, [2]tree{is, was}
+	}
+	for name, pair := range pairs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, env := (&story{env: rules, redis: true}).prepare(t)
@@ -30,7 +34,11 @@ func TestRollout(t *testing.T) {
 // A value of a later format is not misread, and stays as it is. Its record has to wait.
 func TestLaterValue(t *testing.T) {
 	t.Parallel()
-	for name, of := range map[string]tree{"release": released(t, releases[len(releases)-1]), "current": current(t)} {
+	readers := map[string]tree{"current": current(t)}
+	for _, revision := range sinceKeys {
+		readers[revision] = released(t, revision)
+	}
+	for name, of := range readers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, env := (&story{env: rules, redis: true}).prepare(t)

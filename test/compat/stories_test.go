@@ -43,7 +43,7 @@ var stories = []story{
 		s.stop(t)
 	}},
 	{
-		name: "in-flight", releases: []string{"fbfb38f"},
+		name: "in-flight", releases: sinceKeys,
 		write: func(t *testing.T, s *stage) {
 			send(t, s.Bootstrap(), delivered)
 			s.miss(t, missed, "oncegate_open_batches")
@@ -60,12 +60,12 @@ var stories = []story{
 		},
 	},
 	{
-		name: "keys", releases: []string{"fbfb38f"}, env: rules, write: writeKeys, retries: keyRetries, check: checkKeys,
+		name: "keys", releases: sinceKeys, env: rules, write: writeKeys, retries: keyRetries, check: checkKeys,
 		gauges: map[string]int{"oncegate_keys": len(withKeys), "oncegate_keys_pending": 1},
 	},
-	{name: "redis", releases: []string{"fbfb38f"}, env: rules, redis: true, write: writeKeys, retries: keyRetries, check: checkKeys},
+	{name: "redis", releases: sinceKeys, env: rules, redis: true, write: writeKeys, retries: keyRetries, check: checkKeys},
 	{
-		name: "marks", releases: []string{"fbfb38f"}, env: []string{"UPSTREAM_IDEMPOTENCE=none"},
+		name: "marks", releases: sinceKeys, env: []string{"UPSTREAM_IDEMPOTENCE=none"},
 		write: func(t *testing.T, s *stage) {
 			send(t, s.Bootstrap(), numbered(0))
 			send(t, s.Bootstrap(), numbered(1))

@@ -91,10 +91,15 @@ func needs(name string) []string {
 	return login("OAUTHBEARER", "TOKEN_URL=https://a", "CLIENT_ID=i", "CLIENT_SECRET=s")
 }
 
-// A value that the newest release takes means the same today.
+// A value that a release takes means the same today.
 func TestValuesKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
-	release := released(t, releases[len(releases)-1])
+	for _, revision := range sinceKeys {
+		t.Run(revision, func(t *testing.T) { compareValues(t, released(t, revision)) })
+	}
+}
+
+func compareValues(t *testing.T, release tree) {
 	var questions []question
 	for _, tag := range tagsIn(t, release, "internal/config") {
 		name := tag.Get("env")
@@ -140,7 +145,7 @@ func TestUsersKeepTheirAccounts(t *testing.T) {
 	for _, line := range slices.Concat(accounts, others) {
 		questions = append(questions, question{Users: fmt.Sprintf("%x", line+"\nalice:pw\n")})
 	}
-	before := released(t, releases[len(releases)-1]).ask(t, questions)
+	before := released(t, firstWithKeys).ask(t, questions)
 	for i, is := range current(t).ask(t, questions) {
 		line, want := slices.Concat(accounts, others)[i], fmt.Sprint([]bool{i < len(accounts), true})
 		if before[i].Means != "[true true]" {
