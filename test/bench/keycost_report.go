@@ -55,10 +55,12 @@ func (r *costRow) show(figure float64) string {
 	return fmt.Sprintf("%.0f/s", figure)
 }
 
-// ratios returns the ratio that a subject's goal is about, for each round, sorted. to names its base.
-func (r *costRow) ratios(all []costLine, subject string) (ratios []float64, to string) {
+// ratios returns a subject's ratio for each round, sorted, and names its base. That is the run
+// without a rule, unless the ratio is for a goal that has another base.
+func (r *costRow) ratios(all []costLine, subject string, forGoal bool) (ratios []float64, to string) {
 	base, added := noRule, 0.0
 	switch to = noRule; {
+	case !forGoal:
 	case r.client == "":
 		base, to = earlier+subject, "the earlier revision"
 	case r.storeAway > 0:
@@ -105,7 +107,7 @@ func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 			if goal == 0 || len(mine) == 0 {
 				continue
 			}
-			ratios, to := r.ratios(costs, s)
+			ratios, to := r.ratios(costs, s, judge)
 			got := middle(ratios)
 			sign, met := "≥", got >= goal
 			if r.rate > 0 {

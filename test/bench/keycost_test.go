@@ -40,7 +40,11 @@ func TestKeyCostJudgesEachGoalByItsBase(t *testing.T) {
 	if err := writeKeyCost(&out, map[string]*lines{keyCost: got}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"| 2.10 (2.10–2.10) | no rule |\n", "| 0.10 (0.10–0.10) | no rule, with a backlog |\n"} {
+	for _, want := range []string{
+		"| 2.10 (2.10–2.10) | no rule |\n",
+		"| 0.10 (0.10–0.10) | no rule, with a backlog |\n",
+		"| 900/s | 300/s | 0.33 (0.33–0.33) | no rule |\n",
+	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s is missing in the manual's table:\n%s", want, &out)
 		}

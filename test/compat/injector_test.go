@@ -61,7 +61,7 @@ func injector(t *testing.T, of tree, f facts) {
 	}
 	names := facts{"oncegate.io/env.LOG_LEVEL": true}
 	for _, revision := range releases {
-		declared := declaration.FindAllSubmatch(read(t, released(t, revision).dir, "internal/inject/annotations.go"), -1)
+		declared := declaration.FindAllSubmatch(annotationsSource(t, released(t, revision)), -1)
 		if len(declared) == 0 {
 			t.Fatalf("%s declares its annotations in another way", revision)
 		}
@@ -76,6 +76,16 @@ func injector(t *testing.T, of tree, f facts) {
 			}
 		}
 	}
+}
+
+// annotationsSource returns the file that declares a release's annotations.
+func annotationsSource(t *testing.T, of tree) []byte {
+	t.Helper()
+	const file = "internal/inject/annotations.go"
+	if source, err := os.ReadFile(filepath.Join(of.dir, "cmd/oncegate", file)); err == nil {
+		return source
+	}
+	return read(t, of.dir, file)
 }
 
 // sidecar is a short form of the template that the chart writes.
