@@ -94,7 +94,7 @@ var allowed = map[string]string{
 	"proxy/topics":                    "outcome",
 	"proxy/windows":                   "dedup",
 	"proxy/writers":                   "dedup topics",
-	"upstream":                        "backoff certs dial logs pool sasl standin",
+	"upstream":                        "backoff certs dial logs pool resolver sasl standin",
 	"upstream/internal/dial":          "certs sasl",
 	"upstream/internal/pool":          "",
 	"upstream/internal/sasl":          "oauth secrets",

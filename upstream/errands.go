@@ -29,10 +29,13 @@ type leaderConn struct {
 // leaderIdle is how long an unused connection is kept.
 const leaderIdle = 10 * time.Second
 
-// To returns a partition's log. It goes to the leader that is known, and asks for the leader only after a
-// failure. It also asks if the caller believes in another one. believed is that broker's id, or −1.
-func (es *Errands) To(c *Cluster, topic string, index, believed int32) logs.Log {
-	return logs.Log{Route: leaderRoute{conns: es, cluster: c, topic: topic, index: index, believed: believed}}
+// Errand is a partition whose leader is asked. Inside Oncegate, it is converted to a logs.Log.
+type Errand logs.Log
+
+// To returns an errand to the leader of a partition. It goes to the leader that is known, and asks for
+// the leader only after a failure.
+func (es *Errands) To(c *Cluster, topic string, index int32) Errand {
+	return Errand(logs.Over(leaderRoute{conns: es, cluster: c, topic: topic, index: index, believed: -1}))
 }
 
 // Sweep closes the connections that have been idle for a while.
@@ -45,7 +48,7 @@ func (es *Errands) Close() { es.idle.Close() }
 func (c *Cluster) logOf(topic string, index int32) logs.Log {
 	var none Errands
 	none.Close()
-	return logs.Log{Route: leaderRoute{conns: &none, cluster: c, topic: topic, index: index, asks: true}}
+	return logs.Over(leaderRoute{conns: &none, cluster: c, topic: topic, index: index, asks: true})
 }
 
 // leaderRoute is the logs.Route over Oncegate's own connections.
@@ -56,6 +59,11 @@ type leaderRoute struct {
 	index    int32
 	believed int32
 	asks     bool // the known leader is not used
+}
+
+func (to leaderRoute) Believing(broker int32) logs.Route {
+	to.believed = broker
+	return to
 }
 
 // Run calls f once more if the known leader was wrong, or if the broker has closed the connection. A new

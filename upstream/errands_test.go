@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -38,7 +39,8 @@ func TestKnownLeadersAreUsed(t *testing.T) {
 		writeAll := func(when string, believed int32, wantAsked, wantResent int32) {
 			resent := int32(0)
 			for index := range int32(partitions) {
-				a, err := errands.To(c, "orders", index, believed).Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
+				log := logs.Log(errands.To(c, "orders", index)).Believing(believed)
+				a, err := log.Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
 				if err != nil || a.Answer().ErrorCode != 0 || a.Lost {
 					t.Fatalf("%s: %+v, %v", when, a, err)
 				}

@@ -33,7 +33,7 @@ func writeLog(t *testing.T, policy string) *written {
 	w.cluster = run(t, cfg)
 	errands := new(Errands)
 	t.Cleanup(errands.Close)
-	w.log = errands.To(w.cluster, "orders", 0, -1)
+	w.log = logs.Log(errands.To(w.cluster, "orders", 0))
 	client := fake.Through(t, fake.Dial(t), w.kafka)
 	var err error
 	for range 3 {

@@ -24,6 +24,9 @@ type clientRoute struct {
 	index int32
 }
 
+// Believing changes nothing, since the route reaches only one broker.
+func (to clientRoute) Believing(int32) Route { return to }
+
 func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
 	r := &Reader{Ask: to.conn.askInTime, Topic: to.topic, Index: to.index, Versions: to.conn.versions, onlyBroker: true}
 	err := f(r)

@@ -27,10 +27,22 @@ type Route interface {
 	// Run calls f with a reader of the partition. If f fails, Run may call it once more with another
 	// connection.
 	Run(ctx context.Context, f func(*Reader) error) error
+	// Believing returns the route of a caller that takes a broker for the leader. If the route knows of
+	// another one, it asks again. A negative id names no broker.
+	Believing(broker int32) Route
 }
 
 // Log is the PartitionLog at the end of a route.
-type Log struct{ Route }
+type Log struct{ route Route }
+
+// Over returns the log at the end of a route.
+func Over(route Route) Log { return Log{route} }
+
+// Run calls f with a reader of the log, as Route.Run does.
+func (l Log) Run(ctx context.Context, f func(*Reader) error) error { return l.route.Run(ctx, f) }
+
+// Believing returns the log for a caller that takes a broker for the leader.
+func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker)} }
 
 // Appended says what became of an Append.
 type Appended struct {

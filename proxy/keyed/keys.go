@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // Config says for which topics records are stored once by their key.
@@ -39,6 +40,8 @@ type Config struct {
 // Keys holds the keys that an Oncegate knows. It is safe for concurrent use.
 type Keys struct {
 	Config
+	// Errands is for programs that were written for an earlier release. The proxy does not use it.
+	Errands upstream.Errands
 
 	rules      atomic.Pointer[Rules]
 	changed    atomic.Bool   // SetRules was called
@@ -122,6 +125,7 @@ func (k *Keys) Close() {
 	if k == nil {
 		return
 	}
+	k.Errands.Close()
 	if k.Registry != nil {
 		k.Registry.Close()
 	}
@@ -320,6 +324,7 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	if k == nil {
 		return
 	}
+	k.Errands.Sweep(at)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.known.Sweep(at.UnixMilli())

@@ -91,7 +91,7 @@ func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, lef
 		places.Go(func() {
 			for _, u := range all {
 				if u.note.Sends() {
-					log := formerLog{PartitionLog: leaders.To(cluster, u.topic.Name, at.Partition, -1), cluster: cluster, of: u, sending: sending}
+					log := formerLog{PartitionLog: logs.Log(leaders.To(cluster, u.topic.Name, at.Partition)), cluster: cluster, of: u, sending: sending}
 					offset, err := log.send(ctx, r.cfg.GiveUp)
 					switch {
 					case err == nil:

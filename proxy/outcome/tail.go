@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // tailReads is how much of a log is read for one retry, in MiB. If more lies behind a copy, its
@@ -14,9 +14,9 @@ import (
 const tailReads = 64
 
 // ReadTail carries out a Read verdict for a batch.
-func (r *Receipts) ReadTail(ctx context.Context, log *logs.Reader, tail *stamp.Tail, batch []stamp.Record, from int64) error {
+func (r *Receipts) ReadTail(ctx context.Context, log *upstream.LogView, tail *stamp.Tail, batch []stamp.Record, from int64) error {
 	tail.Begin(batch, from)
-	behind, err := log.ReadUpTo(ctx, from, tail.End(), tailReads, func(h *wire.BatchHeader, raw []byte) {
+	behind, err := log.Read(ctx, from, tail.End(), tailReads, func(h *wire.BatchHeader, raw []byte) {
 		if h.Control() || h.BaseOffset >= tail.End() {
 			return
 		}

@@ -88,6 +88,16 @@ func goNames(t *testing.T, of tree) *apidiff.Module {
 	return m
 }
 
+// Each exported name is a promise for ever. So new code goes under an internal folder.
+func TestNoNewGoNames(t *testing.T) {
+	newest := released(t, releases[len(releases)-1])
+	for _, c := range changesOf(offerOf(t, newest).api, offerOf(t, current(t)).api) {
+		if c.Compatible {
+			t.Errorf("new outside an internal folder: %s", c.Message)
+		}
+	}
+}
+
 func TestOffered(t *testing.T) {
 	for _, revision := range releases {
 		t.Run(revision, func(t *testing.T) {

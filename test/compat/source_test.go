@@ -156,10 +156,16 @@ func (s *schema) try(path string, was *schema, f facts) {
 	}
 	pattern := regexp.MustCompile(s.Pattern)
 	for _, text := range chartTexts {
-		if was.Pattern != "" && pattern.MatchString(text) {
+		if was.Pattern != "" && s.takesText() && pattern.MatchString(text) {
 			f.add("chart value: %s may be %q", path, text)
 		}
 	}
+}
+
+// takesText reports whether a value may be a string. Otherwise it takes no text, whatever its pattern.
+func (s *schema) takesText() (takes bool) {
+	leaves("", s.Type, func(_ string, name any) { takes = takes || name == nil || name == "string" })
+	return takes
 }
 
 // leaves calls each for all plain values in decoded JSON or YAML, with paths such as .a[].b.

@@ -50,7 +50,7 @@ func (s *Step) askTail(i int, tail *stamp.Tail, known *policyOf) error {
 func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int64) error {
 	log, err := s.ask.ViewLog(i), error(ask.ErrNotOffered)
 	if tail.End() != math.MaxInt64 {
-		err = s.cfg.Receipts.ReadTail(s.client.Ctx, log, tail, batch, from)
+		err = s.cfg.Receipts.ReadTail(s.client.Ctx, upstream.ViewLog(log.Ask, log.Topic, log.Index), tail, batch, from)
 	}
 	if upstream.IsFinal(err) {
 		var start int64

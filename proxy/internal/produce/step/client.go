@@ -171,5 +171,5 @@ func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
 // LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
 // connections. Any goroutine may call it.
 func (c *Client) LeaderLog(topic string, index int32) logs.Log {
-	return c.Common.Leaders.To(c.Common.Cluster, topic, index, c.Endpoint.Node)
+	return logs.Log(c.Common.Leaders.To(c.Common.Cluster, topic, index)).Believing(c.Endpoint.Node)
 }
