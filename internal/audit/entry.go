@@ -45,7 +45,7 @@ func (e *Entry) Place() Place { return Place{e.Partition, e.Offset} }
 
 // Record returns the entry in the form that ids are read from. It refers to the entry's bytes.
 func (e *Entry) Record() identity.Record {
-	r := identity.Record{Key: e.Key, Value: e.Value}
+	r := identity.Record{Key: e.Key, Value: e.Value, LogTime: e.LogTime}
 	if !e.LogTime {
 		r.Timestamp = e.Timestamp
 	}

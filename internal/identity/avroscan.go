@@ -19,18 +19,52 @@ func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, 
 	if r.Registry == nil {
 		return Found, fmt.Errorf("%w: avro: needs SCHEMA_REGISTRY_URL", ErrRegistry)
 	}
-	// A header comes first, as in the deserializers. But a program may copy the headers of its input,
-	// and write a prefix.
+	// A program may copy the headers of its input, and write a prefix. And a value behind a header may
+	// begin like a prefix by chance. So both are tried.
 	why, err := r.scanByHeader(ctx, rec, paths)
-	id, body, prefixed := confluentID(rec.Value)
-	if err != nil || !prefixed || why != Unreadable && why != ApicurioID {
+	id, _, prefixed := confluentID(rec.Value)
+	switch fits := err == nil && why == Found; {
+	case !prefixed, fits && id.number >= unlikelyNumber:
 		return why, err
+	case fits:
+		return r.compareWithPrefix(ctx, rec, paths)
 	}
-	if hasLongID(rec.Value) && r.Registry.isApicurio() {
-		return r.scanByLongID(ctx, rec.Value, paths)
+	other, otherErr := r.scanByPrefix(ctx, rec.Value, paths)
+	if other == Found || why == Unreadable || why == ApicurioID {
+		return other, otherErr
 	}
-	why, err = r.scanBy(ctx, id, body, paths)
-	if why == UnknownSchema && hasLongID(rec.Value) {
+	return why, err
+}
+
+// Registries count their schemas from 1, or from 100,001. If a header's schema fits a value, first bytes
+// that give a number from unlikelyNumber on are data. Many values begin so: with a null, and then a string.
+const unlikelyNumber = 1 << 24
+
+// compareWithPrefix is for a record that has just been scanned by its header. If its prefix names a schema
+// that fits too, both must agree on the id.
+func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []path) (Why, error) {
+	ofHeader := r.avro.schema
+	fields := r.avroFields(ofHeader, rec.Value, paths)
+	why, err := r.scanByPrefix(ctx, rec.Value, paths)
+	switch {
+	case err != nil:
+		return Found, err
+	case why == Found && bytes.Equal(fields, r.scannedFields(paths)):
+		return Found, nil
+	case why == Unreadable, why == ApicurioID, why == UnknownSchema && r.avro.unknown < mostUnknown:
+		return r.avro.scan(ofHeader, rec.Value, paths), nil
+	}
+	return HeaderOrPrefix, nil
+}
+
+// scanByPrefix reads a value that begins with one of the prefixes.
+func (r *Reader) scanByPrefix(ctx context.Context, value []byte, paths []path) (Why, error) {
+	id, body, _ := confluentID(value)
+	if hasLongID(value) && r.Registry.isApicurio() {
+		return r.scanByLongID(ctx, value, paths)
+	}
+	why, err := r.scanBy(ctx, id, body, paths)
+	if why == UnknownSchema && hasLongID(value) {
 		return ApicurioID, err
 	}
 	return why, err
@@ -66,6 +100,9 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 		if err != nil {
 			return Found, err
 		}
+		if why == RefusedID || why == HiddenSchema { // that schema may be the right one
+			return why, nil
+		}
 		if schema == nil {
 			continue
 		}
@@ -91,6 +128,11 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 // avroFields scans a value that fits a schema, and returns all that its paths would add to an id.
 func (r *Reader) avroFields(schema *avroType, body []byte, paths []path) []byte {
 	r.avro.scan(schema, body, paths)
+	return r.scannedFields(paths)
+}
+
+// scannedFields returns all that the paths of the last scan would add to an id.
+func (r *Reader) scannedFields(paths []path) []byte {
 	start := len(r.out)
 	for i := range paths {
 		field := r.open()

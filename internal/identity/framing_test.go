@@ -57,6 +57,49 @@ func TestPrefixBesideACopiedHeader(t *testing.T) {
 	})
 }
 
+// The wrong schema must not give an id, whether the header or the prefix names it.
+func TestHeaderAndPrefixThatCompete(t *testing.T) {
+	t.Parallel()
+	const whole = `{"type":"fixed","name":"F","size":6}`
+	const start = `{"type":"fixed","name":"F","size":5}`
+	registry, _ := handling(t, func(w http.ResponseWriter, req *http.Request) {
+		switch req.URL.Path {
+		case "/schemas/ids/1":
+			known(w, req)
+		case "/schemas/ids/2":
+			fmt.Fprintf(w, `{"schema":%q}`, record("R", field("id", whole)))
+		case "/schemas/ids/3":
+			fmt.Fprintf(w, `{"schema":%q}`, record("R", field("other", start), field("id", `"int"`)))
+		case "/schemas/ids/4":
+			fmt.Fprint(w, `{"schema":"{}","schemaType":"JSON"}`)
+		case "/schemas/ids/5":
+			answer(403, "")(w, req)
+		default:
+			unknown(w, req)
+		}
+	})
+	for _, c := range []struct {
+		name           string
+		header, prefix int
+		want           Why
+	}{
+		{"both fit, and disagree", 2, 1, HeaderOrPrefix},
+		{"both fit, and agree", 3, 1, Found},
+		{"the header's schema is not Avro", 4, 1, Found},
+		{"the header's schema is forbidden", 5, 1, Found},
+		{"the header's schema is unknown", 9, 1, Found},
+		{"the value only looks as if it had a prefix", 3, 9, Found},
+	} {
+		rec := headers(prefixed(c.prefix-1, "\x02"), confluentHeader, string(prefixed(c.header-1, "")))
+		if got, why := read(t, registry, "avro:id", rec); why != c.want || why == Found && decodeID(got, false) != int64(1) {
+			t.Errorf("%s: %q %v", c.name, got, why)
+		}
+	}
+	// Protobuf needs no schema, so a header changes nothing.
+	message := prefixed(0, "\x00\x08\x07")
+	classes(t, nil, "protobuf:1", []Record{{Value: message}, headers(message, confluentHeader, string(prefixed(1, "\x00")), apicurioType, "T")})
+}
+
 // An id of 8 bytes may be either of Apicurio's ids. The wrong schema must not give an id.
 func TestLongIDsOfApicurio(t *testing.T) {
 	t.Parallel()

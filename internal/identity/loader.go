@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +16,13 @@ type loaded struct {
 	schema *avroType // nil if there is none
 	why    Why       // there is none
 	bytes  int       // of its texts; 0 if the registry may get the schema yet
+	digest digest    // of its texts
 }
+
+// digest stands for the texts of a schema and of those that it refers to.
+type digest [sha256.Size]byte
+
+func (d digest) with(text string) digest { return sha256.Sum256(append(d[:], text...)) }
 
 // described is a schema as Confluent's API describes it.
 type described struct {
@@ -33,6 +40,7 @@ type reference struct {
 
 var (
 	errUnknown  = errors.New("no such schema")
+	errHidden   = errors.New("the topic's subject is forbidden")
 	errUnusable = errors.New("no usable Avro schema")
 )
 
@@ -43,6 +51,7 @@ type loader struct {
 	seen     map[reference]bool // without their names
 	subjects map[string]string  // by the name of each reference that was followed
 	bytes    int                // of the texts
+	digest   digest
 }
 
 // loadFrom asks a server for a schema. An error says that the server gave no usable answer.
@@ -52,12 +61,14 @@ func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 	switch {
 	case errors.Is(err, errUnknown), isUnknown(err):
 		return loaded{why: UnknownSchema}, nil
-	case isHidden(err):
+	case errors.Is(err, errHidden), isHidden(err):
 		return loaded{why: HiddenSchema}, nil
+	case id.kind != byNumber && isLasting(err):
+		return loaded{why: RefusedID}, nil
 	case errors.Is(err, errUnusable), errors.Is(err, errTooLong):
 		return loaded{why: UnusableSchema, bytes: max(1, l.bytes)}, nil
 	}
-	return loaded{schema: schema, bytes: l.bytes}, err
+	return loaded{schema: schema, bytes: l.bytes, digest: l.digest}, err
 }
 
 func (l *loader) byID(ctx context.Context, id schemaID) (*avroType, error) {
@@ -78,13 +89,9 @@ func (l *loader) byNumber(ctx context.Context, number uint32, topic string) (*av
 		query.Set("subject", topic+"-value")
 	}
 	schema, err := l.server.describe(ctx, path, query)
-	if topic != "" && l.mayHaveOtherSubject(err) {
-		other, otherErr := l.server.describe(ctx, path, nil)
-		// If the topic's subject is forbidden, another topic's schema may only have the same number.
-		ofATopic := strings.HasSuffix(other.Subject, "-value") || strings.HasSuffix(other.Subject, "-key")
-		if isUnknown(err) || isHidden(err) || !ofATopic {
-			schema, err, query = other, otherErr, url.Values{}
-		}
+	if topic != "" && isLasting(err) {
+		schema, err = l.withoutSubject(ctx, path, err)
+		query = url.Values{}
 	}
 	if err != nil {
 		return nil, err
@@ -92,13 +99,33 @@ func (l *loader) byNumber(ctx context.Context, number uint32, topic string) (*av
 	return l.whole(ctx, &schema, path, query)
 }
 
-// mayHaveOtherSubject reports whether a request may have failed only because of its subject. Producers can
-// name subjects after their records. With a context in the URL, and in some registries, the subject must fit.
-func (l *loader) mayHaveOtherSubject(err error) bool {
-	if isHidden(err) {
-		return strings.Contains(l.server.url, "/contexts/")
+// withoutSubject asks again after a request with the topic's subject was refused. Producers can name
+// subjects after their records, and a retry topic has the schemas of another topic.
+func (l *loader) withoutSubject(ctx context.Context, path string, refused error) (described, error) {
+	schema, err := l.server.describe(ctx, path, nil)
+	if err != nil || isUnknown(refused) || strings.Contains(l.server.url, "/contexts/") {
+		return schema, err
 	}
-	return isUnknown(err) || refusalIn(err).status == http.StatusForbidden
+	ofATopic := strings.HasSuffix(schema.Subject, "-value") || strings.HasSuffix(schema.Subject, "-key")
+	if !ofATopic && !isHidden(refused) {
+		return schema, nil
+	}
+	// The forbidden subject may be in another context, where the number stands for another schema.
+	return schema, l.server.checkOneContext(ctx)
+}
+
+// checkOneContext returns errHidden if the registry may have other contexts than the default one.
+// No batch waits for this list: a gateway may never let the request through.
+func (s *server) checkOneContext(ctx context.Context) error {
+	body, err := s.get(ctx, s.url+"/contexts", confluentJSON)
+	if r := refusalIn(err); r.status == http.StatusNotFound && r.Code != 0 { // the registry itself knows no contexts
+		return nil
+	}
+	var names []string
+	if err != nil || json.Unmarshal(body, &names) != nil || len(names) != 1 || names[0] != "." {
+		return errHidden
+	}
+	return nil
 }
 
 func (l *loader) byGUID(ctx context.Context, g [16]byte) (*avroType, error) {
@@ -121,7 +148,7 @@ func (l *loader) byGlobalID(ctx context.Context, number uint32) (_ *avroType, er
 		switch r := refusalIn(err); {
 		case err == nil:
 			return l.add(ctx, &described{Text: string(text)})
-		case r.status != http.StatusNotFound:
+		case !isLasting(err):
 			return nil, err
 		case r.Name == "ArtifactNotFoundException", r.Name == "VersionNotFoundException":
 			return nil, errUnknown
@@ -142,7 +169,7 @@ func (l *loader) whole(ctx context.Context, schema *described, path string, quer
 		return nil, err
 	}
 	if t, err := new(avroCompiler).add(resolved.Text); err == nil {
-		l.bytes = len(resolved.Text)
+		l.bytes, l.digest = len(resolved.Text), l.digest.with(resolved.Text)
 		return t, nil
 	}
 	return l.add(ctx, schema) // not every registry can do that
@@ -170,6 +197,7 @@ func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) 
 			return nil, err
 		}
 	}
+	l.digest = l.digest.with(schema.Text)
 	t, err := l.compiler.add(schema.Text)
 	if err != nil {
 		return nil, errUnusable
@@ -199,12 +227,14 @@ func qualified(subject, other string) string {
 
 func (d *described) isAvro() bool { return d.Type == "" || strings.EqualFold(d.Type, "AVRO") }
 
+const confluentJSON = "application/vnd.schemaregistry.v1+json"
+
 // describe asks Confluent's API for a schema.
 func (s *server) describe(ctx context.Context, path string, query url.Values) (d described, _ error) {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	body, err := s.get(ctx, s.url+path, "application/vnd.schemaregistry.v1+json")
+	body, err := s.get(ctx, s.url+path, confluentJSON)
 	if err != nil {
 		return d, err
 	}

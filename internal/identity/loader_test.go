@@ -32,6 +32,15 @@ func withContexts(all ...registered) http.HandlerFunc {
 		if rest, ok := strings.CutPrefix(path, "/contexts/.prod"); ok {
 			path, subject = rest, ":.prod:"+subject
 		}
+		if path == "/contexts" {
+			var names []string
+			for _, s := range all {
+				names = append(names, cmp.Or(strings.TrimPrefix(contextOf(s.Subject), ":"), "."))
+			}
+			slices.Sort(names)
+			json.NewEncoder(w).Encode(slices.Compact(names))
+			return
+		}
 		bare := func(subject string) string { return subject[strings.LastIndexByte(subject, ':')+1:] }
 		for _, fits := range []func(other string) bool{
 			func(other string) bool { return other == subject },
@@ -102,11 +111,82 @@ func TestSchemaContexts(t *testing.T) {
 		{"a context in the URL", "orders", prod, 1, int64(1)},
 		{"the same, named after its record", "orders", prod, 2, int64(1)},
 		{"rights only on the record's subject", "orders", guarded, 2, int64(2)},
-		{"rights only on another topic's subject", "orders", guarded, 1, ErrRegistry},
+		{"rights only on another topic's subject", "orders", guarded, 1, HiddenSchema},
 	} {
 		if got := idIn(t, c.registry, c.topic, prefixed(c.schema-1, "\x02\x04")); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
+	}
+}
+
+// A retry topic has the records of another topic. The user may have rights only on that one's subject.
+func TestForbiddenSubjectOfARetryTopic(t *testing.T) {
+	t.Parallel()
+	orders := withContexts(schemaIn("orders-value", 1, plainSchema))
+	for name, c := range map[string]struct {
+		contexts http.HandlerFunc
+		want     any
+	}{
+		"one context":             {orders, int64(1)},
+		"a registry without them": {answer(404, `{"error_code":404}`), int64(1)},
+		"two contexts":            {answer(200, `[".",".prod"]`), HiddenSchema},
+		"a forbidden list":        {answer(403, ""), HiddenSchema},
+		"a gateway's own answer":  {answer(404, "Not Found"), HiddenSchema},
+		"a list that fails":       {answer(503, ""), HiddenSchema},
+	} {
+		registry, _ := handling(t, func(w http.ResponseWriter, req *http.Request) {
+			switch {
+			case req.URL.Query().Has("subject"):
+				answer(403, `{"error_code":40301}`)(w, req)
+			case req.URL.Path == "/contexts":
+				c.contexts(w, req)
+			default:
+				orders(w, req)
+			}
+		})
+		if got := idIn(t, registry, "orders-retry", prefixed(0, "\x02")); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// A gateway may let through only the requests for numbers. No batch must wait for the others.
+func TestRefusedKindsOfIDs(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]any{400: RefusedID, 403: RefusedID, 405: RefusedID, 401: ErrRegistry, 429: ErrRegistry, 503: ErrRegistry} {
+		registry := connect(t, RegistryConfig{URLs: []string{"http://127.0.0.1/apis/ccompat/v7"}})
+		registry.transport.RegisterProtocol("http", &handled{handler: func(w http.ResponseWriter, req *http.Request) {
+			if strings.HasSuffix(req.URL.Path, "/schemas/ids/1") {
+				known(w, req)
+			} else {
+				answer(status, "")(w, req)
+			}
+		}})
+		// The content id fits the second value, but the global id may be meant.
+		for _, value := range []string{strings.Repeat("\x01", 20), "\x00\x00\x00\x00\x00\x00\x00\x00\x01\x02"} {
+			if got := idIn(t, registry, "orders", []byte(value)); got != want {
+				t.Errorf("%d for %q: %v, want %v", status, value, got, want)
+			}
+		}
+		rec := headers(prefixed(0, "\x02"), apicurioGlobalID, "\x00\x00\x00\x00\x00\x00\x00\x07")
+		if _, why := read(t, registry, "avro:id", rec); why != Found {
+			t.Errorf("%d: with a prefix, the id %v", status, why)
+		}
+	}
+}
+
+func TestTopicsShareASchema(t *testing.T) {
+	t.Parallel()
+	const topics = 20
+	large := plainSchema + strings.Repeat(" ", 1<<20)
+	registry, server := handling(t, answer(200, fmt.Sprintf(`{"schema":%q}`, large)))
+	for i := range 2 * topics {
+		if got := idIn(t, registry, fmt.Sprint("t", i%topics), prefixed(0, "\x02")); got != int64(1) {
+			t.Fatal(got)
+		}
+	}
+	if got := server.requests.Load(); got > topics+topics/2 { // a slow run may refresh some
+		t.Errorf("%d requests for %d topics", got, topics)
 	}
 }
 

@@ -10,6 +10,7 @@ type Record struct {
 	Key, Value []byte
 	Headers    []Header
 	Timestamp  int64 // the producer's, in milliseconds; 0 or less if it has set none
+	LogTime    bool  // the record is from a topic, and Kafka has replaced its timestamp
 }
 
 // Header is a header of a record.
@@ -124,6 +125,9 @@ func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (
 	case KindCloudEvents:
 		return r.cloudEvent(rec), nil
 	case KindTimestamp:
+		if rec.LogTime {
+			return ReplacedTime, nil
+		}
 		if rec.Timestamp <= 0 {
 			return Missing, nil
 		}

@@ -29,7 +29,7 @@ type RegistryConfig struct {
 const (
 	mostSchemaBytes = 4 << 20  // of one answer, and of a schema with its references
 	mostReferences  = 100      // of one schema, indirect ones included
-	mostCachedBytes = 16 << 20 // counted by the schemas' texts
+	mostCachedBytes = 16 << 20 // counted by the schemas' texts, each once
 	mostOtherBytes  = 1 << 20  // for the answers without a schema
 	entryBytes      = 1024     // what an entry counts at least
 	mostRequests    = 8        // at a time
@@ -54,7 +54,8 @@ type Registry struct {
 	entries map[schemaID]*entry
 	known   shelf // schemas have room of their own, so garbage can't push them out
 	others  shelf
-	first   int // the server that answered last
+	shared  map[digest]*sharedSchema // the schemas of the known entries
+	first   int                      // the server that answered last
 }
 
 // entry is the answer for one id. Registry.mu guards it. done is closed with the first answer.
@@ -63,8 +64,15 @@ type entry struct {
 	done  chan struct{}
 	got   loaded
 	err   error
-	until time.Time // zero while a request is under way
-	bytes int       // 0 before the first answer
+	until time.Time     // zero while a request is under way
+	bytes int           // 0 before the first answer
+	uses  *sharedSchema // nil unless it is on the shelf of known entries
+}
+
+// sharedSchema is a schema that several entries may have: each topic has its own entry for a number.
+type sharedSchema struct {
+	loaded
+	users int
 }
 
 // shelf has entries in the order in which they came.
@@ -81,7 +89,7 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
 	r := &Registry{
 		transport: newTransport(cfg.TLS, timeout), timeout: timeout,
-		requests: make(chan struct{}, mostRequests), entries: make(map[schemaID]*entry),
+		requests: make(chan struct{}, mostRequests), entries: make(map[schemaID]*entry), shared: make(map[digest]*sharedSchema),
 	}
 	transport := newProxied(r.transport, cfg.TLS)
 	for _, text := range cfg.URLs {
@@ -185,9 +193,42 @@ func (r *Registry) refresh(e *entry) {
 	got, err := r.load(e.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e.until = time.Now().Add(rememberSchema); err == nil && got.bytes > 0 {
-		e.got = got
+	e.until = time.Now().Add(rememberSchema)
+	if err != nil || got.bytes == 0 || e.uses == nil {
+		return
 	}
+	r.release(e)
+	e.got = got
+	r.share(e)
+	r.trim(&r.known, mostCachedBytes)
+}
+
+// share makes an entry use the one copy of its schema. Only the first user adds its size to the shelf.
+func (r *Registry) share(e *entry) {
+	if e.got.schema == nil {
+		return
+	}
+	e.uses = r.shared[e.got.digest]
+	if e.uses == nil {
+		e.uses = &sharedSchema{loaded: e.got}
+		r.shared[e.got.digest] = e.uses
+		r.known.bytes += e.got.bytes
+	}
+	e.uses.users++
+	e.got = e.uses.loaded
+}
+
+// release undoes share.
+func (r *Registry) release(e *entry) {
+	if e.uses == nil {
+		return
+	}
+	e.uses.users--
+	if e.uses.users == 0 {
+		delete(r.shared, e.uses.digest)
+		r.known.bytes -= e.uses.bytes
+	}
+	e.uses = nil
 }
 
 func (r *Registry) fetch(e *entry) {
@@ -203,11 +244,19 @@ func (r *Registry) fetch(e *entry) {
 	case got.bytes == 0:
 		remember = rememberUnknown
 	case got.schema != nil:
-		s, most, e.bytes = &r.known, mostCachedBytes, entryBytes+got.bytes
+		s, most = &r.known, mostCachedBytes
+		r.share(e)
 	}
 	e.until = time.Now().Add(remember)
-	for s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes; s.bytes > most; {
+	s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes
+	r.trim(s, most)
+}
+
+// trim forgets the oldest entries of a shelf, until it has at most so many bytes.
+func (r *Registry) trim(s *shelf, most int) {
+	for s.bytes > most {
 		old := s.entries[0]
+		r.release(old)
 		s.entries[0], s.entries, s.bytes = nil, s.entries[1:], s.bytes-old.bytes
 		if r.entries[old.id] == old {
 			delete(r.entries, old.id)

@@ -115,6 +115,17 @@ func isHidden(err error) bool {
 	return r.status == http.StatusForbidden && strings.Contains(r.Message, "missing required ACLs")
 }
 
+// isLasting reports whether a server has refused a request, and would do so again. A login that is not
+// accepted concerns all requests, and may pass when a secret is renewed.
+func isLasting(err error) bool {
+	status := refusalIn(err).status
+	switch status {
+	case http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
+		return false
+	}
+	return 400 <= status && status < 500
+}
+
 func newTransport(config func(host string) (*tls.Config, error), timeout time.Duration) *http.Transport {
 	dialer := &net.Dialer{Timeout: timeout} // a dial goes on when its request has ended
 	t := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}

@@ -21,6 +21,9 @@ const (
 	GlueFraming
 	SingleObject
 	ContainerFile
+	HeaderOrPrefix // a header and the value's prefix name schemas, and it is not clear which one is meant
+	RefusedID      // the registry refuses requests for a GUID or a global id
+	ReplacedTime   // Kafka has replaced the producer's timestamp
 )
 
 const useHeader = "send the id in a header, and use header:NAME in the rule"
@@ -54,6 +57,18 @@ var reasons = [...]struct{ text, remedy string }{
 	GlueFraming:   {"can't be read, since the value has the framing of the AWS Glue Schema Registry", useHeader},
 	SingleObject:  {"can't be read, since the value has Avro's single-object encoding", useHeader},
 	ContainerFile: {"can't be read, since the value is an Avro container file", useHeader},
+	HeaderOrPrefix: {
+		"can't be read, since a header and the value's first bytes may name different schemas",
+		"don't copy a header that names a schema from one message to another; or " + useHeader,
+	},
+	RefusedID: {
+		"can't be read, since the registry refuses requests for this kind of schema id",
+		"let Oncegate read /schemas/guids in Confluent's registry, or /apis/registry in Apicurio",
+	},
+	ReplacedTime: {
+		"can't be read from the topic, since Kafka has replaced it (LogAppendTime); a running Oncegate still sees the producer's time",
+		"to audit such a rule, set message.timestamp.type=CreateTime for the topic",
+	},
 }
 
 // String returns the end of a sentence that begins with a part.
