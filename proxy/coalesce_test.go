@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 	"github.com/oncegate/oncegate/test/batches"
@@ -115,21 +117,81 @@ func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
 	}
 }
 
-func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
+func TestAnIdempotentBacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
 	wherever(t, func(t *testing.T, store func(*Config)) {
-		for _, idempotent := range []bool{false, true} {
-			r := newStrictRig(t, 1<<20, store)
-			c, pid := r.dial(t), int64(-1)
-			if idempotent {
-				pid = c.producerID()
-			}
-			expect(t, "offsets", offsetsOf(c.burst(singles(-1, pid, "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
-			expect(t, "requests upstream", r.produces.Load(), 1)
-			expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
-			expect(t, "log", r.values(t), "aXbYcZdefXYghi")
-			expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
-		}
+		r := newStrictRig(t, 1<<20, store)
+		c := r.dial(t)
+		expect(t, "offsets", offsetsOf(c.burst(singles(-1, c.producerID(), "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
+		expect(t, "requests upstream", r.produces.Load(), 1)
+		expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
+		expect(t, "log", r.values(t), "aXbYcZdefXYghi")
+		expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
 	})
+}
+
+// Parts without ids are joined only with each other. So they keep their receipts, and their retry is recognised.
+func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		var lies atomic.Bool
+		var produces atomic.Int32
+		r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+			produces.Add(1)
+			if lies.Load() {
+				return errorInstead(answer, wire.RequestTimedOut), false
+			}
+			return nil, false
+		}, byHeader, store)
+		l.tellProduce(l.f)
+		all := singles(1, -1, "a b c d e f A B C D E F")
+		lies.Store(true)
+		for _, got := range r.dial(t).burst(all...) {
+			expect(t, "code", got[0].code, wire.RequestTimedOut)
+		}
+		expect(t, fmt.Sprint(produces.Load(), " requests upstream are few"), produces.Load() < 6, true)
+		lies.Store(false)
+		expect(t, "offsets", offsetsOf(r.dial(t).burst(all...)), []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
+		expect(t, "log", r.values(t), "abcdefABCDEF")
+	})
+}
+
+// The broker names the records that it refuses. So it takes only one more request to store all others.
+func TestPartsThatTheBrokerBlamesAreTakenOutAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, rules := range map[string]func(*Config){"no rule": withoutRules, "ids": byHeader} {
+		r := newRig(t, rules)
+		c := r.dial(t)
+		var produces atomic.Int32
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			produces.Add(1)
+			resp := refusal(req, wire.InvalidRecord).(*kmsg.ProduceResponse)
+			told := &resp.Topics[0].Partitions[0]
+			decoded, _ := records.Decode(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
+			for i := range decoded.Len() {
+				var one identity.Record
+				if decoded.Record(i, &one); strings.ContainsAny(string(one.Value), "xyz") {
+					told.ErrorRecords = append(told.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: int32(i)})
+				}
+			}
+			return resp, nil, told.ErrorRecords != nil
+		})
+		all := singles(1, -1, "a b x c d ey f g z h i j")
+		c.sendAtOnce(all)
+		var offsets []int64
+		var blamed []int32
+		for i, req := range all {
+			told := c.receive(req, c.next-int32(len(all)-1-i)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			offsets = append(offsets, max(-1, told.BaseOffset)-int64(told.ErrorCode))
+			for _, e := range told.ErrorRecords {
+				blamed = append(blamed, e.RelativeOffset)
+			}
+		}
+		const refused = -1 - wire.InvalidRecord
+		expect(t, name+": offsets", offsets, []int64{0, 1, refused, 2, 3, refused, 4, 5, refused, 6, 7, 8})
+		expect(t, name+": records that are blamed", blamed, []int32{0, 1, 0})
+		expect(t, fmt.Sprint(name, ": ", produces.Load(), " requests upstream are few"), produces.Load() <= 3, true)
+		expect(t, name+": log", r.values(t), "abcdfghij")
+	}
 }
 
 // The joined batch gets an error. Its parts come again: one by one, in pairs, or as a backlog with new ones.

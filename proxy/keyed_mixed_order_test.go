@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -57,7 +58,10 @@ func TestARetryThatCanNotReadEndsInOrder(t *testing.T) {
 
 // rows returns a request with a record for each word. "k" is a tombstone, "k=v" a value without an id, and "k=v#1"
 // one with an id.
-func rows(words string) *kmsg.ProduceRequest {
+func rows(words string) *kmsg.ProduceRequest { return rowsAt(recent, words) }
+
+// rowsAt is rows for records with a timestamp.
+func rowsAt(timestamp int64, words string) *kmsg.ProduceRequest {
 	var all []kmsg.Record
 	for word := range strings.FieldsSeq(words) {
 		row, id, hasID := strings.Cut(word, "#")
@@ -72,7 +76,7 @@ func rows(words string) *kmsg.ProduceRequest {
 		all = append(all, r)
 	}
 	header := batches.Plain()
-	header.FirstTimestamp, header.MaxTimestamp = recent, recent
+	header.FirstTimestamp, header.MaxTimestamp = timestamp, timestamp
 	req := produceRequest(9, 1, plain(0, "a", recent))
 	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
 	return req
@@ -138,10 +142,23 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 			r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, store)
 			_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &c.policy}, testTopic)
 			expect(t, "creating the topic", err, nil)
+			now := time.Now().UnixMilli()
 			for _, words := range []string{"k=old k=new#1", c.second} {
-				expect(t, "code", r.dial(t).produce(rows(words))[0].code, 0)
+				expect(t, "code", r.dial(t).produce(rowsAt(now, words))[0].code, 0)
 			}
 			expect(t, fmt.Sprint("last value of ", c), r.lastValues(t)["k"], c.last)
 		}
+	})
+}
+
+// The value without an id was made before this Oncegate started. So it may be a retry, though it is new here.
+func TestAValueFromBeforeTheStartUndoesNoLaterValue(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		before := time.Now().Add(-time.Second).UnixMilli()
+		r := newRig(t, byHeader, store)
+		for _, words := range []string{"k=new#1", "k=old k=new#1"} {
+			expect(t, "code", r.dial(t).produce(rowsAt(before, words))[0].code, 0)
+		}
+		expect(t, "last value", r.lastValues(t)["k"], "new")
 	})
 }

@@ -30,6 +30,18 @@ import (
 // burst sends requests in one write, so that all but the first wait. It returns their answers, unless acks is 0.
 func (c *testClient) burst(all ...*kmsg.ProduceRequest) (got [][]answerOf) {
 	c.t.Helper()
+	c.sendAtOnce(all)
+	for i, req := range all {
+		if req.Acks != 0 {
+			got = append(got, answersOf(c.receive(req, c.next-int32(len(all)-1-i))))
+		}
+	}
+	return got
+}
+
+// sendAtOnce sends requests in one write.
+func (c *testClient) sendAtOnce(all []*kmsg.ProduceRequest) {
+	c.t.Helper()
 	var frames []byte
 	for _, req := range all {
 		c.next++
@@ -41,12 +53,6 @@ func (c *testClient) burst(all ...*kmsg.ProduceRequest) (got [][]answerOf) {
 	if _, err := c.conn.Write(frames); err != nil {
 		c.t.Fatal(err)
 	}
-	for i, req := range all {
-		if req.Acks != 0 {
-			got = append(got, answersOf(c.receive(req, c.next-int32(len(all)-1-i))))
-		}
-	}
-	return got
 }
 
 // singles returns a request for each word, with a record for each letter.

@@ -1,8 +1,9 @@
 // Package grouping says which of a connection's waiting batches are written as one, and what the answer
 // for that one means for each of them.
 //
-// If a joined batch fails, and one of its parts may be to blame, the parts are decided again in smaller
-// groups, as their client's retries would be. In the end, a part that Kafka refuses goes alone, and gets Kafka's own answer.
+// If the broker blames some records of a joined batch, their parts get the error, and the others are joined again.
+// If it doesn't say which, the parts are decided again in smaller groups, as their client's retries would be. In the
+// end, a part that Kafka refuses goes alone, and gets Kafka's own answer.
 //
 // It is a pure core. The rules are the dialogues in testdata, and dedup/keys has the model check.
 package grouping
@@ -30,6 +31,7 @@ type Batch struct {
 type Kind struct {
 	ProducerID int64 // −1 for none
 	Epoch      int16
+	IDs        IDs
 }
 
 // Limits bound a group.

@@ -11,7 +11,8 @@ import (
 
 // The dialogues in testdata are the rules. "wait" has a line for each request, and a word for each of its batches:
 // a letter for the place, and then options after colons. "answer" has a code for each batch of the last group.
-// Both print the next group, by the numbers of its requests.
+// "refuse" has the records that the broker blames in its first batch, and "sort" the ids of that batch's parts.
+// All print the next group, by the numbers of its requests.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -26,6 +27,19 @@ func TestRules(t *testing.T) {
 					code, _ := strconv.Atoi(arg.Key)
 					After(int16(code), len(group[n])).Apply(all, group[n])
 				}
+			case "refuse":
+				r := Refusal{Serial: td.HasArg("serial")}
+				for word := range strings.FieldsSeq(td.Input) {
+					n, _ := strconv.Atoi(word)
+					r.Records = append(r.Records, int32(n))
+				}
+				r.Apply(all, group[0])
+			case "sort":
+				var ids []IDs
+				for _, arg := range td.CmdArgs {
+					ids = append(ids, map[string]IDs{"all": AllIDs, "none": NoIDs, "some": SomeIDs}[arg.Key])
+				}
+				Sort(all, group[0], ids)
 			default:
 				td.Fatalf(t, "unknown command %s", td.Cmd)
 			}

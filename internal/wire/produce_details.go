@@ -35,6 +35,25 @@ func Refused(told kmsg.ProduceResponseTopicPartition, written []int) PartitionAn
 	}
 }
 
+// ForRecords returns a refusal that blames records as the answer to a batch of only count of them, from first on.
+func (a PartitionAnswer) ForRecords(first, count int32) PartitionAnswer {
+	told := *a.Details.Partition
+	all := told.ErrorRecords
+	told.ErrorRecords = slices.DeleteFunc(slices.Clone(all), func(e kmsg.ProduceResponseTopicPartitionErrorRecord) bool {
+		return e.RelativeOffset < first || e.RelativeOffset >= first+count
+	})
+	if len(told.ErrorRecords) < len(all) {
+		told.ErrorMessage = nil // it lists the other records, too
+	}
+	indexes := make([]int, first+count)
+	for n := range int(count) {
+		indexes[int(first)+n] = n
+	}
+	part := Refused(told, indexes)
+	part.Details.ThrottleMillis = a.Details.ThrottleMillis
+	return part
+}
+
 // recordNumber finds where the messages of Kafka's LogValidator name a record by its index.
 var recordNumber = regexp.MustCompile(`(batchIndex=|of message with offset |Record\(offset=)(\d+)`)
 

@@ -92,7 +92,7 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
 	s.ids.Init(&cfg.ids, client, &s.view, &s.ask)
 	s.tracking.Init(&cfg.tracking, client, &s.view, &s.asked, &s.ask, replaceValues)
 	s.stamping.Init(&cfg.stamping, client, &s.view, &s.asked, &s.ask, &s.ids)
-	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues, s.stamping.MayBeRetry)
+	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues)
 }
 
 // Join is called before the first request of a client, and again after Leave.

@@ -28,12 +28,18 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 		if !ok {
 			a = step.Failure(wire.RequestTimedOut)
 		}
-		then := cmp.Or(j.Then, grouping.After(a.ErrorCode, len(parts)))
-		if then.Apply(w.batches, parts); then != grouping.Answer {
+		switch then := cmp.Or(j.Then, grouping.After(a.ErrorCode, len(parts))); {
+		case j.IDs != nil:
+			grouping.Sort(w.batches, parts, j.IDs)
+		case then == grouping.Answer:
+			then.Apply(w.batches, parts)
+			w.answerParts(parts, a, &p.Batches[i], j)
+		case j.Then == grouping.Answer && part.Batch.ProducerID < 0 && (a.ErrorCode == wire.InvalidRecord || a.ErrorCode == wire.InvalidTimestamp):
+			w.refuse(parts, a, &p.Batches[i], j)
+		default:
+			then.Apply(w.batches, parts)
 			w.noteRefusal(a.ErrorCode, parts)
-			continue
 		}
-		w.answerParts(parts, a, &p.Batches[i], j)
 	}
 	for ; w.done < len(w.requests); w.done++ {
 		m := w.requests[w.done]
@@ -45,6 +51,25 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 		frame.SetLength(frames[start:])
 	}
 	return frames, nil
+}
+
+// refuse handles the answer that some records of the joined batch b are invalid.
+func (w *waiting) refuse(parts []int, a wire.PartitionAnswer, b *step.Batch, j *step.Joined) {
+	r := grouping.Refusal{Serial: w.serial}
+	if a.Details != nil && a.Details.Partition != nil {
+		for _, e := range a.Details.Partition.ErrorRecords {
+			r.Records = append(r.Records, e.RelativeOffset)
+		}
+	}
+	blamed := r.Apply(w.batches, parts)
+	first := int32(0)
+	for n, batch := range parts {
+		if len(blamed) > 0 && blamed[0] == batch {
+			blamed = blamed[1:]
+			w.answerPart(batch, a.ForRecords(first, j.Counts[n]), b, j, n)
+		}
+		first += j.Counts[n]
+	}
 }
 
 const recordListTooLarge = 18

@@ -80,11 +80,34 @@ func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) boo
 		if got.Declared == 0 {
 			return false
 		}
-	case hasValues && (!p.Group.Backlog || got.Declared > 0 && g.step.hasReceipts(&g.step.view.Partitions[kb.Index])):
-		// Among records with ids, no receipt protects one without. So a batch without ids is better off alone.
+	case hasValues && got.Declared > 0: // among records with ids, no receipt protects one without
+		p.Group.Joined[kb.Index].IDs = idsOfParts(kb.Parts, got)
+		return false
+	case hasValues && !p.Group.Backlog:
 		return false
 	}
 	return g.step.checkOrder(kb.Index, kb) == keys.InOrder
+}
+
+// idsOfParts says which ids each part of a batch has. counts has the numbers of their records.
+func idsOfParts(counts []int32, got *keyed.Reading) []grouping.IDs {
+	all, rest, end := make([]grouping.IDs, len(counts)), got.Lacking, 0
+	for n, count := range counts {
+		end += int(count)
+		lacking, hasValues := 0, false
+		for ; len(rest) > 0 && rest[0].Record < end; rest = rest[1:] {
+			lacking++
+			hasValues = hasValues || !rest[0].Tombstone
+		}
+		switch {
+		case !hasValues:
+		case lacking == int(count):
+			all[n] = grouping.NoIDs
+		default:
+			all[n] = grouping.SomeIDs
+		}
+	}
+	return all
 }
 
 // hasEqualMarks reports whether two records without an id are equal.

@@ -60,7 +60,6 @@ type Step struct {
 
 	flush          func() // sends what is gathered for the broker
 	replaceValues  func(i int)
-	hasReceipts    func(*wire.ProducePartition) bool
 	unheardOf      func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
 	claimFailed    bool                 // see waitsForStore
 	endsTombstones bool                 // see Groups.EndsTombstones
@@ -68,9 +67,8 @@ type Step struct {
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
-// its record keys. hasReceipts reports whether the client has open copies without ids in a partition.
-func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int), hasReceipts func(*wire.ProducePartition) bool) {
-	s.hasReceipts = hasReceipts
+// its record keys.
+func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
 	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
 	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
 	s.Handover = handover.Seat{Board: &cfg.moves, Client: client}

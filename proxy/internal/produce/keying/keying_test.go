@@ -63,7 +63,7 @@ func newWorld(t *testing.T, rule keyed.Rule) world {
 
 func (w world) connect(t *testing.T) *conn {
 	c := &conn{Conn: w.Connect(), t: t}
-	c.Init(w.cfg, c.Client, &c.View, &c.Asked, &c.Ask, &c.IDs, func(int) {}, func(*wire.ProducePartition) bool { return false })
+	c.Init(w.cfg, c.Client, &c.View, &c.Asked, &c.Ask, &c.IDs, func(int) {})
 	return c
 }
 

@@ -17,7 +17,7 @@ import (
 
 // readRows tells a batch which of its records replace the value of their record key without having an id. Tombstones
 // do that, and on a compacted topic any value does. Elsewhere only a value does that comes again: the known ones after
-// it are then part of the same retry.
+// it are then part of the same retry. One that is older than this process may have come before.
 func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
 	found := got.Keyed
 	if slices.ContainsFunc(found.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) {
@@ -27,11 +27,12 @@ func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
 		}
 		found.Lacking = slices.Clone(found.Lacking)
 		var r identity.Record
+		started := s.cfg.Clock.At(0).UnixMilli()
 		for i := range found.Lacking {
 			l := &found.Lacking[i]
 			got.Batch.Record(l.Record, &r)
 			if !l.Tombstone && r.Key != nil {
-				l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark)
+				l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark) || r.Timestamp < started
 			}
 		}
 	}

@@ -26,6 +26,8 @@ type Joined struct {
 	Requests []int   // the number of each part's request
 	// Then is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
 	Then grouping.Then
+	// IDs is set if the parts have to be sorted by their ids, and joined again.
+	IDs  []grouping.IDs
 	Code int16 // the refusal of a batch with acks=0
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool
