@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -31,7 +32,7 @@ const adoptAgain = time.Minute
 // adoptCluster turns to a client for clusters, if the one server that the settings name is a node of
 // a cluster. It reports whether it has done so now.
 //
-// The user may lack the right to ask for the nodes, or their addresses may not be reachable from here. Then
+// The user may lack the right to ask for the nodes, or their addresses may not lead to them from here. Then
 // the first client stays. That works as long as its node has all hash slots.
 func (s *backend) adoptCluster(ctx context.Context) bool {
 	if !s.isNode.Load() || s.found.Load() != nil || s.down.Load() == nil && time.Now().Before(s.adoptAfter) {
@@ -40,7 +41,7 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	cluster := s.newClient(true, s.admit).(*redis.ClusterClient)
 	within, cancel := context.WithTimeout(ctx, s.patience())
 	defer cancel()
-	err := cluster.ForEachMaster(within, func(ctx context.Context, master *redis.Client) error { return master.Info(ctx, "server").Err() })
+	err := s.checkMasters(within, cluster)
 	if err == nil {
 		_, err = cluster.MasterForKey(within, sinceName) // a new cluster has no masters yet
 	}
@@ -56,6 +57,40 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	}
 	s.adoptAfter = time.Now().Add(adoptAgain)
 	return false
+}
+
+// checkMasters returns an error unless each announced master is in the cluster of the named node. Behind
+// a port mapping, another server may answer at such an address. Nodes have random ids, so two lists
+// with a common id are of one cluster.
+func (s *backend) checkMasters(ctx context.Context, cluster *redis.ClusterClient) error {
+	ours, err := nodeIDs(ctx, s.first)
+	if err != nil {
+		return err
+	}
+	return cluster.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
+		theirs, err := nodeIDs(ctx, master)
+		if err != nil {
+			return fmt.Errorf("%s: %w", master.Options().Addr, err)
+		}
+		for id := range theirs {
+			if ours[id] {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s is a node of another cluster", master.Options().Addr)
+	})
+}
+
+// nodeIDs returns the ids of the nodes that have hash slots in a server's cluster.
+func nodeIDs(ctx context.Context, server redis.Cmdable) (map[string]bool, error) {
+	slots, err := server.ClusterSlots(ctx).Result()
+	ids := make(map[string]bool)
+	for _, slot := range slots {
+		for _, node := range slot.Nodes {
+			ids[node.ID] = true
+		}
+	}
+	return ids, err
 }
 
 // admit is called for a new connection that needs no more than examine.

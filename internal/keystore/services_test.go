@@ -91,6 +91,23 @@ func TestClusterNamedByOneNode(t *testing.T) {
 	byHand(t, nil, one.Addr).usesScripts(t)
 }
 
+// Behind a port mapping, a node announces an address at which another server may answer.
+func TestClusterThatAnnouncesAnotherServer(t *testing.T) {
+	t.Parallel()
+	foreign, _ := startNode(t, 0, 16383)
+	foreign.Await(t, "cluster_state:ok", "cluster", "info")
+	for name, other := range map[string]*redis.Server{"a single server": redis.Start(t), "another cluster": foreign} {
+		node, _ := startNode(t, 0, 16383)
+		node.Do(t, "config", "set", "cluster-announce-port", strings.TrimPrefix(other.Addr, "127.0.0.1:"))
+		node.Await(t, "cluster_state:ok", "cluster", "info")
+		s := byHand(t, nil, node.Addr)
+		s.usesScripts(t)
+		if s.found.Load() != nil || !s.logged("nodes can't be found") {
+			t.Errorf("%s is taken for a node; the log has %v", name, s.logs.All())
+		}
+	}
+}
+
 func TestRefusedCommandBlocksNoOthers(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t, "--appendonly", "no")
