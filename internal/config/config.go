@@ -54,7 +54,7 @@ type Config struct {
 
 	ListenAddress             Address  `env:"LISTEN_ADDRESS" envDefault:"127.0.0.1:9092" doc:"the address that clients use as bootstrap server"`
 	BrokerListenBase          Port     `env:"BROKER_LISTEN_BASE" unset:"LISTEN_ADDRESS's port + 1" doc:"first port for the brokers; a broker whose node id is below BROKER_LISTEN_COUNT gets this port + its id"`
-	BrokerListenCount         int      `env:"BROKER_LISTEN_COUNT" envDefault:"98" min:"1" max:"65535" doc:"how many ports the brokers may use; a higher node id gets one of them, which follows from the id"`
+	BrokerListenCount         int      `env:"BROKER_LISTEN_COUNT" envDefault:"98" min:"1" max:"65535" doc:"how many ports the brokers may use; brokers with higher node ids also get ports in this range"`
 	AdvertisedHost            string   `env:"ADVERTISED_HOST" is:"host" unset:"LISTEN_ADDRESS's host" doc:"the host that clients are told to connect to"`
 	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](start.md#redirect) to it"`
 	ListenTLSCertFile         File     `env:"LISTEN_TLS_CERT_FILE" unset:"plaintext" doc:"clients connect with TLS: the certificate for ADVERTISED_HOST and its chain"`

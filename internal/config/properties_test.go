@@ -92,6 +92,8 @@ func TestProperties(t *testing.T) {
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/trust.jks"},
 		{name: "librdkafka with the endpoint's CA", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/root.pem",
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/root.pem"},
+		{name: "the endpoint's CA is absent", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/absent.pem",
+			same: isClient, warning: "https.ca.location names no file"},
 		{name: "a token in a file", text: tokenLogin + ";\nsasl.oauthbearer.token.endpoint.url=file:///run/token", same: isToken + "SASL_TOKEN_FILE=/run/token"},
 		{name: "Kerberos is the default", text: overSASL + "sasl.kerberos.service.name=k\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"DATA/root.der\" principal=\"u/h@R\";",
 			same: isEncrypted + "SASL_MECHANISM=GSSAPI | SASL_USER=u/h | SASL_KERBEROS_REALM=R | SASL_KERBEROS_SERVICE=k | SASL_KERBEROS_KEYTAB_FILE=DATA/root.der"},

@@ -220,6 +220,12 @@ func (l *login) tokenTrust() {
 	if path != "probe" { // librdkafka's word for the system's
 		l.setPath(setting, path, from)
 	}
+	// Releases up to 0.3.0 ignore this property, so its file may be absent where Oncegate runs.
+	if found := l.Values[setting]; from == "https.ca.location" && found != "" && !exists(found) {
+		delete(l.Values, setting)
+		delete(l.From, setting)
+		l.Warnings = append(l.Warnings, "https.ca.location names no file that exists, so the token endpoint is checked with the system's CAs")
+	}
 	if l.value(setting) != "" {
 		l.set(sasl+"OAUTH_CA_PASSWORD", password, jaas)
 	}

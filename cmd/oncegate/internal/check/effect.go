@@ -20,7 +20,7 @@ var hindrances = []hindrance{
 		"Oncegate's user may not read %s, and enforce needs this right", "give it READ on these topics",
 	}, {
 		func(r *Rule, t *topic) bool { return r.skipsCompacted() && t.compacts() },
-		"Kafka compacts %s, so a rule with only key, record-key or content can't be enforced there", "name an id in the rule, such as header:NAME or json:PATH",
+		"Kafka compacts %s, so a rule with only key, record-key or content can't be enforced there", "name an id in the rule, such as header:NAME or json:PATH; if each message has a record key of its own, add compacted=enforce",
 	},
 }
 
