@@ -44,7 +44,7 @@ var (
 		"UPSTREAM_TLS_KEY_PASSWORD_FILE", "LISTEN_TLS_KEY_PASSWORD_FILE", "IDEMPOTENCY_STORE_TLS_KEY_PASSWORD_FILE", "SCHEMA_REGISTRY_TLS_KEY_PASSWORD_FILE",
 	}
 	publicFiles = []string{
-		"UPSTREAM_TLS_CA_FILE", "UPSTREAM_TLS_CERT_FILE", "UPSTREAM_SASL_KERBEROS_CONFIG_FILE",
+		"UPSTREAM_TLS_CA_FILE", "UPSTREAM_TLS_CERT_FILE", "UPSTREAM_SASL_KERBEROS_CONFIG_FILE", "UPSTREAM_SASL_OAUTH_CA_FILE",
 		"LISTEN_TLS_CERT_FILE", "LISTEN_TLS_CLIENT_CA_FILE", "IDEMPOTENCY_KEYS_FILE",
 		"IDEMPOTENCY_STORE_TLS_CA_FILE", "IDEMPOTENCY_STORE_TLS_CERT_FILE", "SCHEMA_REGISTRY_TLS_CA_FILE", "SCHEMA_REGISTRY_TLS_CERT_FILE",
 	}
@@ -227,6 +227,11 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		}, nil},
 		{"token endpoint, secret in a file", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "OAUTHBEARER", "UPSTREAM_SASL_TOKEN_URL": "http://127.0.0.1:1/" + m.secret() + "?x=" + m.secret(), "UPSTREAM_SASL_CLIENT_ID": "oncegate", "UPSTREAM_SASL_CLIENT_SECRET_FILE": m.file(t, "secret", m.secret())}
+		}, nil},
+		{"token endpoint, password of its CA", true, func(t *testing.T, m *marks) map[string]string {
+			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "OAUTHBEARER", "UPSTREAM_SASL_TOKEN_URL": "https://127.0.0.1:1/token",
+				"UPSTREAM_SASL_CLIENT_ID": "oncegate", "UPSTREAM_SASL_CLIENT_SECRET": m.secret(),
+				"UPSTREAM_SASL_OAUTH_CA_FILE": made + "trust.p12", "UPSTREAM_SASL_OAUTH_CA_PASSWORD": m.secret()}
 		}, nil},
 		{"keytab", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "GSSAPI", "UPSTREAM_SASL_USER": "alice", "UPSTREAM_SASL_KERBEROS_REALM": "TEST",
