@@ -228,7 +228,7 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		{"token endpoint, secret in a file", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "OAUTHBEARER", "UPSTREAM_SASL_TOKEN_URL": "http://127.0.0.1:1/" + m.secret() + "?x=" + m.secret(), "UPSTREAM_SASL_CLIENT_ID": "oncegate", "UPSTREAM_SASL_CLIENT_SECRET_FILE": m.file(t, "secret", m.secret())}
 		}, nil},
-		{"token endpoint, password of its CA", true, func(t *testing.T, m *marks) map[string]string {
+		{"token endpoint, password of its CA", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "OAUTHBEARER", "UPSTREAM_SASL_TOKEN_URL": "https://127.0.0.1:1/token",
 				"UPSTREAM_SASL_CLIENT_ID": "oncegate", "UPSTREAM_SASL_CLIENT_SECRET": m.secret(),
 				"UPSTREAM_SASL_OAUTH_CA_FILE": made + "trust.p12", "UPSTREAM_SASL_OAUTH_CA_PASSWORD": m.secret()}
