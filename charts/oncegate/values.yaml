@@ -45,6 +45,7 @@ sidecar:
       memory: 64Mi
     limits:
       memory: 512Mi
+  addLimits: true
   startupSeconds: 120
   redirect:
     enabled: false

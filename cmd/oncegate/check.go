@@ -23,7 +23,7 @@ import (
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready. With --live, it only asks
 whether Oncegate listens. With --startup, it is enough that Oncegate has once been ready
-for this question, also before a restart with the same STATE_DIR.
+for this question, also before a restart with the same STATE_DIR and POD_UID.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
 environment variables as Oncegate itself, and also tries its files, ports, STATE_DIR and

@@ -35,7 +35,7 @@ func TestCheckJudgesWhatClientsMeet(t *testing.T) {
 			checkWith(t, c.settings...)
 			r := checkJSON(t)
 			var stdout, stderr strings.Builder
-			code := runConfig(nil, &stdout, &stderr)
+			code := runConfig(t.Context(), nil, &stdout, &stderr)
 			for _, said := range []string{faultsOf(r), stderr.String()} {
 				if r.Ready != c.ready || code != 0 || !strings.Contains(said, c.says) || c.says == "" && strings.Contains(said, "LISTEN_") || strings.Contains(said, "s3cr3t") {
 					t.Errorf("ready: %v, exit code %d, want %q in %q", r.Ready, code, c.says, said)

@@ -238,7 +238,7 @@ func TestConfigReadsTheFiles(t *testing.T) {
 		t.Run(setting, func(t *testing.T) {
 			checkWith(t, append(more, "UPSTREAM_BROKERS=127.0.0.1:1", setting+"="+file)...)
 			var stdout, stderr strings.Builder
-			if code := runConfig([]string{"--env"}, &stdout, &stderr); code != 2 || stdout.Len() > 0 || !strings.Contains(stderr.String(), setting) || starts() {
+			if code := runConfig(t.Context(), []string{"--env"}, &stdout, &stderr); code != 2 || stdout.Len() > 0 || !strings.Contains(stderr.String(), setting) || starts() {
 				t.Errorf("exit code %d: %s", code, stderr.String())
 			}
 		})

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/input"
@@ -19,10 +22,11 @@ Exit code 0: the settings can be used; 2: they can't.
 `
 
 // runConfig prints each setting and where its value comes from.
-func runConfig(args []string, stdout, stderr io.Writer) int {
+func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	set := flag.NewFlagSet("oncegate config", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are printed below
 	asEnv := set.Bool("env", false, "print a line NAME=value for each setting; nothing if the settings have errors")
+	startup := set.Duration("startup", 0, "before a sidecar starts: also try STATE_DIR, and wait this long for files that can't be used yet")
 	switch err := input.ParseFlags(set, args); {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, configUsage)
@@ -35,15 +39,16 @@ func runConfig(args []string, stdout, stderr io.Writer) int {
 	case set.NArg() > 0:
 		return refuseArgument("config", set.Arg(0), stderr)
 	}
-	cfg, warnings, err := config.Load(os.Environ())
-	if err == nil {
-		loaded := cfg // fileFaults drops a registry that can't be used
-		warn := func(text string) { warnings = append(warnings, text) }
-		if faults := fileFaults(&loaded, warn); faults != nil {
-			err = faults
+	cfg, warnings, err := loadWithFiles()
+	if *startup > 0 {
+		ctx, cancel := context.WithTimeout(ctx, *startup)
+		defer cancel()
+		for err != nil && filesMayHelp() && ctx.Err() == nil {
+			time.Sleep(250 * time.Millisecond)
+			cfg, warnings, err = loadWithFiles()
 		}
-		if invalid := judgeCertificate(&cfg, warn); invalid != nil {
-			warn(invalid.Error())
+		if err == nil {
+			err = tryStateDir(cfg.StateDir)
 		}
 	}
 	switch {
@@ -60,4 +65,46 @@ func runConfig(args []string, stdout, stderr io.Writer) int {
 		return 2
 	}
 	return 0
+}
+
+// loadWithFiles loads the settings, and reads the files that they name.
+func loadWithFiles() (cfg config.Config, warnings []string, err error) {
+	cfg, warnings, err = config.Load(os.Environ())
+	if err != nil {
+		return cfg, warnings, err
+	}
+	loaded := cfg // fileFaults drops a registry that can't be used
+	warn := func(text string) { warnings = append(warnings, text) }
+	if faults := fileFaults(&loaded, warn); faults != nil {
+		err = faults
+	}
+	if invalid := judgeCertificate(&cfg, warn); invalid != nil {
+		warn(invalid.Error())
+	}
+	return cfg, warnings, err
+}
+
+// filesMayHelp reports whether the settings could be used with the right files.
+func filesMayHelp() bool {
+	given := make(map[string]string)
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		given[name] = value
+	}
+	return len(config.FaultsElsewhere(given, true)) == 0
+}
+
+// tryStateDir returns an error if no file can be created in dir. It creates dir if needed.
+func tryStateDir(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("STATE_DIR can't be used: %w", err)
+	}
+	f, err := os.CreateTemp(dir, "try-")
+	if err != nil {
+		return fmt.Errorf("STATE_DIR can't be used: %w", err)
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

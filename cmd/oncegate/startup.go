@@ -10,28 +10,30 @@ import (
 	"go.uber.org/zap"
 )
 
-// startedFile in STATE_DIR says that a startup probe has succeeded. It is empty.
+// startedFile in STATE_DIR says that a startup probe has succeeded. It holds the pod's UID,
+// since a volume may outlive its pod.
 const startedFile = "started"
 
 // startup answers /readyz?startup, the startup probe of a sidecar. The answer is that of /readyz
-// until it has once been yes, also in an earlier process with this STATE_DIR.
+// until it has once been yes, also in an earlier process of this pod.
 //
 // Kubernetes asks again after each restart of the sidecar, and keeps the pod out of its Service
 // meanwhile. But the application runs by then, and may have work that needs no Kafka.
 type startup struct {
 	admin   http.Handler
 	file    string // empty without STATE_DIR
+	pod     string // the UID
 	started atomic.Bool
 	log     *zap.Logger
 }
 
 // withStartup adds the startup probe to the routes of admin.
 func withStartup(admin http.Handler, stateDir string, log *zap.Logger) http.Handler {
-	s := &startup{admin: admin, log: log}
+	s := &startup{admin: admin, pod: os.Getenv("POD_UID"), log: log}
 	if stateDir != "" {
 		s.file = filepath.Join(stateDir, startedFile)
-		_, err := os.Stat(s.file)
-		s.started.Store(err == nil)
+		pod, err := os.ReadFile(s.file)
+		s.started.Store(err == nil && string(pod) == s.pod)
 	}
 	return s
 }
@@ -56,7 +58,7 @@ func (s *startup) remember() {
 	if s.started.Swap(true) || s.file == "" {
 		return
 	}
-	if err := os.WriteFile(s.file, nil, 0o600); err != nil {
+	if err := os.WriteFile(s.file, []byte(s.pod), 0o600); err != nil {
 		s.log.Warn("the start can't be noted, so after a restart the pod is not ready until Kafka answers; check STATE_DIR", zap.Error(err))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -31,12 +32,22 @@ func FaultsElsewhere(given map[string]string, complete bool) Faults {
 		}
 	}
 	// One file may hold both a certificate and its key.
+	var added []string
 	for _, prefix := range tlsPrefixes {
-		if cert, key := prefix+"_CERT_FILE", prefix+"_KEY_FILE"; values[cert] != "" || values[key] != "" {
-			environ = append(environ, cert+"="+os.DevNull, key+"="+os.DevNull)
+		switch cert, key := prefix+"_CERT_FILE", prefix+"_KEY_FILE"; {
+		case values[cert] != "" && values[key] == "":
+			added = append(added, key)
+		case values[cert] == "" && values[key] != "":
+			added = append(added, cert)
 		}
+	}
+	for _, name := range added {
+		environ = append(environ, name+"="+os.DevNull)
 	}
 	_, _, err := Load(environ)
 	faults, _ = errors.AsType[Faults](err)
+	for _, name := range added {
+		faults = slices.DeleteFunc(faults, func(fault string) bool { return strings.HasPrefix(fault, name+" is set") })
+	}
 	return faults
 }

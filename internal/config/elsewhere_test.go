@@ -48,3 +48,12 @@ func TestFilesElsewhereAreNotRead(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultsElsewhereNameOnlyWhatIsSet(t *testing.T) {
+	t.Parallel()
+	given := map[string]string{"UPSTREAM_BROKERS": "kafka:9092", "UPSTREAM_TLS": "off", "UPSTREAM_TLS_CERT_FILE": "/there/both.pem"}
+	got := strings.Join(FaultsElsewhere(given, true), "\n")
+	if !strings.Contains(got, "UPSTREAM_TLS_CERT_FILE") || strings.Contains(got, "UPSTREAM_TLS_KEY_FILE") {
+		t.Errorf("the faults are %q", got)
+	}
+}

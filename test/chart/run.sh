@@ -25,6 +25,8 @@ for values in topologies/*.yaml; do
   "$tools/helm" template release "$chart" --namespace there "${kube[@]}" -f "$values" >"$out/$name.yaml"
   echo -n "$name: "
   valid "$out/$name.yaml"
+  # A hook's pod needs room in a quota, can fail an upgrade, and outlives the release.
+  ! grep -q helm.sh/hook "$out/$name.yaml" || fail "$values renders a hook"
 done
 
 # The sidecar is JSON inside a ConfigMap, which no schema covers. So it is checked as an

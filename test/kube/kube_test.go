@@ -18,9 +18,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// No Job runs without nodes. test/pods has the chart's hook.
-const noHooks = "--no-hooks"
-
 // TestChart installs the chart, runs the injector, upgrades the release and uninstalls it. The
 // subtests depend on each other's results.
 func TestChart(t *testing.T) {
@@ -52,7 +49,7 @@ func TestChart(t *testing.T) {
 	first.stop(t)
 	second.stop(t)
 
-	helm(t, "upgrade", noHooks, release, chart, "-f", image, "-f", "../chart/topologies/injector-openshift.yaml", "--set", fmt.Sprintf("injector.port=%d", port))
+	helm(t, "upgrade", release, chart, "-f", image, "-f", "../chart/topologies/injector-openshift.yaml", "--set", fmt.Sprintf("injector.port=%d", port))
 	reachable(t)
 	third := startInjector(t, port, "")
 	t.Run("Secrets, volumes and no user id for all sidecars", usualValues)
@@ -370,7 +367,7 @@ func rotation(t *testing.T) {
 
 func upgrade(t *testing.T, port int) {
 	before, _ := current(t)
-	helm(t, "upgrade", noHooks, release, chart, "-f", image, "--set", "upstream.brokers={kafka:9093}", "--set", fmt.Sprintf("injector.port=%d", port), "--set", "injector.timeoutSeconds=3")
+	helm(t, "upgrade", release, chart, "-f", image, "--set", "upstream.brokers={kafka:9093}", "--set", fmt.Sprintf("injector.port=%d", port), "--set", "injector.timeoutSeconds=3")
 	var w admissionv1.MutatingWebhookConfiguration
 	get(t, "", injector, &w)
 	if *w.Webhooks[0].TimeoutSeconds != 3 {
@@ -388,7 +385,7 @@ func upgrade(t *testing.T, port int) {
 	if p := annotated("plain", "after"); dry(t, p) != nil || sidecar(p) == nil {
 		t.Error("pods are not injected after the upgrade")
 	}
-	helm(t, "rollback", noHooks, release, "1")
+	helm(t, "rollback", release, "1")
 	if _, trusted := current(t); !bytes.Contains(trusted, after) {
 		t.Error("the rollback removed the certificate from the webhook")
 	}

@@ -61,7 +61,7 @@ func jobWithoutKafka(t *testing.T, s *stage) {
 	waits.expectOnce(t)
 }
 
-// A wrong setting in an annotation is refused. One that the injector can't see fails the Job.
+// A wrong setting fails a Job, whether the injector can see it or not. Other pods are refused.
 func jobWithWrongSetting(t *testing.T, s *stage) {
 	const reason = `UPSTREAM_TLS="maybe" can't be used`
 	annotated := s.protected(t, "annotated")
@@ -69,6 +69,9 @@ func jobWithWrongSetting(t *testing.T, s *stage) {
 	if _, err := try(s.create(bare(annotated.workload), "--dry-run=server")); err == nil || !strings.Contains(err.Error(), reason) {
 		t.Errorf("a pod with a wrong setting is not refused for it: %v", err)
 	}
+
+	must(t, s.create(job(annotated.workload, "Never", 0)))
+	annotated.expectEnd(t, "Failed")
 
 	must(t, s.kubectl("create", "secret", "generic", "settings", "--from-literal=UPSTREAM_TLS=maybe"))
 	never, onFailure := s.protected(t, "never"), s.protected(t, "on-failure")

@@ -21,6 +21,7 @@ func quota(t *testing.T, s *stage) {
 		}
 	}
 	admit("1")
+	admit("3500m") // the sidecar takes little of the quota
 	must(t, s.create(manifest("v1", "LimitRange", "small", object{"limits": []object{{"type": "Container", "max": object{"cpu": "200m"}}}})))
 	admit("200m")
 

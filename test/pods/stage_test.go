@@ -55,7 +55,7 @@ func (s *stage) control(t *testing.T, name string, args ...string) *producer {
 		name: name, bootstrap: p.link.Addr(), annotations: object{}, spec: object{},
 		// Without a request, a pod gets next to no time on a busy node.
 		resources: object{"requests": object{"cpu": "25m"}},
-		args: append(args, "-topic", p.topic, "-report", reports.Addr().String()),
+		args:      append(args, "-topic", p.topic, "-report", reports.Addr().String()),
 	}
 	return p
 }

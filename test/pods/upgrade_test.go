@@ -15,8 +15,8 @@ import (
 	"github.com/oncegate/oncegate/test/process"
 )
 
-// Once `helm upgrade --wait` has returned, each new pod gets the new sidecar. None is refused
-// meanwhile. A producer runs through all of it, and is rolled out as docs/upgrading.md says.
+// Once the old injectors have gone, each new pod gets the new sidecar. None is refused during the
+// upgrade. A producer runs through all of it, and is rolled out as docs/upgrading.md says.
 func TestUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in the short form")
@@ -37,24 +37,25 @@ func TestUpgrade(t *testing.T) {
 		t.Helper()
 		stop := api.keepCreating(s.space)
 		change()
-		returned := time.Now()
 		until(t, "the old injectors have gone", func() bool {
 			sidecars := r.get(t, "{.items[*].metadata.annotations.checksum/sidecar}", "pods", "--selector", "app.kubernetes.io/component=injector")
 			first, _, _ := strings.Cut(sidecars, " ")
-			return time.Since(returned) > 3*time.Second && strings.TrimSpace(strings.ReplaceAll(sidecars, first, "")) == ""
+			return strings.TrimSpace(strings.ReplaceAll(sidecars, first, "")) == ""
 		})
+		gone := time.Now()
+		time.Sleep(2 * time.Second) // for some more pods
 		all, later, old := stop(), 0, 0
 		for _, a := range all {
 			if a.err != nil {
 				t.Errorf("%s: a pod was refused: %v", name, a.err)
-			} else if a.asked.After(returned) {
+			} else if a.asked.After(gone) {
 				later++
 				if !strings.Contains(a.pod, broker) {
 					old++
 				}
 			}
 		}
-		t.Logf("%s: %d pods were created, %d after helm had returned; %d of these got the old sidecar", name, len(all), later, old)
+		t.Logf("%s: %d pods were created, %d after the old injectors had gone; %d of these got the old sidecar", name, len(all), later, old)
 		if later == 0 || old > 0 {
 			t.Fail()
 		}

@@ -159,30 +159,24 @@ tests:
       - hasDocuments:
           count: 1
 
-  - it: lets Helm wait until the replicas with another sidecar have gone
-    template: injector/hook.yaml
-    set:
-      injector.priorityClassName: high
-      injector.affinity:
-        nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}
-        podAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}
+  - it: tells the sidecar which pod it is in, and lets the injector add limits
+    template: injector/sidecar.yaml
     asserts:
-      - equal:
-          path: metadata.annotations["helm.sh/hook"]
-          value: post-upgrade,post-rollback
-      - equal:
-          path: spec.template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].labelSelector.matchLabels["app.kubernetes.io/component"]
-          value: injector
-      # The injector's Service must not lead to this pod.
-      - equal:
-          path: spec.template.metadata.labels["app.kubernetes.io/component"]
-          value: upgraded
-      - exists:
-          path: spec.template.spec.affinity.nodeAffinity
-      - notExists:
-          path: spec.template.spec.affinity.podAffinity
-      - notExists:
-          path: spec.template.spec.priorityClassName
+      - matchRegex:
+          path: data["sidecar.json"]
+          pattern: '"name": "POD_UID",\s+"valueFrom": \{\s+"fieldRef": \{\s+"fieldPath": "metadata.uid"'
+      - notMatchRegex:
+          path: data["sidecar.json"]
+          pattern: noAddedLimits
+
+  - it: can keep the injector from adding limits
+    template: injector/sidecar.yaml
+    set:
+      sidecar.addLimits: false
+    asserts:
+      - matchRegex:
+          path: data["sidecar.json"]
+          pattern: '"noAddedLimits": true'
 
   - it: creates nothing if it is disabled
     set:
@@ -191,7 +185,6 @@ tests:
       - injector/access.yaml
       - injector/certificate.yaml
       - injector/deployment.yaml
-      - injector/hook.yaml
       - injector/service.yaml
       - injector/sidecar.yaml
       - injector/webhooks.yaml

@@ -24,6 +24,11 @@ container:
       value: ":{{ $admin }}"
     - name: STATE_DIR
       value: /var/lib/oncegate
+    # STATE_DIR may outlive the pod. This tells a restart of the sidecar from a new pod.
+    - name: POD_UID
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.uid
   # The application starts once this probe has succeeded. It waits for Kafka only at the pod's
   # first start. The injector changes the probes for Jobs, and in a service mesh.
   startupProbe:
@@ -69,6 +74,10 @@ settings:
   {{- toYaml $settings | nindent 2 }}
 startAfter:
   {{- toYaml .Values.sidecar.startAfter | nindent 2 }}
+{{- /* The value is missing after --reuse-values, and earlier injectors refuse the field. */}}
+{{- if eq (toString .Values.sidecar.addLimits) "false" }}
+noAddedLimits: true
+{{- end }}
 {{- if (.Values.sidecar.redirect).enabled }}
 redirect:
   user: {{ int64 (.Values.sidecar.redirect.user | default 61092) }}
@@ -88,9 +97,4 @@ redirect:
       seccompProfile:
         type: RuntimeDefault
 {{- end }}
-{{- end }}
-
-{{- /* The value of the label that tells the injector's replicas with this sidecar from others. */ -}}
-{{- define "oncegate.sidecarID" -}}
-{{- include "oncegate.sidecar" . | sha256sum | trunc 16 }}
 {{- end }}

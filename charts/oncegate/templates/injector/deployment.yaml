@@ -17,7 +17,6 @@ spec:
     metadata:
       labels:
         {{- include "oncegate.podLabels" (merge (dict "values" .Values.injector) $labels) | nindent 8 }}
-        oncegate.io/sidecar: {{ include "oncegate.sidecarID" . | quote }}
       annotations:
         # The injector must be able to start while no injector runs.
         oncegate.io/inject: "false"

@@ -118,8 +118,12 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 	if a.patch, err = bootstrap(p, w, settings, at); err != nil {
 		return nil, err
 	}
-	if err := checkSettings(w, settings); err != nil {
-		return nil, err
+	wrong := checkSettings(w, settings)
+	if wrong != nil {
+		if !p.ofJob() {
+			return nil, wrong
+		}
+		a.warnings = []string{wrong.Error()}
 	}
 	if p.Spec.InitContainers == nil {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers", []any{c}})
@@ -133,7 +137,7 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		}
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), rules})
 	}
-	if p.needsCheck(allKnown(w, settings)) {
+	if p.needsCheck(wrong == nil && allKnown(w, settings)) {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), checkFor(c)})
 	}
 	fresh := p.Spec.Volumes == nil
@@ -148,7 +152,7 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		}
 	}
 	a.patch = append(a.patch, setLabel(p.Metadata.Labels, labelInjected, "true")...)
-	a.warnings = named(slices.Concat(podWarnings(p, settings, admin), annotationWarnings(w), keyWarnings(w, settings),
+	a.warnings = named(slices.Concat(a.warnings, podWarnings(p, settings, admin), annotationWarnings(w), keyWarnings(w, settings),
 		s.propertiesWarnings(w), meshWarnings, resourceWarnings, memoryWarnings(w, settings, resources["memory"].limit)))
 	return a, nil
 }

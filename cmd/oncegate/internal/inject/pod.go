@@ -4,8 +4,9 @@ import "encoding/json"
 
 // metadata holds the fields of an object's metadata that are used here.
 type metadata struct {
-	Labels      map[string]string
-	Annotations map[string]string
+	Labels          map[string]string
+	Annotations     map[string]string
+	OwnerReferences []struct{ Kind string }
 }
 
 // says returns the object's value of oncegate.io/inject. The annotation takes

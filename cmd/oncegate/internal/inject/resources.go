@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"math/big"
 	"regexp"
 	"slices"
@@ -88,38 +89,51 @@ func (p *pod) guaranteed() bool {
 // request would be too low as a limit: it would delay every acknowledgement.
 var guaranteedLimits = map[string]amount{"cpu": "250m", "memory": "512Mi"}
 
-// highestLimit returns the highest limit of the pod's containers. It is empty if one has none.
-func (p *pod) highestLimit(name string) (highest amount) {
+// lowestShare returns the lowest ratio of request to limit among the pod's containers. It is nil
+// if one has no limit.
+func (p *pod) lowestShare(name string) *big.Rat {
+	var lowest *big.Rat
 	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-		limit := c.Resources.of(name).limit
-		if !limit.above("0") {
-			return ""
+		b := c.Resources.of(name)
+		if !b.limit.above("0") {
+			return nil
 		}
-		if limit.above(highest) {
-			highest = limit
+		share := new(big.Rat).Quo(cmp.Or(b.request, b.limit).value(), b.limit.value())
+		if lowest == nil || share.Cmp(lowest) < 0 {
+			lowest = share
 		}
 	}
-	return highest
+	return lowest
 }
 
-// ample has a sidecar's usual requests, and limits that it hardly reaches.
-var ample = map[string]bounds{"cpu": {"50m", "2"}, "memory": {"64Mi", "512Mi"}}
+// hasDefaultLimit reports whether a LimitRange has given a container of the pod this limit. It will
+// give the sidecar one too. The annotation has parts such as "cpu, memory limit for container app".
+func (p *pod) hasDefaultLimit(name string) bool {
+	for part := range strings.SplitSeq(p.Metadata.Annotations["kubernetes.io/limit-ranger"], ";") {
+		if names, _, ok := strings.Cut(part, " limit for "); ok && strings.Contains(names, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// modest has a sidecar's usual requests, and limits that take little of a quota.
+var modest = map[string]bounds{"cpu": {"50m", "200m"}, "memory": {"64Mi", "512Mi"}}
 
 // limitedLike adds a missing limit if all containers of the pod have one. A ResourceQuota on limits
-// refuses a pod in which one container has none.
-func (b bounds) limitedLike(p *pod, name string) bounds {
-	highest := p.highestLimit(name)
-	if b.limit != "" || highest == "" {
+// refuses a pod in which one container has none. Unless the pod has chosen the request for CPU,
+// it is raised to the pod's own share of the limit, which a LimitRange's maxLimitRequestRatio allows.
+func (b bounds) limitedLike(p *pod, name string, chosen bool) bounds {
+	share := p.lowestShare(name)
+	if b.limit != "" || share == nil || p.hasDefaultLimit(name) {
 		return b
 	}
-	b.limit = ample[name].limit
-	// A LimitRange allows what another container has. Too little memory would kill the sidecar.
-	if name == "cpu" && b.limit.above(highest) {
-		b.limit = highest
-	}
-	b.request = cmp.Or(b.request, ample[name].request) // otherwise Kubernetes requests the whole limit
-	if b.request.above(b.limit) {
-		b.limit = b.request
+	b.request = cmp.Or(b.request, modest[name].request) // otherwise Kubernetes requests the whole limit
+	b.limit = slices.MaxFunc([]amount{modest[name].limit, b.request}, amount.compare)
+	least := share.Mul(share, b.limit.value())
+	if name == "cpu" && !chosen && least.Cmp(b.request.value()) > 0 {
+		thousandths, _ := least.Quo(least, amountUnits["m"]).Float64()
+		b.request = amount(fmt.Sprintf("%.0fm", math.Ceil(thousandths)))
 	}
 	return b
 }
@@ -160,8 +174,8 @@ func (s *template) resourcesFor(p *pod, w *wishes) (all map[string]bounds, warni
 		}
 		switch {
 		case !guaranteed:
-			if p.Spec.Resources.of(name) == (bounds{}) {
-				b = b.limitedLike(p, name)
+			if p.Spec.Resources.of(name) == (bounds{}) && !s.NoAddedLimits {
+				b = b.limitedLike(p, name, wanted.request != "")
 			}
 		case both && b.limit.above(b.request):
 			warnings = append(warnings, fmt.Sprintf("the pod loses its QoS class Guaranteed, since %s%s-request is less than %[1]s%[2]s-limit: remove one of them", prefix, name))

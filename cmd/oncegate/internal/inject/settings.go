@@ -19,12 +19,12 @@ func checkSettings(w *wishes, settings map[string]string) error {
 // hasSources reports whether the sidecar gets settings from a ConfigMap or a Secret.
 func (w *wishes) hasSources() bool { return len(w.configMaps)+len(w.secrets) > 0 }
 
-// allKnown reports whether checkSettings sees all that the sidecar reads at its start.
+// allKnown reports whether checkSettings sees all that the sidecar needs at its start.
 func allKnown(w *wishes, settings map[string]string) bool {
 	for name, value := range settings {
 		if strings.HasSuffix(name, "_FILE") || strings.Contains(value, "$(") {
 			return false
 		}
 	}
-	return !w.hasSources()
+	return !w.hasSources() && w.settings["STATE_DIR"] == ""
 }

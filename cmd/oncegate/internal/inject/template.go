@@ -31,6 +31,8 @@ type template struct {
 	FilesSecret string   `json:"filesSecret"`
 	// StartAfter names init containers that must start before the sidecar.
 	StartAfter []string `json:"startAfter"`
+	// NoAddedLimits keeps a sidecar from getting a limit because all other containers have one.
+	NoAddedLimits bool `json:"noAddedLimits"`
 	// Redirect is nil if pods may not have their connections redirected.
 	Redirect *redirection `json:"redirect"`
 }

@@ -60,7 +60,7 @@ func annotationWarnings(w *wishes) (all []string) {
 	}
 	all = append(all, w.ignored...)
 	all = append(all, config.Misspelt(environ)...)
-	_, doubts := config.RuleFaults(w.settings) // checkSettings refuses the faults
+	_, doubts := config.RuleFaults(w.settings) // checkSettings reports the faults
 	return append(all, doubts...)
 }
 
