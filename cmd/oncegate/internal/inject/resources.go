@@ -117,8 +117,22 @@ func (p *pod) hasDefaultLimit(name string) bool {
 	return false
 }
 
-// modest has a sidecar's usual requests, and limits that take little of a quota.
-var modest = map[string]bounds{"cpu": {"50m", "200m"}, "memory": {"64Mi", "512Mi"}}
+// addedLimits has a sidecar's usual requests, and the range of a limit that it gets unasked. 500m
+// is enough for about 9,000 requests a second, and leaves most of a quota to the applications.
+var addedLimits = map[string]struct{ request, least, most amount }{
+	"cpu":    {"50m", "200m", "500m"},
+	"memory": {"64Mi", "512Mi", "512Mi"},
+}
+
+// addedLimit returns the limit that a sidecar gets unasked. Within its range, it is the highest limit
+// of the pod's containers, since a LimitRange's maximum for containers is known to allow that.
+func (p *pod) addedLimit(name string) amount {
+	limit := addedLimits[name].least
+	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+		limit = slices.MaxFunc([]amount{limit, c.Resources.of(name).limit}, amount.compare)
+	}
+	return slices.MinFunc([]amount{addedLimits[name].most, limit}, amount.compare)
+}
 
 // limitedLike adds a missing limit if all containers of the pod have one. A ResourceQuota on limits
 // refuses a pod in which one container has none. Unless the pod has chosen the request for CPU,
@@ -128,8 +142,8 @@ func (b bounds) limitedLike(p *pod, name string, chosen bool) bounds {
 	if b.limit != "" || share == nil || p.hasDefaultLimit(name) {
 		return b
 	}
-	b.request = cmp.Or(b.request, modest[name].request) // otherwise Kubernetes requests the whole limit
-	b.limit = slices.MaxFunc([]amount{modest[name].limit, b.request}, amount.compare)
+	b.request = cmp.Or(b.request, addedLimits[name].request) // otherwise Kubernetes requests the whole limit
+	b.limit = slices.MaxFunc([]amount{p.addedLimit(name), b.request}, amount.compare)
 	least := share.Mul(share, b.limit.value())
 	if name == "cpu" && !chosen && least.Cmp(b.request.value()) > 0 {
 		thousandths, _ := least.Quo(least, amountUnits["m"]).Float64()
