@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/redis"
@@ -117,29 +118,36 @@ func redirect(t *testing.T, s *stage) {
 	control.expectDuplicates(t)
 }
 
-// The gateway's replicas are replaced under two producers, one of them idempotent.
+// The gateway's replicas are replaced under three producers: a plain one, an idempotent one, and one
+// whose requests queue up in the gateway, since Kafka is slow.
 func gateway(t *testing.T, s *stage) {
 	plain, idempotent, control := s.control(t, "plain"), s.control(t, "idempotent", "-idempotent"), s.control(t, "control")
+	backlog := s.control(t, "backlog", "-in-flight=100")
 	r := release{s.space}
 	r.uninstallAfter(t)
 	r.helm(t, "install", *current, "injector.enabled=false", "gateway.enabled=true", "gateway.nodeIds={1}",
 		"gateway.resources.requests.cpu=50m", "upstream.brokers={"+plain.bootstrap+"}")
-	for _, p := range []*producer{plain, idempotent} {
+	for _, p := range []*producer{plain, idempotent, backlog} {
 		p.bootstrap = "oncegate-gateway." + string(s.space) + ".svc:9092"
 	}
-	deploy(t, 1, plain, idempotent, control)
+	deploy(t, 1, plain, idempotent, backlog, control)
 	loseAnswers(t, plain, control)
 
+	plain.link.SetLag(500 * time.Millisecond)
+	until(t, "there is a backlog", func() bool { return backlog.waiting() >= 20 })
 	old := strings.Fields(must(t, s.kubectl("get", "pods", "-o", "name", "--selector", "app.kubernetes.io/component=gateway")))
 	must(t, s.kubectl("rollout", "restart", "deployment", "oncegate-gateway"))
 	s.awaitRollout(t, "oncegate-gateway")
 	until(t, "the old replicas have gone", func() bool {
 		return must(t, s.kubectl(append([]string{"get", "--ignore-not-found"}, old...)...)) == ""
 	})
+	plain.link.SetLag(0)
 	loseAnswers(t, plain, control)
 	idempotent.awaitFlow(t)
-	end(t, plain, idempotent, control)
+	backlog.awaitFlow(t)
+	end(t, plain, idempotent, backlog, control)
 	plain.expectOnce(t)
 	idempotent.expectOnce(t)
+	backlog.expectOnce(t)
 	control.expectDuplicates(t)
 }

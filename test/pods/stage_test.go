@@ -118,6 +118,17 @@ func (p *producer) number(counter *int) (n int) {
 	return n
 }
 
+// waiting returns how many messages have been sent, and not acknowledged.
+func (p *producer) waiting() (n int) {
+	p.locked(func() {
+		for _, sent := range p.told["sent"] {
+			n += sent
+		}
+		n -= p.acks
+	})
+	return n
+}
+
 // awaitFlow waits until further messages have been acknowledged.
 func (p *producer) awaitFlow(t *testing.T) {
 	t.Helper()

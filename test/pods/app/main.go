@@ -26,6 +26,7 @@ var (
 	patience = flag.Duration("patience", 10*time.Minute, "how long a message may take")
 	shared   = flag.Bool("shared", false, "all pods send the same ids")
 	sequence = flag.Bool("idempotent", false, "use a producer id")
+	inFlight = flag.Int("in-flight", 1, "how many requests may wait for their answers, without a producer id")
 )
 
 const (
@@ -63,7 +64,7 @@ func produce() error {
 		kgo.MetadataMinAge(250 * time.Millisecond), // it waits as long after each lost answer
 	}
 	if !*sequence {
-		options = append(options, kgo.DisableIdempotentWrite())
+		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(*inFlight))
 	}
 	client, err := kgo.NewClient(options...)
 	if err != nil {
