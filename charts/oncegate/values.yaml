@@ -66,6 +66,7 @@ injector:
   enabled: true
   replicas: 2
   port: 443
+  upgradePort: 8444
   failurePolicy: Fail
   timeoutSeconds: 5
   certificates:

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,6 +18,9 @@ import (
 
 const injectUsage = `oncegate inject is the admission webhook that puts Oncegate into pods. The Helm
 chart runs it; see docs/kubernetes.md.
+
+The variable UPGRADE_ADDRESS may name a second address, at which no connection
+is kept.
 
 `
 
@@ -71,15 +75,31 @@ func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err err
 	case c.Validity < time.Second:
 		return c, fmt.Errorf("--validity=%s is too short", c.Validity)
 	}
-	prefix, address, err := input.Address(c.Listen, 0)
-	if err != nil || prefix != "" && prefix != "https" {
-		return c, fmt.Errorf("--listen=%q can't be used: it must be host:port, such as :8443", c.Listen)
+	c.Listen, err = httpsAddress("--listen", c.Listen)
+	if err != nil {
+		return c, err
 	}
-	c.Listen = address
+	// This is no flag, since the chart also runs earlier injectors, and these refuse unknown flags.
+	second := os.Getenv("UPGRADE_ADDRESS")
+	if second != "" {
+		c.UpgradeListen, err = httpsAddress("UPGRADE_ADDRESS", second)
+		if err != nil {
+			return c, err
+		}
+	}
 	for name, path := range map[string]*string{"sidecar": &c.Sidecar, "certificates": &c.Certificates, "account": &c.Account} {
 		if *path, err = input.Path(*path); err != nil {
 			return c, fmt.Errorf("--%s can't be used: %w", name, err)
 		}
 	}
 	return c, nil
+}
+
+// httpsAddress returns the host:port in the value of a flag or a variable.
+func httpsAddress(name, value string) (string, error) {
+	prefix, address, err := input.Address(value, 0)
+	if err != nil || prefix != "" && prefix != "https" {
+		return "", fmt.Errorf("%s=%q can't be used: it must be host:port, such as :8443", name, value)
+	}
+	return address, nil
 }

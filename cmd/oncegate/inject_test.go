@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 )
@@ -32,5 +33,21 @@ func TestInjectFlags(t *testing.T) {
 				t.Errorf("code %d\n%s%s", code, stdout.String(), stderr.String())
 			}
 		})
+	}
+}
+
+func TestInjectUpgradeAddress(t *testing.T) {
+	args := []string{"--sidecar=s", "--certificates=c"}
+	for _, address := range []string{"", ":8444"} {
+		t.Setenv("UPGRADE_ADDRESS", address)
+		c, err := parseInjectFlags(args, io.Discard)
+		if err != nil || c.UpgradeListen != address {
+			t.Errorf("%q is read as %q: %v", address, c.UpgradeListen, err)
+		}
+	}
+	t.Setenv("UPGRADE_ADDRESS", "http://:8444")
+	_, err := parseInjectFlags(args, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), `UPGRADE_ADDRESS="http://:8444" can't be used`) {
+		t.Errorf("an address without TLS is not refused: %v", err)
 	}
 }

@@ -39,10 +39,27 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
+// ports are the two ports of an injector.
+type ports struct{ usual, upgrade int }
+
+func freePorts(t *testing.T) ports {
+	t.Helper()
+	p := ports{freePort(t), freePort(t)}
+	for p.upgrade == p.usual {
+		p.upgrade = freePort(t)
+	}
+	return p
+}
+
+// flag gives the chart's Service these ports.
+func (p ports) flag() string {
+	return fmt.Sprintf("--set=injector.port=%d,injector.upgradePort=%d", p.usual, p.upgrade)
+}
+
 // startInjector runs the injector with the arguments of the chart's Deployment, except for
-// its address and, if validity is not empty, the validity of its certificates. It has the
+// its addresses and, if validity is not empty, the validity of its certificates. It has the
 // service account and the permissions from the chart.
-func startInjector(t *testing.T, port int, validity string) *process {
+func startInjector(t *testing.T, at ports, validity string) *process {
 	t.Helper()
 	var d appsv1.Deployment
 	get(t, namespace, injector, &d)
@@ -51,7 +68,7 @@ func startInjector(t *testing.T, port int, validity string) *process {
 	for i, a := range arguments {
 		switch name, _, _ := strings.Cut(a, "="); name {
 		case "--listen":
-			arguments[i] = fmt.Sprintf("--listen=127.0.0.1:%d", port)
+			arguments[i] = fmt.Sprintf("--listen=127.0.0.1:%d", at.usual)
 		case "--sidecar":
 			arguments[i] = "--sidecar=" + filepath.Join(folder, "sidecar.json")
 		case "--validity":
@@ -89,7 +106,7 @@ func startInjector(t *testing.T, port int, validity string) *process {
 		t.Fatal(err)
 	}
 	p := &process{cmd: exec.Command(filepath.Join(bin, "oncegate"), append(arguments, "--account="+folder, "--linger=1s")...)}
-	p.cmd.Env = []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + apiPort}
+	p.cmd.Env = []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + apiPort, fmt.Sprint("UPGRADE_ADDRESS=127.0.0.1:", at.upgrade)}
 	p.cmd.Stderr = &p.log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := p.cmd.Start(); err != nil {
@@ -101,7 +118,7 @@ func startInjector(t *testing.T, port int, validity string) *process {
 			p.cmd.Wait()
 		}
 		if t.Failed() {
-			t.Logf("injector at %d:\n%s", port, p.log.String())
+			t.Logf("injector at %d:\n%s", at.usual, p.log.String())
 		}
 	})
 	return p

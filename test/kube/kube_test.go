@@ -23,18 +23,18 @@ import (
 func TestChart(t *testing.T) {
 	create(t, namespaceOf(namespace, nil, nil))
 	create(t, namespaceOf("plain", nil, nil))
-	port := freePort(t)
+	at := freePorts(t)
 
 	t.Run("the API server accepts all topologies", everyTopology)
-	helm(t, "install", release, chart, "-f", image, "--set", "upstream.brokers={kafka:9092}", "--set", fmt.Sprintf("injector.port=%d", port))
+	helm(t, "install", release, chart, "-f", image, "--set", "upstream.brokers={kafka:9092}", at.flag())
 	t.Run("without an injector only annotated pods are refused", withoutInjector)
 
 	reachable(t)
-	first := startInjector(t, port, "20s")
-	second := startInjector(t, freePort(t), "20s") // shares the certificate; gets no requests
+	first := startInjector(t, at, "20s")
+	second := startInjector(t, freePorts(t), "20s") // shares the certificate; gets no requests
 	until(t, 20*time.Second, "an annotated pod is injected", func() bool { return dry(t, annotated("plain", "first")) == nil })
 
-	t.Run("incomplete reviews do no harm", func(t *testing.T) { attacked(t, port, first) })
+	t.Run("incomplete reviews do no harm", func(t *testing.T) { attacked(t, at.usual, first) })
 	t.Run("pods", pods)
 	t.Run("pods in a service mesh", meshes)
 	t.Run("a mesh's webhook comes later", laterMesh)
@@ -45,13 +45,13 @@ func TestChart(t *testing.T) {
 	t.Run("under the restricted pod security standard", restricted)
 	t.Run("the injector has no other permissions", permissions)
 	t.Run("certificates are replaced without errors", rotation)
-	t.Run("an upgrade keeps the certificate", func(t *testing.T) { upgrade(t, port) })
+	t.Run("an upgrade keeps the certificate", func(t *testing.T) { upgrade(t, at) })
 	first.stop(t)
 	second.stop(t)
 
-	helm(t, "upgrade", release, chart, "-f", image, "-f", "../chart/topologies/injector-openshift.yaml", "--set", fmt.Sprintf("injector.port=%d", port))
+	helm(t, "upgrade", release, chart, "-f", image, "-f", "../chart/topologies/injector-openshift.yaml", at.flag())
 	reachable(t)
-	third := startInjector(t, port, "")
+	third := startInjector(t, at, "")
 	t.Run("Secrets, volumes and no user id for all sidecars", usualValues)
 	third.stop(t)
 	t.Run("uninstall leaves nothing", uninstall)
@@ -365,12 +365,12 @@ func rotation(t *testing.T) {
 	t.Logf("%d pods over %d certificates", n, len(seen))
 }
 
-func upgrade(t *testing.T, port int) {
+func upgrade(t *testing.T, at ports) {
 	before, _ := current(t)
-	helm(t, "upgrade", release, chart, "-f", image, "--set", "upstream.brokers={kafka:9093}", "--set", fmt.Sprintf("injector.port=%d", port), "--set", "injector.timeoutSeconds=3")
+	helm(t, "upgrade", release, chart, "-f", image, "--set", "upstream.brokers={kafka:9093}", at.flag(), "--set", "injector.timeoutSeconds=3")
 	var w admissionv1.MutatingWebhookConfiguration
 	get(t, "", injector, &w)
-	if *w.Webhooks[0].TimeoutSeconds != 3 {
+	if *w.Webhooks[len(w.Webhooks)-1].TimeoutSeconds != 3 {
 		t.Error("the upgrade changed nothing")
 	}
 	after, trusted := current(t)

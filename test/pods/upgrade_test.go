@@ -15,8 +15,9 @@ import (
 	"github.com/oncegate/oncegate/test/process"
 )
 
-// Once the old injectors have gone, each new pod gets the new sidecar. None is refused during the
-// upgrade. A producer runs through all of it, and is rolled out as docs/upgrading.md says.
+// Once `helm upgrade --wait` has returned, each new pod gets the new sidecar. During the upgrade,
+// none is refused or gets no sidecar. A producer runs through all of it, and is rolled out as
+// docs/upgrading.md says.
 func TestUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in the short form")
@@ -33,29 +34,38 @@ func TestUpgrade(t *testing.T) {
 	loseAnswers(t, ours, control)
 
 	api := startAPI(t)
-	expectNew := func(name, broker string, change func()) {
-		t.Helper()
-		stop := api.keepCreating(s.space)
-		change()
+	awaitOldInjectors := func() {
 		until(t, "the old injectors have gone", func() bool {
 			sidecars := r.get(t, "{.items[*].metadata.annotations.checksum/sidecar}", "pods", "--selector", "app.kubernetes.io/component=injector")
 			first, _, _ := strings.Cut(sidecars, " ")
 			return strings.TrimSpace(strings.ReplaceAll(sidecars, first, "")) == ""
 		})
-		gone := time.Now()
+	}
+	expectNew := func(name, broker string, change func()) {
+		t.Helper()
+		stop := api.keepCreating(s.space)
+		change()
+		changed := time.Now()
+		awaitOldInjectors()
 		time.Sleep(2 * time.Second) // for some more pods
 		all, later, old := stop(), 0, 0
+		var slowest time.Duration
 		for _, a := range all {
-			if a.err != nil {
+			slowest = max(slowest, a.took)
+			switch {
+			case a.err != nil:
 				t.Errorf("%s: a pod was refused: %v", name, a.err)
-			} else if a.asked.After(gone) {
+			case !strings.Contains(a.pod, "UPSTREAM_BROKERS"):
+				t.Errorf("%s: a pod got no sidecar: %s", name, a.pod)
+			case a.asked.After(changed):
 				later++
 				if !strings.Contains(a.pod, broker) {
 					old++
 				}
 			}
 		}
-		t.Logf("%s: %d pods were created, %d after the old injectors had gone; %d of these got the old sidecar", name, len(all), later, old)
+		t.Logf("%s: %d pods were created, %d of them after the change; %d of these got the old sidecar; the slowest took %v",
+			name, len(all), later, old, slowest.Round(time.Millisecond))
 		if later == 0 || old > 0 {
 			t.Fail()
 		}
@@ -72,11 +82,20 @@ func TestUpgrade(t *testing.T) {
 	ours.expectOnce(t)
 	control.expectDuplicates(t)
 
-	expectNew("to one replica with the earlier image", "third:9092", func() {
-		r.helm(t, "upgrade", *current, oldTag, "injector.replicas=1", "upstream.brokers={third:9092}")
+	rollBack := func(revision string) {
+		must(t, command("helm", "rollback", "oncegate", revision, "--namespace", string(r.space), "--wait", "--timeout", patience.String()))
+	}
+	expectNew("another setting", "third:9092", func() { r.helm(t, "upgrade", *current, "upstream.brokers={third:9092}") })
+	// An injector of the earlier release can't be asked first. A change to it is only complete
+	// when the others have gone.
+	expectNew("to one replica with the earlier image", "fourth:9092", func() {
+		r.helm(t, "upgrade", *current, oldTag, "injector.replicas=1", "upstream.brokers={fourth:9092}")
+		awaitOldInjectors()
 	})
-	expectNew("a rollback", "second:9092", func() {
-		must(t, command("helm", "rollback", "oncegate", "--namespace", string(r.space), "--wait", "--timeout", patience.String()))
+	expectNew("a rollback", "second:9092", func() { rollBack("2") })
+	expectNew("a rollback to the earlier release", "first:9092", func() {
+		rollBack("1")
+		awaitOldInjectors()
 	})
 }
 
@@ -106,6 +125,7 @@ func startAPI(t *testing.T) api {
 // admission is a pod as the API server would store it.
 type admission struct {
 	asked time.Time
+	took  time.Duration
 	pod   string
 	err   error
 }
@@ -119,6 +139,7 @@ func (a api) keepCreating(s space) (stop func() []admission) {
 		for range 10000 {
 			one := admission{asked: time.Now()}
 			one.pod, one.err = a.post("/api/v1/namespaces/"+string(s)+"/pods?dryRun=All", pod)
+			one.took = time.Since(one.asked)
 			all = append(all, one)
 			select {
 			case <-stopped:

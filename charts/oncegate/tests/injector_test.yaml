@@ -90,7 +90,7 @@ tests:
     asserts:
       - lengthEqual:
           path: webhooks
-          count: 3
+          count: 5
       - notExists:
           path: webhooks[0].clientConfig.caBundle
       - notExists:
@@ -105,6 +105,10 @@ tests:
           path: webhooks[1].namespaceSelector
       - exists:
           path: webhooks[2].matchConditions
+      - exists:
+          path: webhooks[3].namespaceSelector
+      - exists:
+          path: webhooks[4].matchConditions
       - equal:
           path: webhooks[1].rules
           value:
@@ -129,11 +133,59 @@ tests:
       injector.failurePolicy: Ignore
     asserts:
       - equal:
-          path: webhooks[0].failurePolicy
-          value: Ignore
-      - equal:
           path: webhooks[2].failurePolicy
           value: Ignore
+      - equal:
+          path: webhooks[4].failurePolicy
+          value: Ignore
+
+  - it: asks the newest replicas first, and refuses no pod if they don't answer
+    template: injector/webhooks.yaml
+    asserts:
+      - isSubset:
+          path: webhooks[0]
+          content: {name: newest.pods.oncegate.io, failurePolicy: Ignore, timeoutSeconds: 2, reinvocationPolicy: Never}
+      - equal:
+          path: webhooks[1].clientConfig.service
+          value: {name: release-oncegate-injector, namespace: there, port: 8444, path: /pods-of-namespace}
+      - isSubset:
+          path: webhooks[2]
+          content: {name: pods.oncegate.io, failurePolicy: Fail, timeoutSeconds: 5, reinvocationPolicy: IfNeeded}
+      - equal:
+          path: webhooks[3].clientConfig.service
+          value: {name: release-oncegate-injector, namespace: there, port: 443, path: /pods-of-namespace}
+
+  - it: gives the Service two different ports
+    set:
+      injector.port: 8444
+    asserts:
+      - equal:
+          path: spec.ports[1].port
+          value: 8443
+        template: injector/service.yaml
+        documentIndex: 0
+      - equal:
+          path: webhooks[0].clientConfig.service.port
+          value: 8443
+        template: injector/webhooks.yaml
+
+  - it: can do without the second port
+    set:
+      injector.upgradePort: 0
+    asserts:
+      - lengthEqual:
+          path: webhooks
+          count: 3
+        template: injector/webhooks.yaml
+      - lengthEqual:
+          path: spec.ports
+          count: 1
+        template: injector/service.yaml
+        documentIndex: 0
+      - lengthEqual:
+          path: spec.template.spec.containers[0].ports
+          count: 1
+        template: injector/deployment.yaml
 
   - it: writes settings as Oncegate reads them
     template: injector/sidecar.yaml

@@ -1,5 +1,7 @@
 {{- if .Values.injector.enabled }}
 {{- $labels := dict "root" . "component" "injector" }}
+{{- $upgradePort := include "oncegate.upgradePort" . }}
+{{- $memory := ((.Values.injector.resources).limits).memory }}
 {{- $certManager := .Values.injector.certificates.certManager.enabled }}
 apiVersion: apps/v1
 kind: Deployment
@@ -49,17 +51,27 @@ spec:
             - --service={{ include "oncegate.injector" . }}
             - --validity={{ include "oncegate.hours" .Values.injector.certificates.validity }}
             {{- end }}
-          {{- if ((.Values.injector.resources).limits).memory }}
+          {{- if or $memory $upgradePort }}
           env:
+            {{- if $memory }}
             # With this, Go collects garbage before memory reaches the container's limit.
             - name: GOMEMLIMIT
               valueFrom:
                 resourceFieldRef:
                   resource: limits.memory
+            {{- end }}
+            {{- with $upgradePort }}
+            - name: UPGRADE_ADDRESS
+              value: ":{{ . }}"
+            {{- end }}
           {{- end }}
           ports:
             - name: https
               containerPort: 8443
+            {{- with $upgradePort }}
+            - name: {{ include "oncegate.upgradePortName" $ }}
+              containerPort: {{ . }}
+            {{- end }}
           readinessProbe:
             httpGet:
               path: /readyz

@@ -14,6 +14,12 @@ spec:
     - name: https
       port: {{ .Values.injector.port }}
       targetPort: https
+    {{- if include "oncegate.upgradePort" . }}
+    # Only the replicas with the newest sidecar have a port of this name.
+    - name: https-newest
+      port: {{ include "oncegate.upgradeServicePort" . }}
+      targetPort: {{ include "oncegate.upgradePortName" . }}
+    {{- end }}
 {{- if gt (int .Values.injector.replicas) 1 }}
 ---
 apiVersion: policy/v1

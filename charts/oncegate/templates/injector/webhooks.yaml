@@ -5,6 +5,14 @@
 {{- $label := ".metadata.?labels[?'oncegate.io/inject']" }}
 {{- $says := printf "object%s.orValue(object%s.orValue(''))" $annotation $label }}
 {{- $off := list "false" "no" "off" "disabled" "disable" "0" }}
+{{- /* Pods are reviewed at each of these ports of the Service. _upgrade.tpl says why. */}}
+{{- $usual := dict "root" . "port" .Values.injector.port "failurePolicy" .Values.injector.failurePolicy "timeout" .Values.injector.timeoutSeconds "prefix" "" "again" "IfNeeded" }}
+{{- $ports := list $usual }}
+{{- if include "oncegate.upgradePort" . }}
+{{- /* If a firewall drops the connection, each pod waits for this timeout. */}}
+{{- $timeout := div (add .Values.injector.timeoutSeconds 2) 3 }}
+{{- $ports = prepend $ports (dict "root" . "port" (include "oncegate.upgradeServicePort" .) "failurePolicy" "Ignore" "timeout" $timeout "prefix" "newest." "again" "Never") }}
+{{- end }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -19,23 +27,23 @@ metadata:
 # even if no injector runs. caBundle is missing here, since the injector or cert-manager
 # writes it.
 webhooks:
+  {{- range $ports }}
   # Pods that ask for a sidecar themselves. For a value that is neither on nor off, the
   # injector returns an error.
-  - name: pods.oncegate.io
+  - name: {{ .prefix }}pods.oncegate.io
     matchConditions:
       - name: asks
         expression: "!({{ $says }}.trim().lowerAscii() in ['', '{{ join "', '" $off }}'])"
-    {{- include "oncegate.webhook" (dict "root" . "path" "/pods") | nindent 4 }}
-    reinvocationPolicy: IfNeeded
+    {{- include "oncegate.webhook" (merge (dict "path" "/pods") .) | nindent 4 }}
+    reinvocationPolicy: {{ .again }}
     rules:
-      - &pods
-        apiGroups: [""]
+      - apiGroups: [""]
         apiVersions: [v1]
         resources: [pods]
         operations: [CREATE]
         scope: Namespaced
   # Pods in a namespace that asks for sidecars.
-  - name: pods.namespaces.oncegate.io
+  - name: {{ .prefix }}pods.namespaces.oncegate.io
     namespaceSelector:
       matchExpressions:
         - key: oncegate.io/inject
@@ -48,10 +56,15 @@ webhooks:
     matchConditions:
       - name: says-nothing-itself
         expression: "{{ $says }} == ''"
-    {{- include "oncegate.webhook" (dict "root" . "path" "/pods-of-namespace") | nindent 4 }}
-    reinvocationPolicy: IfNeeded
+    {{- include "oncegate.webhook" (merge (dict "path" "/pods-of-namespace") .) | nindent 4 }}
+    reinvocationPolicy: {{ .again }}
     rules:
-      - *pods
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [pods]
+        operations: [CREATE]
+        scope: Namespaced
+  {{- end }}
   # The injector copies a namespace's annotation into a label of the same name. By this
   # label, the API server can select the pods of the namespace.
   - name: namespaces.oncegate.io
@@ -60,7 +73,7 @@ webhooks:
         expression: "object{{ $annotation }}.orValue('') != object{{ $label }}.orValue('')"
       - name: annotated-or-was
         expression: "object{{ $annotation }}.hasValue() || (oldObject != null && oldObject{{ $annotation }}.hasValue())"
-    {{- include "oncegate.webhook" (dict "root" . "path" "/namespaces") | nindent 4 }}
+    {{- include "oncegate.webhook" (merge (dict "path" "/namespaces") $usual) | nindent 4 }}
     rules:
       - apiGroups: [""]
         apiVersions: [v1]
@@ -74,10 +87,10 @@ clientConfig:
   service:
     name: {{ include "oncegate.injector" .root }}
     namespace: {{ .root.Release.Namespace }}
-    port: {{ .root.Values.injector.port }}
+    port: {{ .port }}
     path: {{ .path }}
 admissionReviewVersions: [v1]
 sideEffects: None
-failurePolicy: {{ .root.Values.injector.failurePolicy }}
-timeoutSeconds: {{ .root.Values.injector.timeoutSeconds }}
+failurePolicy: {{ .failurePolicy }}
+timeoutSeconds: {{ .timeout }}
 {{- end }}

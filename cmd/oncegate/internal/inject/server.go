@@ -25,6 +25,10 @@ type Config struct {
 	Listen  string // host:port, for HTTPS
 	Sidecar string // the template's file
 
+	// UpgradeListen is a second address, or empty. The chart's Service leads to it only while this
+	// injector has the newest template. No connection is kept there, so each review follows the Service.
+	UpgradeListen string
+
 	// Certificates is a folder with a certificate that somebody else renews, such as
 	// cert-manager. If it is empty, the injector makes its own certificates.
 	Certificates string
@@ -71,10 +75,25 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	return i.serve(ctx, listener, c.Linger)
+	defer listener.Close()
+	doors := []door{{listener, true}}
+	if c.UpgradeListen != "" {
+		second, err := net.Listen("tcp", c.UpgradeListen)
+		if err != nil {
+			return err
+		}
+		doors = append(doors, door{second, false})
+	}
+	return i.serve(ctx, c.Linger, doors...)
 }
 
-func (i *injector) serve(ctx context.Context, listener net.Listener, linger time.Duration) error {
+// door is an address of the injector.
+type door struct {
+	listener  net.Listener
+	keepAlive bool // whether a connection may carry several requests
+}
+
+func (i *injector) serve(ctx context.Context, linger time.Duration, doors ...door) error {
 	// The certificate is renewed until the last request has been answered.
 	running, stop := context.WithCancel(context.Background())
 	kept := make(chan struct{})
@@ -87,22 +106,17 @@ func (i *injector) serve(ctx context.Context, listener net.Listener, linger time
 		<-kept
 	}()
 
-	// API servers use HTTP/1 for webhooks. HTTP/2 would let one connection send many
-	// reviews at once.
-	var http1 http.Protocols
-	http1.SetHTTP1(true)
-	server := &http.Server{
-		Handler:           i.handler(),
-		TLSConfig:         &tls.Config{GetCertificate: i.keeper.get, MinVersion: tls.VersionTLS12},
-		Protocols:         &http1,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 20 * time.Second, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 8 << 10,
-		ConnState:      limit.Connections(128),
-		ErrorLog:       zap.NewStdLog(i.log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
+	handler, connections := i.handler(), limit.Connections(128)
+	var servers []*http.Server
+	failed := make(chan error, len(doors))
+	for _, d := range doors {
+		server := i.server(handler, connections)
+		server.SetKeepAlivesEnabled(d.keepAlive)
+		defer server.Close()
+		servers = append(servers, server)
+		go func() { failed <- server.ServeTLS(d.listener, "", "") }()
+		i.log.Info("listening", zap.Stringer("address", d.listener.Addr()))
 	}
-	failed := make(chan error, 1)
-	go func() { failed <- server.ServeTLS(listener, "", "") }()
-	i.log.Info("listening", zap.Stringer("address", listener.Addr()))
 	select {
 	case err := <-failed:
 		return err
@@ -112,11 +126,31 @@ func (i *injector) serve(ctx context.Context, listener net.Listener, linger time
 	time.Sleep(linger)
 	within, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	err := server.Shutdown(within)
-	if serving := <-failed; !errors.Is(serving, http.ErrServerClosed) {
-		err = errors.Join(err, serving)
+	var err error
+	for _, server := range servers {
+		err = errors.Join(err, server.Shutdown(within))
+		serving := <-failed
+		if !errors.Is(serving, http.ErrServerClosed) {
+			err = errors.Join(err, serving)
+		}
 	}
 	return err
+}
+
+func (i *injector) server(handler http.Handler, connections func(net.Conn, http.ConnState)) *http.Server {
+	// API servers use HTTP/1 for webhooks. HTTP/2 would let one connection send many
+	// reviews at once.
+	var http1 http.Protocols
+	http1.SetHTTP1(true)
+	return &http.Server{
+		Handler:           handler,
+		TLSConfig:         &tls.Config{GetCertificate: i.keeper.get, MinVersion: tls.VersionTLS12},
+		Protocols:         &http1,
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 20 * time.Second, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 8 << 10,
+		ConnState:      connections,
+		ErrorLog:       zap.NewStdLog(i.log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
+	}
 }
 
 // closing ends each connection after its answer once the injector is leaving. An API server would

@@ -125,7 +125,7 @@ func start(t *testing.T, i *injector) (address string, stop func() error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- i.serve(ctx, listener, 0) }()
+	go func() { ended <- i.serve(ctx, 0, door{listener, true}) }()
 	return listener.Addr().String(), sync.OnceValue(func() error {
 		cancel()
 		return <-ended

@@ -1,0 +1,3 @@
+# says: injector.upgradePort can't be 8443
+injector:
+  upgradePort: 8443
