@@ -9,22 +9,28 @@ import (
 	"go.uber.org/zap"
 )
 
-const policyUntold = "the shared store does not tell whether it may evict keys; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
+const (
+	policyUntold = "the shared store does not tell whether it may evict keys; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
+	policyEvicts = "the shared store may drop keys at any time, so repeats may be stored; set its maxmemory-policy to noeviction"
+)
 
-// checkPolicy returns an error if a server may evict keys. info is from its INFO. told is false if neither
-// that nor CONFIG GET has the policy.
-func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[string]string) (told bool, err error) {
+// checkPolicy returns an error if a server's INFO shows that it may evict keys. safe is true if the server
+// says that it does not.
+//
+// A policy that only CONFIG GET shows causes a warning, since release 0.3.0 works with such a server.
+func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[string]string) (safe bool, err error) {
 	policy := info["maxmemory_policy"]
-	if info["kvrocks_version"] != "" { // it keeps its keys on disk
+	switch {
+	case policy == "noeviction", info["kvrocks_version"] != "": // Kvrocks keeps its keys on disk
 		return true, nil
+	case policy != "":
+		return false, fmt.Errorf("its maxmemory-policy is %s, so it may drop keys at any time; set noeviction", policy)
 	}
-	if policy == "" {
-		settings, err := conn.ConfigGet(ctx, "maxmemory-policy").Result()
-		if err != nil && !isRefusal(err) {
-			return false, err
-		}
-		policy = settings["maxmemory-policy"]
+	settings, err := conn.ConfigGet(ctx, "maxmemory-policy").Result()
+	if err != nil && !isRefusal(err) {
+		return false, err
 	}
+	policy = settings["maxmemory-policy"]
 	switch policy {
 	case "noeviction":
 		return true, nil
@@ -33,23 +39,27 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 			s.cfg.Log.Warn(policyUntold)
 			s.doubt(policyUntold)
 		})
-		return false, nil
+	default:
+		s.mayEvict.Do(func() {
+			s.cfg.Log.Warn(policyEvicts, zap.String("maxmemory-policy", policy))
+			s.doubt(policyEvicts + " (it is " + policy + ")")
+		})
 	}
-	return true, fmt.Errorf("its maxmemory-policy is %s, so it may drop keys at any time; set noeviction", policy)
+	return false, nil
 }
 
-// watchEviction returns an error if a master has begun to allow eviction. If the master does not tell that, it
-// looks at the count of evicted keys. info is from INFO memory.
+// watchEviction returns an error if a master has begun to allow eviction. If its INFO does not tell that, and
+// CONFIG GET does not rule it out, it looks at the count of evicted keys. info is from INFO memory.
 func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]string) error {
 	if sh.onDisk {
 		return nil
 	}
-	if !sh.untold {
-		told, err := s.checkPolicy(ctx, sh.conn, info)
-		if told || err != nil {
+	if !sh.doubted {
+		safe, err := s.checkPolicy(ctx, sh.conn, info)
+		if safe || err != nil {
 			return err
 		}
-		sh.untold = true
+		sh.doubted = true
 	}
 	text, err := sh.conn.Info(ctx, "stats").Result()
 	if err != nil {

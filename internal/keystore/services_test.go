@@ -164,16 +164,40 @@ func TestServerThatIsTooOld(t *testing.T) {
 func TestEvictionIsAllowedLater(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t, "--maxmemory-policy", "noeviction")
-	stores := []*opened{byHand(t, nil, server.Addr), byHand(t, nil, hiding(t, server, "maxmemory_policy"))}
+	s := byHand(t, nil, server.Addr)
 	for _, policy := range []string{"volatile-lru", "noeviction"} {
 		server.Do(t, "config", "set", "maxmemory-policy", policy)
-		for i, s := range stores {
-			s.tend(t.Context())
-			err := s.Claim(t.Context(), []*Batch{batch(1, "a")})
-			if (err == nil) != (policy == "noeviction") || err != nil && !strings.Contains(err.Error(), "set noeviction") {
-				t.Errorf("store %d with %s: %v", i, policy, err)
-			}
+		s.tend(t.Context())
+		err := s.Claim(t.Context(), []*Batch{batch(1, "a")})
+		if (err == nil) != (policy == "noeviction") || err != nil && !strings.Contains(err.Error(), "set noeviction") {
+			t.Errorf("with %s: %v", policy, err)
 		}
+	}
+}
+
+// Release 0.3.0 looks only at INFO, and works with such a store. So it is used, but with a warning.
+func TestEvictionThatOnlyConfigTells(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t, "--maxmemory-policy", "noeviction")
+	addr := hiding(t, server, "maxmemory_policy")
+	s := byHand(t, nil, addr)
+	s.tend(t.Context())
+	if s.logged("maxmemory-policy") {
+		t.Errorf("the log has %v", s.logs.All())
+	}
+	server.Do(t, "config", "set", "maxmemory-policy", "allkeys-lru")
+	s.tend(t.Context())
+	s.keep(t, 1, "abc", 0)
+	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "allkeys-lru") || !s.logged("may drop keys") || s.logged("evicts keys") {
+		t.Errorf("the probe says %q, %v; the log has %v", doubts, err, s.logs.All())
+	}
+	for _, limit := range []int{1, 0} {
+		server.Do(t, "config", "set", "maxmemory", limit)
+		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
+	}
+	s.tend(t.Context())
+	if !s.logged("evicts keys") {
+		t.Errorf("the log has %v", s.logs.All())
 	}
 }
 

@@ -76,6 +76,7 @@ type backend struct {
 	restored   atomic.Uint64 // keys that the store had lost
 	unreadable sync.Once     // logged
 	untold     sync.Once     // logged: a server does not tell whether it evicts keys
+	mayEvict   sync.Once     // logged: only CONFIG GET tells that it may
 	evicting   sync.Once     // logged
 	refusals   sync.Map      // the first error of each kind of command that was refused for good
 	since      atomic.Int64  // since when the store has lost no keys; 0 if that must be asked

@@ -38,7 +38,7 @@ type shard struct {
 
 	// These are about the server on conn. See watchEviction.
 	onDisk  bool
-	untold  bool
+	doubted bool
 	evicted int64
 
 	mu   sync.Mutex
@@ -199,7 +199,7 @@ func (s *backend) countUp(ctx context.Context, sh *shard) error {
 		// Kvrocks has no run id. Only an unbroken connection proves that it has not restarted.
 		info := parseInfo(text)
 		sh.run = cmp.Or(info["run_id"], fmt.Sprint("connection ", s.watches.Add(1)))
-		sh.onDisk, sh.untold = info["kvrocks_version"] != "", false
+		sh.onDisk, sh.doubted = info["kvrocks_version"] != "", false
 		sh.evicted, _ = strconv.ParseInt(info["evicted_keys"], 10, 64)
 	}
 	pipe := sh.conn.Pipeline()
