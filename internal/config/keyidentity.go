@@ -14,10 +14,13 @@ import (
 // is still accepted, unless another part follows. HeaderDoubt then says what is wrong with it.
 func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 	pieces := strings.Split(word, "+")
-	kind, joins := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`), false
+	kind := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`)
+	var joins, inHeader bool
 	for i := range pieces {
-		if kind.MatchString(pieces[i]) && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
+		inName := inHeader && strings.EqualFold(pieces[i], "timestamp") // see identity.Parse
+		if kind.MatchString(pieces[i]) && !inName && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
 			pieces[i], joins = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower), i > 0
+			inHeader = strings.HasPrefix(pieces[i], "header:")
 		}
 	}
 	id, err := identity.Of(strings.Join(pieces, "+"))

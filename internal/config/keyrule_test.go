@@ -40,7 +40,8 @@ func TestRulesAsPeopleTypeThem(t *testing.T) {
 			"a header:x + header:y observe window=36h,conflict=reject", "a Header:x+ HEADER:y observe conflict=REJECT, window=1.5d",
 		},
 		"a record-key enforce compacted=enforce": {"a record-key enforce Compacted = ENFORCE"},
-		"a header:device+timestamp enforce":      {"a header:device + Timestamp enforce"},
+		"a timestamp+header:device enforce":      {"a Timestamp + header:device enforce"},
+		"a json:device+timestamp enforce":        {"a json:device + Timestamp enforce"},
 		"a cloudevents observe":                  {"a CloudEvents observe"},
 		"a content enforce window=1m30s":         {"a Content enforce window=90s"},
 		// These were accepted before.
@@ -207,4 +208,25 @@ func FuzzRule(f *testing.F) {
 			t.Errorf("%q is printed as %q, which gives %q %v", text, rules, again, faults)
 		}
 	})
+}
+
+// Release 0.3.0 has no part timestamp. It takes the word for the end of a header's name.
+func TestTimestampBehindAHeaderIsPartOfItsName(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ identity, header, parts, warning string }{
+		{"header:device+timestamp", "device+timestamp", "", "write timestamp+header:device"},
+		{"header:device + Timestamp", "device+Timestamp", "", "write timestamp+header:device"},
+		{"header:a+b+TIMESTAMP", "a+b+TIMESTAMP", "", "write timestamp+header:a+header:b"},
+		{"header:device+Timestamp+Content", "", "header:device+Timestamp+content", "write timestamp+header:device"},
+		{"header:^device+timestamp", "^device+timestamp", "", "regular expression"},
+	} {
+		cfg, warnings, err := loadRules("a " + c.identity + " enforce")
+		if err != nil {
+			t.Errorf("%s: %v", c.identity, err)
+			continue
+		}
+		if r := cfg.IdempotencyKeys[0]; r.Header != c.header || r.Parts != c.parts || !strings.Contains(warnings, c.warning) {
+			t.Errorf("%s: %#v, %s", c.identity, r, warnings)
+		}
+	}
 }

@@ -137,6 +137,11 @@ func (id *Identity) Doubt() string {
 	}
 	for _, p := range id.parts {
 		names := strings.FieldsFunc(p.header, func(c rune) bool { return c == '+' || c == ',' })
+		if len(names) > 1 && slices.ContainsFunc(names[1:], isTimestamp) {
+			others := slices.DeleteFunc(names[1:], isTimestamp)
+			meant := strings.Join(slices.Concat(names[:1], others), "+header:")
+			return p.text + " names one header with that whole name; for a header and the message's time, write timestamp+header:" + meant
+		}
 		if len(names) > 1 {
 			return p.text + " names one header; for several, write header:" + strings.Join(names, "+header:")
 		}

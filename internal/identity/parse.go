@@ -15,8 +15,8 @@ const quotes = "\"'`“”‘’"
 
 // Parse reads an identity: one part, or several joined by +. Its errors say what to write.
 //
-// A header's name is taken as it stands, and may contain a + unless a part follows that. In a
-// path, a backslash makes the next sign part of a name, and \x20 stands for the byte 0x20.
+// A header's name is taken as it stands, and may contain a + unless a part other than timestamp follows
+// that. In a path, a backslash makes the next sign part of a name, and \x20 stands for the byte 0x20.
 func Parse(text string) (*Identity, error) {
 	id, err := parse(text)
 	if err == nil {
@@ -85,23 +85,25 @@ func split(text string) (pieces []string) {
 		switch {
 		case text[i] == '\\' && !inHeader:
 			i++
-		case text[i] == '+' && (!inHeader || beginsPart(text[i+1:])):
+		case text[i] == '+' && (!inHeader || endsHeader(text[i+1:])):
 			pieces, start = append(pieces, text[start:i]), i+1
 		}
 	}
 	return append(pieces, text[start:])
 }
 
-// beginsPart reports whether a text begins with a part. The word before a colon may be in any
-// case, so that a mistake there gets a message.
-func beginsPart(text string) bool {
+// endsHeader reports whether a text begins with a part that ends a header's name. The word before a
+// colon may be in any case, so that a mistake there gets a message.
+//
+// Only the parts of release 0.3.0 end a name. A newer word would change the ids of rules that have it in a name.
+func endsHeader(text string) bool {
 	text, _, _ = strings.Cut(text, "+")
 	word, _, colon := strings.Cut(text, ":")
 	if colon {
 		word = strings.ToLower(word)
 	}
 	k := slices.Index(words[:], word)
-	return k >= 0 && Kind(k).hasName() == colon
+	return k >= 0 && Kind(k) <= KindCloudEvents && Kind(k).hasName() == colon
 }
 
 func parsePart(text string) (p part, err error) {
@@ -176,5 +178,16 @@ func tidy(text string) string {
 			pieces[i] += ":" + name
 		}
 	}
-	return strings.Join(pieces, "+")
+	return strings.Join(timestampFirst(pieces), "+")
 }
+
+// timestampFirst moves the part timestamp to the front, where it can't be taken for the end of a header's name.
+func timestampFirst(parts []string) []string {
+	others := slices.DeleteFunc(slices.Clone(parts), isTimestamp)
+	if len(others) == len(parts) {
+		return parts
+	}
+	return slices.Insert(others, 0, KindTimestamp.String())
+}
+
+func isTimestamp(word string) bool { return strings.EqualFold(word, KindTimestamp.String()) }
