@@ -19,6 +19,7 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 		return nil, err
 	}
 	at := identity.RegistryConfig{URLs: cfg.SchemaRegistryURL, TLS: tls.Config, Token: secret("", config.File(cfg.SchemaRegistryTokenFile))}
+	at.Warn = func(text string) { log.Warn(text) }
 	if password := secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
 		at.Login = func() (string, string, error) {
 			text, err := password()

@@ -51,6 +51,7 @@ const (
 	byNumber idKind = iota // Apicurio calls it the content id
 	byGUID
 	byGlobalID // Apicurio's other number
+	inReserve  // a number without a topic; see keepReserve
 )
 
 // confluentID reads one of Confluent's prefixes, and returns what follows it.

@@ -17,6 +17,7 @@ type loaded struct {
 	why    Why       // there is none
 	bytes  int       // of its texts; 0 if the registry may get the schema yet
 	digest digest    // of its texts
+	reach  reach     // only of a schema in reserve
 }
 
 // digest stands for the texts of a schema and of those that it refers to.
@@ -58,6 +59,10 @@ type loader struct {
 func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 	l := loader{server: s, seen: make(map[reference]bool), subjects: make(map[string]string)}
 	schema, err := l.byID(ctx, id)
+	var topics reach
+	if id.kind == inReserve && err == nil {
+		topics, err = s.reachOf(ctx, id.number)
+	}
 	switch {
 	case errors.Is(err, errUnknown), isUnknown(err):
 		return loaded{why: UnknownSchema}, nil
@@ -68,7 +73,7 @@ func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 	case errors.Is(err, errUnusable), errors.Is(err, errTooLong):
 		return loaded{why: UnusableSchema, bytes: max(1, l.bytes)}, nil
 	}
-	return loaded{schema: schema, bytes: l.bytes, digest: l.digest}, err
+	return loaded{schema: schema, bytes: l.bytes, digest: l.digest, reach: topics}, err
 }
 
 func (l *loader) byID(ctx context.Context, id schemaID) (*avroType, error) {
@@ -118,7 +123,7 @@ func (l *loader) withoutSubject(ctx context.Context, path string, refused error)
 // No batch waits for this list: a gateway may never let the request through.
 func (s *server) checkOneContext(ctx context.Context) error {
 	body, err := s.get(ctx, s.url+"/contexts", confluentJSON)
-	if r := refusalIn(err); r.status == http.StatusNotFound && r.Code != 0 { // the registry itself knows no contexts
+	if isNoSuchPath(err) {
 		return nil
 	}
 	var names []string

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // registered is a schema in one of a registry's contexts.
@@ -39,6 +40,16 @@ func withContexts(all ...registered) http.HandlerFunc {
 			}
 			slices.Sort(names)
 			json.NewEncoder(w).Encode(slices.Compact(names))
+			return
+		}
+		if number, ok := strings.CutSuffix(path, "/subjects"); ok {
+			subjects := []string{}
+			for _, s := range all {
+				if number == fmt.Sprint("/schemas/ids/", s.id) && contextOf(s.Subject) == contextOf(subject) {
+					subjects = append(subjects, s.Subject)
+				}
+			}
+			json.NewEncoder(w).Encode(subjects)
 			return
 		}
 		bare := func(subject string) string { return subject[strings.LastIndexByte(subject, ':')+1:] }
@@ -263,5 +274,40 @@ func TestRegistryBehindAProxy(t *testing.T) {
 		if got != int64(1) || tunnels.Load() != want {
 			t.Errorf("NO_PROXY=%s: %v, through %d tunnels", except, got, tunnels.Load())
 		}
+	}
+}
+
+// Release 0.3.0 ignores HTTPS_PROXY, and so works with a registry that the proxy can't reach.
+func TestRegistryThatTheProxyCannotReach(t *testing.T) {
+	secure := httptest.NewTLSServer(known)
+	defer secure.Close()
+	trust := func(string) (*tls.Config, error) {
+		return &tls.Config{ServerName: "127.0.0.1", RootCAs: secure.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}, nil
+	}
+	for name, handler := range map[string]http.HandlerFunc{
+		"it refuses":   answer(502, ""),
+		"it is silent": func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() },
+	} {
+		var asked, warned atomic.Int32
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			asked.Add(1)
+			handler(w, req)
+		}))
+		t.Setenv("HTTPS_PROXY", proxy.URL)
+		t.Setenv("NO_PROXY", "other.test")
+		registry := connect(t, RegistryConfig{
+			URLs: []string{strings.Replace(secure.URL, "127.0.0.1", "0.0.0.0", 1)}, TLS: trust, Timeout: 4 * time.Second,
+			Warn: func(string) { warned.Add(1) },
+		})
+		for schema := range 3 {
+			if got := idIn(t, registry, "", prefixed(schema, "\x02")); got != int64(1) {
+				t.Errorf("%s: %v", name, got)
+			}
+		}
+		if asked.Load() != 1 || warned.Load() != 1 {
+			t.Errorf("%s: the proxy was asked %d times, with %d warnings", name, asked.Load(), warned.Load())
+		}
+		proxy.CloseClientConnections()
+		proxy.Close()
 	}
 }

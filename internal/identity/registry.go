@@ -23,6 +23,7 @@ type RegistryConfig struct {
 	Login   func() (user, password string, err error)
 	Token   func() (string, error)
 	TLS     func(host string) (*tls.Config, error)
+	Warn    func(string)  // is told if a server can be reached only without HTTPS_PROXY
 	Timeout time.Duration // for one schema with its references, at each server; 5 seconds if zero
 }
 
@@ -71,8 +72,9 @@ type entry struct {
 
 // sharedSchema is a schema that several entries may have: each topic has its own entry for a number.
 type sharedSchema struct {
-	loaded
-	users int
+	schema *avroType
+	bytes  int
+	users  int
 }
 
 // shelf has entries in the order in which they came.
@@ -91,9 +93,8 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		transport: newTransport(cfg.TLS, timeout), timeout: timeout,
 		requests: make(chan struct{}, mostRequests), entries: make(map[schemaID]*entry), shared: make(map[digest]*sharedSchema),
 	}
-	transport := newProxied(r.transport, cfg.TLS)
 	for _, text := range cfg.URLs {
-		s, err := newServer(text, transport, cfg.authorize)
+		s, err := newServer(text, newProxied(r.transport, &cfg), cfg.authorize)
 		if err != nil {
 			return nil, err
 		}
@@ -153,17 +154,9 @@ func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got lo
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, now := r.entries[id], time.Now()
-	switch old := e != nil && !e.until.IsZero() && now.After(e.until); {
-	case old && e.got.schema != nil:
-		e.until = time.Time{}
-		go r.refresh(e)
-	case (e == nil || old) && !mayAsk:
+	e := r.lookUp(id, mayAsk)
+	if e == nil {
 		return loaded{why: UnknownSchema}, false, nil
-	case e == nil || old:
-		e = &entry{id: id, done: make(chan struct{})}
-		r.entries[id] = e
-		go r.fetch(e) // others may wait for it, so it does not end with ctx
 	}
 	if asked = e.bytes == 0; asked {
 		r.mu.Unlock()
@@ -176,6 +169,25 @@ func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got lo
 		}
 	}
 	return e.got, asked, e.err
+}
+
+// lookUp returns the entry for an id, and starts a request if that is new or old. Unless mayAsk, it returns
+// nil instead of an entry that has to wait for its answer. The caller holds r.mu.
+func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
+	e := r.entries[id]
+	old := e != nil && !e.until.IsZero() && time.Now().After(e.until)
+	switch {
+	case old && e.got.schema != nil:
+		e.until = time.Time{}
+		go r.refresh(e)
+	case (e == nil || old) && !mayAsk:
+		return nil
+	case e == nil || old:
+		e = &entry{id: id, done: make(chan struct{})}
+		r.entries[id] = e
+		go r.fetch(e) // others may wait for it, so it does not end with the caller's context
+	}
+	return e
 }
 
 // load asks for a schema.
@@ -194,12 +206,17 @@ func (r *Registry) refresh(e *entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.until = time.Now().Add(rememberSchema)
-	if err != nil || got.bytes == 0 || e.uses == nil {
+	if err != nil || e.uses == nil {
 		return
 	}
 	r.release(e)
+	if got.bytes == 0 {
+		got = e.got
+		got.reach = reach{} // the registry no longer says that it holds for other topics
+	}
 	e.got = got
 	r.share(e)
+	r.keepReserve(e)
 	r.trim(&r.known, mostCachedBytes)
 }
 
@@ -210,12 +227,13 @@ func (r *Registry) share(e *entry) {
 	}
 	e.uses = r.shared[e.got.digest]
 	if e.uses == nil {
-		e.uses = &sharedSchema{loaded: e.got}
+		e.uses = &sharedSchema{schema: e.got.schema, bytes: e.got.bytes}
 		r.shared[e.got.digest] = e.uses
 		r.known.bytes += e.got.bytes
 	}
 	e.uses.users++
-	e.got = e.uses.loaded
+	e.got.schema = e.uses.schema
+	r.known.bytes += e.got.reach.bytes()
 }
 
 // release undoes share.
@@ -225,9 +243,10 @@ func (r *Registry) release(e *entry) {
 	}
 	e.uses.users--
 	if e.uses.users == 0 {
-		delete(r.shared, e.uses.digest)
+		delete(r.shared, e.got.digest)
 		r.known.bytes -= e.uses.bytes
 	}
+	r.known.bytes -= e.got.reach.bytes()
 	e.uses = nil
 }
 
@@ -236,6 +255,11 @@ func (r *Registry) fetch(e *entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer close(e.done)
+	spare, borrowed := r.fromReserve(e.id)
+	borrowed = borrowed && err != nil
+	if borrowed {
+		got, err = spare, nil
+	}
 	e.got, e.err, e.bytes = got, err, entryBytes
 	s, most, remember := &r.others, mostOtherBytes, rememberSchema
 	switch {
@@ -246,6 +270,9 @@ func (r *Registry) fetch(e *entry) {
 	case got.schema != nil:
 		s, most = &r.known, mostCachedBytes
 		r.share(e)
+	}
+	if !borrowed {
+		r.keepReserve(e)
 	}
 	e.until = time.Now().Add(remember)
 	s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes

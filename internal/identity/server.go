@@ -13,8 +13,6 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"golang.org/x/net/http/httpproxy"
 )
 
 // server is one server of a registry.
@@ -108,6 +106,12 @@ func isUnknown(err error) bool {
 	return r.status == http.StatusNotFound && 40401 <= r.Code && r.Code <= 40403
 }
 
+// isNoSuchPath reports whether the registry itself, and not a gateway before it, says that it lacks a path.
+func isNoSuchPath(err error) bool {
+	r := refusalIn(err)
+	return r.status == http.StatusNotFound && r.Code != 0
+}
+
 // isHidden reports whether Redpanda's registry has accepted the login, and does not show a schema. With
 // ACLs, it gives this answer also for a schema that does not exist.
 func isHidden(err error) bool {
@@ -140,38 +144,4 @@ func newTransport(config func(host string) (*tls.Config, error), timeout time.Du
 		}
 	}
 	return t
-}
-
-// proxied sends encrypted requests through HTTPS_PROXY, unless NO_PROXY names their host.
-type proxied struct {
-	direct   *http.Transport
-	config   func(host string) (*tls.Config, error) // may be nil
-	proxyFor func(*url.URL) (*url.URL, error)
-}
-
-func newProxied(direct *http.Transport, config func(host string) (*tls.Config, error)) proxied {
-	environment := httpproxy.FromEnvironment()
-	environment.HTTPProxy = "" // a proxy would see the login
-	return proxied{direct, config, environment.ProxyFunc()}
-}
-
-// RoundTrip implements http.RoundTripper.
-func (p proxied) RoundTrip(req *http.Request) (*http.Response, error) {
-	proxy, err := p.proxyFor(req.URL)
-	if err != nil {
-		return nil, err
-	}
-	if proxy == nil {
-		return p.direct.RoundTrip(req)
-	}
-	// Behind a proxy, a transport has one fixed configuration for TLS. But certificates may change.
-	t := &http.Transport{Proxy: http.ProxyURL(proxy), DialContext: p.direct.DialContext, TLSHandshakeTimeout: p.direct.TLSHandshakeTimeout, DisableKeepAlives: true}
-	if p.config != nil {
-		if t.TLSClientConfig, err = p.config(req.URL.Hostname()); err != nil {
-			return nil, err
-		}
-	}
-	// This is only for a proxy that has TLS itself. The registry's certificates are not for it.
-	t.DialTLSContext = (&tls.Dialer{NetDialer: &net.Dialer{Timeout: t.TLSHandshakeTimeout}}).DialContext
-	return t.RoundTrip(req)
 }

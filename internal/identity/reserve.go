@@ -1,0 +1,84 @@
+package identity
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A number may stand for another schema in each context, so each topic asks for it. For a topic that first
+// asks while the registry is down, the Registry keeps a reserve: the schema that the number has without
+// a subject, and the topics for which the registry would give the same one.
+
+// reach says which topics get a schema in reserve.
+type reach struct {
+	all    bool
+	topics []string
+}
+
+func (r reach) has(topic string) bool { return r.all || slices.Contains(r.topics, topic) }
+
+// bytes is what the list counts on the shelf.
+func (r reach) bytes() (n int) {
+	const header = 16
+	for _, topic := range r.topics {
+		n += header + len(topic)
+	}
+	return n
+}
+
+// namedContext matches a URL that ends with a context. Confluent's registry goes on to other contexts
+// only from the default one, whose name is a dot.
+var namedContext = regexp.MustCompile(`/contexts/:?\.?\w[^/]*$`)
+
+// reachOf returns the topics whose subject makes no difference to a number. These are all if the server has
+// no choice of contexts. Otherwise they are those whose subject has the number in the default context, where
+// the registry looks first. That it has no other context now proves nothing: one may come before the outage.
+func (s *server) reachOf(ctx context.Context, number uint32) (reach, error) {
+	if s.apicurio != "" || namedContext.MatchString(s.url) {
+		return reach{all: true}, nil
+	}
+	_, err := s.get(ctx, s.url+"/contexts", confluentJSON)
+	if isNoSuchPath(err) {
+		return reach{all: true}, nil
+	}
+	body, err := s.get(ctx, fmt.Sprint(s.url, "/schemas/ids/", number, "/subjects"), confluentJSON)
+	if err != nil && !isLasting(err) {
+		return reach{}, err
+	}
+	var subjects []string
+	if err != nil || json.Unmarshal(body, &subjects) != nil {
+		return reach{}, nil
+	}
+	var r reach
+	for _, subject := range subjects {
+		// A subject in another context begins with a colon, which no topic's name has.
+		if topic, ok := strings.CutSuffix(subject, "-value"); ok {
+			r.topics = append(r.topics, topic)
+		}
+	}
+	return r, nil
+}
+
+// keepReserve is called when the registry has answered for an entry. If that is a topic's schema, it gets or
+// renews the reserve for its number. Nobody waits for that.
+func (r *Registry) keepReserve(of *entry) {
+	if of.id.topic == "" || of.got.schema == nil {
+		return
+	}
+	r.lookUp(schemaID{kind: inReserve, number: of.id.number}, true)
+}
+
+// fromReserve returns the schema in reserve for a topic's number, if it holds for that topic.
+func (r *Registry) fromReserve(id schemaID) (got loaded, ok bool) {
+	e := r.entries[schemaID{kind: inReserve, number: id.number}]
+	if id.topic == "" || e == nil || !e.got.reach.has(id.topic) {
+		return loaded{}, false
+	}
+	got = e.got
+	got.reach = reach{}
+	return got, true
+}
