@@ -22,7 +22,7 @@ func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
 	log, up := zap.NewNop(), upstreamConfig(cfg, zap.NewNop())
 	_, listener := clientNetwork(cfg, log)
 	all := []error{up.Check(), listener}
-	if cas := tokenCAs(cfg, log); cas != nil {
+	if cas := cfg.TokenCAs(log); cas != nil {
 		_, err := cas.Config("")
 		all = append(all, err)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/oauth"
 	"github.com/oncegate/oncegate/upstream"
@@ -60,17 +59,9 @@ func token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
 	case cfg.UpstreamSASLTokenURL != "":
 		endpoint := oauth.Endpoint{
 			URL: string(cfg.UpstreamSASLTokenURL), ClientID: cfg.UpstreamSASLClientID, ClientSecret: secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
-			Scopes: cfg.UpstreamSASLScopes, Audience: cfg.UpstreamSASLAudience, TLS: tokenCAs(cfg, log),
+			Scopes: cfg.UpstreamSASLScopes, Audience: cfg.UpstreamSASLAudience, TLS: cfg.TokenCAs(log),
 		}
 		return endpoint.Token
 	}
 	return nil
-}
-
-// tokenCAs returns nil if the system's CAs count for the token endpoint.
-func tokenCAs(cfg *config.Config, log *zap.Logger) *certs.Client {
-	if cfg.UpstreamSASLOAuthCAFile == "" {
-		return nil
-	}
-	return certs.NewClient("UPSTREAM_SASL_OAUTH", cfg.TokenCerts(), log)
 }

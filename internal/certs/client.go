@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -25,6 +26,8 @@ type Files struct {
 
 // Client holds the contents of a client's files as they were last read.
 type Client struct {
+	BesideSystem bool // the system's CAs count, too; set it before the first use
+
 	files  Files
 	prefix string
 	log    *zap.Logger
@@ -56,13 +59,13 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 			inline = properties.InlineTokenCA
 		}
 		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) {
-			return poolFor(forServers, c.prefix+"_CA", f.CAFile, f.Passwords.CA, inline)
+			return addTrusted(c.basePool(), forServers, c.prefix+"_CA", f.CAFile, f.Passwords.CA, inline)
 		}, caFiles(f.CAFile)...))
 		cfg.RootCAs = c.roots.Value
 	}
 	if f.CertFile != "" || f.KeyFile != "" {
 		stale = append(stale, c.pair.Refresh(func() ([]tls.Certificate, error) {
-			pairs, err := Pairs(c.prefix, f.CertFile, f.KeyFile, f.Passwords)
+			pairs, err := loggedPairs(c.prefix, f.CertFile, f.KeyFile, f.Passwords, cmp.Or(c.log, zap.NewNop()))
 			return meantFor(x509.ExtKeyUsageClientAuth, pairs), err
 		}, f.Passwords.with(f.CertFile, f.KeyFile)...))
 		cfg.Certificates = c.pair.Value
@@ -86,6 +89,15 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 		c.log.Warn("the TLS files have changed and can't be used; the ones read before stay in use", zap.Error(err))
 	}
 	return cfg, nil
+}
+
+// basePool returns the CAs to which those of the file are added.
+func (c *Client) basePool() *x509.CertPool {
+	if !c.BesideSystem {
+		return x509.NewCertPool()
+	}
+	system, _ := x509.SystemCertPool() // a system may have none
+	return cmp.Or(system, x509.NewCertPool())
 }
 
 // verifyChain checks a server's certificate as crypto/tls does, except for its name.

@@ -87,5 +87,6 @@ func keysInJKS(raw []byte, p Passwords) (s store, _ error) {
 	if s.keys == nil {
 		return s, errPassword
 	}
+	s.closed = len(aliases) - len(s.keys)
 	return s, nil
 }

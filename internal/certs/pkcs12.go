@@ -8,6 +8,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -93,11 +94,11 @@ func decodePKCS12(raw []byte, password, ofKey Password) (s store, _ error) {
 	return s, nil
 }
 
-// mostRounds is Java's limit for the rounds in which a password becomes a key. A damaged file can ask for
-// so many that they take days.
-const mostRounds = 5_000_000
+// mostRounds limits the rounds in which a password becomes a key. OpenSSL and Java can't write more. A
+// damaged file can ask for so many that they take days.
+const mostRounds = math.MaxInt32
 
-var errRounds = errors.New("it is damaged, or its password takes more than 5,000,000 rounds")
+var errRounds = errors.New("it is damaged, or its password takes more than 2,147,483,647 rounds")
 
 // roundsIn returns the most rounds that some DER asks for. Wherever they are, they follow a salt.
 func roundsIn(der []byte, depth int) (most int64) {

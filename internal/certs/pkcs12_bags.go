@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"fmt"
 	"slices"
 
 	"software.sslmate.com/src/go-pkcs12"
@@ -65,7 +66,7 @@ func splitParts(envelope pfx) (parts, keys []any, _ error) {
 	return parts, keys, nil
 }
 
-// decodeInPieces returns the certificates of a store, and the keys that one of the passwords opens. It does
+// decodeInPieces returns all keys and certificates of a store. One of the passwords must open each key. It does
 // not check the store's checksum.
 func decodeInPieces(envelope pfx, password, ofKey Password) (keys []any, certs []*x509.Certificate, _ error) {
 	parts, bags, err := splitParts(envelope)
@@ -89,21 +90,28 @@ func decodeInPieces(envelope pfx, password, ofKey Password) (keys []any, certs [
 	if len(certs) == 0 {
 		return nil, nil, errNoCertificate
 	}
+	closed := 0
 	for _, bag := range bags {
 		key, err := decodeKeyBag(bag, ofKey, certs[0].Raw)
 		if err == errPassword && ofKey != password {
 			key, err = decodeKeyBag(bag, password, certs[0].Raw)
 		}
-		if err == nil {
+		switch err {
+		case nil:
 			keys = append(keys, key)
-		} else if err != errPassword {
+		case errPassword:
+			closed++
+		default:
 			return nil, nil, err
 		}
 	}
-	if len(keys) == 0 && len(bags) > 0 {
+	switch {
+	case closed == 0:
+		return keys, certs, nil
+	case len(keys) == 0:
 		return nil, nil, errPassword
 	}
-	return keys, certs, nil
+	return nil, nil, fmt.Errorf("the password does not open %d of its %d keys: give all keys one password, or remove the others with keytool -delete", closed, closed+len(keys))
 }
 
 // decodeKeyBag returns the key in a bag. cert is any certificate.

@@ -6,6 +6,9 @@ import (
 	"encoding/pem"
 	"path/filepath"
 	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 func TestCAWithANegativeSerialNumber(t *testing.T) {
@@ -31,7 +34,44 @@ func TestTooManyRounds(t *testing.T) {
 		"a key in PEM":     pem.EncodeToMemory(&pem.Block{Type: encryptedKeyType, Bytes: marshal(key)}),
 	} {
 		_, err := firstPair("X", at("chain.pem"), write(t, string(file)), Passwords{Key: password})
-		mustFail(t, name, err, "more than 5,000,000 rounds")
+		mustFail(t, name, err, "more than 2,147,483,647 rounds")
+	}
+}
+
+// Java stops at 5,000,000 rounds. OpenSSL and release 0.3.0 do not.
+func TestMoreRoundsThanJavaTakes(t *testing.T) {
+	t.Parallel()
+	if _, err := firstPair("X", at("chain.pem"), at("slow.key"), Passwords{Key: password}); err != nil {
+		t.Error(err)
+	}
+}
+
+// The peer may accept only the key that stays closed.
+func TestKeyThatNoPasswordOpens(t *testing.T) {
+	t.Parallel()
+	file := at("mixed-passwords.p12")
+	_, err := Pairs("X", file, file, Passwords{Store: password})
+	mustFail(t, "as a key store", err, "1 of its 2 keys")
+	_, err = Pool("X_CA", file, password)
+	mustFail(t, "as a trust store", err, "1 of its 2 keys")
+	if pairs, err := Pairs("X", file, file, Passwords{Store: password, Key: "for-the-key"}); err != nil || len(pairs) != 2 {
+		t.Errorf("with both passwords: %d pairs, %v", len(pairs), err)
+	}
+
+	// Release 0.3.0 works with such a store if it is JKS.
+	file = at("mixed-passwords.jks")
+	core, logs := observer.New(zap.WarnLevel)
+	client := NewClient("X", Files{CertFile: file, KeyFile: file, Passwords: Passwords{Key: password}}, zap.New(core))
+	server := Server{CertFile: file, KeyFile: file, Passwords: Passwords{Key: password}, Log: zap.New(core)}
+	for range 2 {
+		_, clientErr := client.Config("")
+		_, serverErr := server.Config()
+		if clientErr != nil || serverErr != nil {
+			t.Fatal(clientErr, serverErr)
+		}
+	}
+	if logs.FilterMessageSnippet("keys that its password does not open").Len() != 2 {
+		t.Errorf("the log has %v", logs.All())
 	}
 }
 

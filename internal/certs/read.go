@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/properties"
 	"github.com/oncegate/oncegate/internal/secrets"
@@ -54,6 +56,7 @@ type file struct {
 	path, format string
 	raw          []byte
 	blocks       []*pem.Block // of PEM and DER
+	closed       int          // see store; entries sets it
 }
 
 // open reads a file, and finds its format. A file of Kafka's properties counts as the PEM text in
@@ -93,6 +96,7 @@ const convertStore = "convert it with keytool -importkeystore -deststoretype PKC
 type store struct {
 	trusted [][]byte
 	keys    []entry
+	closed  int // keys of a JKS store that the password does not open
 }
 
 // entry is a key in a store.
@@ -131,11 +135,12 @@ func (f *file) lacks(what string) error {
 
 // Pool reads trusted certificates. Errors name the settings prefix_FILE and prefix_PASSWORD.
 func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
-	return poolFor(forServers, prefix, path, password, properties.InlineCA)
+	return addTrusted(x509.NewCertPool(), forServers, prefix, path, password, properties.InlineCA)
 }
 
-// poolFor is Pool for the certificates of servers, or for those of clients. inline is as in open.
-func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Password, inline []string) (_ *x509.CertPool, err error) {
+// addTrusted is Pool for the certificates of servers, or for those of clients. It adds them to pool, and
+// returns that. inline is as in open.
+func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path string, password Password, inline []string) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("%s_FILE: %w", prefix, err)
@@ -160,7 +165,7 @@ func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Passwo
 	if err != nil {
 		return nil, f.explain(err, f.format, prefix+"_PASSWORD", password)
 	}
-	pool, empty := x509.NewCertPool(), true
+	empty := true
 	for _, der := range s.trusted {
 		// Bundles of many CAs have some that crypto/x509 does not take.
 		if c, err := x509.ParseCertificate(der); err == nil {
@@ -180,11 +185,16 @@ func poolFor(purpose asn1.ObjectIdentifier, prefix, path string, password Passwo
 // Pairs reads a certificate with its chain, and its key. Both may be in the same file. A store may
 // have several pairs. As in Java, each handshake then takes one that suits the peer. Those that are
 // valid now come first. Errors name the settings prefix_CERT_FILE, prefix_KEY_FILE and prefix_KEY_PASSWORD.
-func Pairs(prefix, cert, key string, p Passwords) (pairs []tls.Certificate, err error) {
+func Pairs(prefix, cert, key string, p Passwords) ([]tls.Certificate, error) {
+	return loggedPairs(prefix, cert, key, p, zap.NewNop())
+}
+
+// loggedPairs is Pairs, but warns of keys that it leaves out.
+func loggedPairs(prefix, cert, key string, p Passwords, log *zap.Logger) (pairs []tls.Certificate, err error) {
 	if cert == "" || key == "" {
 		err = errors.New("one is set without the other")
 	} else {
-		pairs, err = readPairs(cert, key, p, prefix+"_KEY_PASSWORD")
+		pairs, err = readPairs(cert, key, p, prefix+"_KEY_PASSWORD", log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s_CERT_FILE, %[1]s_KEY_FILE: %w", prefix, err)
@@ -206,14 +216,14 @@ func meantFor(purpose x509.ExtKeyUsage, pairs []tls.Certificate) []tls.Certifica
 // ReadPair returns the first of Pairs, for files that no setting names. Errors say that the password
 // belongs in variable.
 func ReadPair(cert, key string, p Passwords, variable string) (tls.Certificate, error) {
-	pairs, err := readPairs(cert, key, p, variable)
+	pairs, err := readPairs(cert, key, p, variable, zap.NewNop())
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	return pairs[0], nil
 }
 
-func readPairs(cert, key string, p Passwords, variable string) ([]tls.Certificate, error) {
+func readPairs(cert, key string, p Passwords, variable string, log *zap.Logger) ([]tls.Certificate, error) {
 	if p.KeyFile != "" {
 		text, err := secrets.Read(p.KeyFile)
 		if err != nil {
@@ -251,7 +261,12 @@ func readPairs(cert, key string, p Passwords, variable string) ([]tls.Certificat
 		}
 		keys = []entry{{key: block.Bytes}}
 	}
-	return matching(chains, keys)
+	pairs, err := matching(chains, keys)
+	if err == nil && certFile.closed > 0 {
+		log.Warn("a key store has keys that its password does not open, so they are not used; give all keys one password with keytool -keypasswd, or remove the others",
+			zap.String("file", cert), zap.Int("keys", certFile.closed))
+	}
+	return pairs, err
 }
 
 // matching returns each chain that has its key among keys.
@@ -310,6 +325,7 @@ func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 	if s.keys == nil {
 		return nil, fmt.Errorf("%w: %w", f.lacks("private key"), errTrustStore)
 	}
+	f.closed = s.closed
 	return s.keys, nil
 }
 

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -36,7 +37,7 @@ func (s *Server) Config() (*tls.Config, error) {
 
 // Pairs reads the certificates from which each handshake takes one.
 func (s *Server) Pairs() ([]tls.Certificate, error) {
-	pairs, err := Pairs("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords)
+	pairs, err := loggedPairs("LISTEN_TLS", s.CertFile, s.KeyFile, s.Passwords, cmp.Or(s.Log, zap.NewNop()))
 	return meantFor(x509.ExtKeyUsageServerAuth, pairs), err
 }
 
@@ -47,7 +48,7 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	err := s.pair.Refresh(s.Pairs, s.Passwords.with(s.CertFile, s.KeyFile)...)
 	if s.ClientCAFile != "" {
 		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
-			return poolFor(forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA, properties.InlineCA)
+			return addTrusted(x509.NewCertPool(), forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA, properties.InlineCA)
 		}, caFiles(s.ClientCAFile)...))
 	}
 	if err != nil {

@@ -3,6 +3,8 @@ package config
 import (
 	"crypto/tls"
 
+	"go.uber.org/zap"
+
 	"github.com/oncegate/oncegate/internal/certs"
 )
 
@@ -34,9 +36,15 @@ func (c *Config) UpstreamCerts() *certs.Files {
 	return f
 }
 
-// TokenCerts says which CAs count for UPSTREAM_SASL_TOKEN_URL.
-func (c *Config) TokenCerts() certs.Files {
-	return certs.Files{CAFile: string(c.UpstreamSASLOAuthCAFile), ForTokens: true, Passwords: passwords(c.UpstreamSASLOAuthCAPassword, "", "")}
+// TokenCAs returns the CAs for UPSTREAM_SASL_TOKEN_URL. It is nil if only the system's count.
+func (c *Config) TokenCAs(log *zap.Logger) *certs.Client {
+	if c.UpstreamSASLOAuthCAFile == "" {
+		return nil
+	}
+	files := certs.Files{CAFile: string(c.UpstreamSASLOAuthCAFile), ForTokens: true, Passwords: passwords(c.UpstreamSASLOAuthCAPassword, "", "")}
+	client := certs.NewClient("UPSTREAM_SASL_OAUTH", files, log)
+	client.BesideSystem = c.extraTokenCAs
+	return client
 }
 
 // ListenCerts says how connections from clients are secured. It is nil for plaintext.

@@ -125,4 +125,6 @@ type Config struct {
 	DrainTimeout time.Duration `env:"DRAIN_TIMEOUT" envDefault:"20s" doc:"how long a shutdown waits for unanswered requests"`
 	LogLevel     Choice        `env:"LOG_LEVEL" envDefault:"info" accept:"debug,info,warn,error" doc:"log messages of this level and above"`
 	LogFormat    Choice        `env:"LOG_FORMAT" envDefault:"json" accept:"json,console" doc:"the format of the log"`
+
+	extraTokenCAs bool // the CAs in UpstreamSASLOAuthCAFile count beside the system's
 }

@@ -27,6 +27,7 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 		}
 	}
 	c.derive(values)
+	c.extraTokenCAs = added.extraTokenCAs
 	faults = append(faults, c.together(values)...)
 	faults = append(faults, tlsFaults(values)...)
 	faults = append(faults, saslFaults(&c, values)...)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/properties"
@@ -15,6 +17,7 @@ import (
 const (
 	propertiesFile = "UPSTREAM_PROPERTIES_FILE"
 	saslMechanism  = "UPSTREAM_SASL_MECHANISM"
+	tokenCAFile    = "UPSTREAM_SASL_OAUTH_CA_FILE"
 )
 
 // additions are the values that come from files, and not from their own variables.
@@ -22,6 +25,8 @@ type additions struct {
 	from     map[string]string // the source of each value, by its setting
 	faults   Faults
 	warnings []string
+
+	extraTokenCAs bool // see properties.ExtraTokenCAs
 }
 
 // complete returns the environment's values, with what their files add.
@@ -47,6 +52,12 @@ func complete(environ []string) (values map[string]string, a additions) {
 		}
 		read.Warnings = append(read.Warnings, "its key store holds no key, so Oncegate shows the brokers no certificate, as in Java")
 	}
+	a.extraTokenCAs = slices.Contains(properties.ExtraTokenCAs, read.From[tokenCAFile])
+	if a.extraTokenCAs && !holdsTokenCAs(read.Values[tokenCAFile]) {
+		read.Warnings = append(read.Warnings, read.From[tokenCAFile]+" is ignored, since it gives no certificate that can be read; the token endpoint is checked with the system's CAs")
+		delete(read.Values, tokenCAFile)
+		delete(read.From, tokenCAFile)
+	}
 	maps.Copy(values, read.Values)
 	for name, property := range read.From {
 		a.from[name] = propertiesFile + ": " + property
@@ -66,6 +77,13 @@ func hasEmptyKeyStore(values map[string]string) bool {
 	path := values["UPSTREAM_TLS_KEY_FILE"]
 	return path != "" && path == values["UPSTREAM_TLS_CERT_FILE"] &&
 		certs.IsTrustStore(path, certs.Passwords{Key: certs.Password(values["UPSTREAM_TLS_KEY_PASSWORD"]), Store: certs.Password(values["UPSTREAM_TLS_STORE_PASSWORD"])})
+}
+
+// holdsTokenCAs reports whether a file without a password has CAs for the token endpoint.
+func holdsTokenCAs(path string) bool {
+	c := Config{UpstreamSASLOAuthCAFile: File(path)}
+	_, err := c.TokenCAs(zap.NewNop()).Config("")
+	return err == nil
 }
 
 // addHalves lets a file with both a certificate and its key stand for both settings.

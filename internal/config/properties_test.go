@@ -1,12 +1,15 @@
 package config
 
 import (
+	"crypto/x509"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+
+	"go.uber.org/zap"
 )
 
 // withProperties returns an environment with a file of properties. In both, DATA stands for a folder
@@ -94,6 +97,12 @@ func TestProperties(t *testing.T) {
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/root.pem"},
 		{name: "the endpoint's CA is absent", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/absent.pem",
 			same: isClient, warning: "https.ca.location names no file"},
+		{name: "the endpoint's CA is no certificate", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.pem=hush",
+			same: isClient, warning: "https.ca.pem is ignored"},
+		{name: "the endpoint's CA is a provider's", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=${env:CA}\nconfig.providers=env",
+			same: isClient, warning: "https.ca.location"},
+		{name: "variables replace a login with a CA and an audience", text: tokenLogin + `oauth.audience=kafka oauth.ssl.truststore.location="DATA/absent.p12" oauth.ssl.truststore.password=hush2;`,
+			variables: "SASL_TOKEN_URL=https://idp/t | SASL_CLIENT_ID=c | SASL_CLIENT_SECRET=hush", same: isClient, warning: "set UPSTREAM_SASL_AUDIENCE"},
 		{name: "a token in a file", text: tokenLogin + ";\nsasl.oauthbearer.token.endpoint.url=file:///run/token", same: isToken + "SASL_TOKEN_FILE=/run/token"},
 		{name: "Kerberos is the default", text: overSASL + "sasl.kerberos.service.name=k\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=\"DATA/root.der\" principal=\"u/h@R\";",
 			same: isEncrypted + "SASL_MECHANISM=GSSAPI | SASL_USER=u/h | SASL_KERBEROS_REALM=R | SASL_KERBEROS_SERVICE=k | SASL_KERBEROS_KEYTAB_FILE=DATA/root.der"},
@@ -222,6 +231,35 @@ func TestValuesNameTheProperty(t *testing.T) {
 	} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("%q is not in %s", want, shown)
+		}
+	}
+}
+
+// Release 0.3.0 ignores librdkafka's properties for these CAs, and works if the system trusts the endpoint.
+func TestSystemCAsForTheTokenEndpoint(t *testing.T) {
+	t.Parallel()
+	const endpoint = ";\nsasl.oauthbearer.token.endpoint.url=https://idp/t\n"
+	root, err := os.ReadFile("../certs/testdata/root.pem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	system, err := x509.SystemCertPool()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]*x509.CertPool{
+		endpoint + "https.ca.location=DATA/root.pem":          system,
+		` ssl.truststore.location="DATA/root.pem"` + endpoint: x509.NewCertPool(),
+	} {
+		environ, _ := withProperties(t, tokenLogin+"clientId=c clientSecret=hush"+text, "")
+		c, _, err := Load(environ)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want.AppendCertsFromPEM(root)
+		got, err := c.TokenCAs(zap.NewNop()).Config("")
+		if err != nil || !got.RootCAs.Equal(want) {
+			t.Errorf("%q: other CAs, or %v", text, err)
 		}
 	}
 }

@@ -27,7 +27,9 @@ type setting struct {
 var settings = func() (all []setting) {
 	t := reflect.TypeFor[Config]()
 	for i := range t.NumField() {
-		all = append(all, setting{name: t.Field(i).Tag.Get("env"), field: t.Field(i)})
+		if t.Field(i).IsExported() {
+			all = append(all, setting{name: t.Field(i).Tag.Get("env"), field: t.Field(i)})
+		}
 	}
 	return all
 }()

@@ -191,12 +191,36 @@ func (l *login) token() (replaced bool) {
 			l.set(sasl+setting, value, from)
 		}
 	}
-	if audience := l.option("oauth.audience"); l.value(sasl+"TOKEN_URL") != "" {
+	replaced = l.has(sasl+"TOKEN_URL") && l.has(sasl+"CLIENT_ID") && l.has(sasl+"CLIENT_SECRET", sasl+"CLIENT_SECRET_FILE")
+	if replaced {
+		l.ignoreEndpointOptions()
+	}
+	audience := l.option("oauth.audience")
+	if l.value(sasl+"TOKEN_URL") != "" {
 		l.set(sasl+"AUDIENCE", audience, jaas)
 	}
 	l.tokenTrust()
-	return l.has(sasl+"TOKEN_URL") && l.has(sasl+"CLIENT_ID") && l.has(sasl+"CLIENT_SECRET", sasl+"CLIENT_SECRET_FILE")
+	return replaced
 }
+
+// ignoreEndpointOptions is for a login that variables replace. Release 0.3.0 then ignores the audience and
+// the CAs in the JAAS line, so they may be meant for another endpoint.
+func (l *login) ignoreEndpointOptions() {
+	const ignored = "%s has %s, which is ignored, since variables replace its login: if the endpoint needs it, set %s"
+	audience := l.option("oauth.audience")
+	if audience != "" && !l.has(sasl+"AUDIENCE") {
+		l.Warnings = append(l.Warnings, fmt.Sprintf(ignored, jaas, "an audience", sasl+"AUDIENCE"))
+	}
+	trust := l.option("oauth.ssl.truststore.location", "ssl.truststore.location", "oauth.ssl.truststore.certificates", "ssl.truststore.certificates")
+	l.option("oauth.ssl.truststore.password", "ssl.truststore.password")
+	if trust != "" && !l.has(sasl+"OAUTH_CA_FILE") {
+		l.Warnings = append(l.Warnings, fmt.Sprintf(ignored, jaas, "a trust store", sasl+"OAUTH_CA_FILE"))
+	}
+}
+
+// ExtraTokenCAs are librdkafka's properties for the token endpoint's CAs. Release 0.3.0 ignores them, and
+// trusts the system's CAs. So these still count, and a fault in the properties only causes a warning.
+var ExtraTokenCAs = []string{"https.ca.location", "https.ca.pem"}
 
 // tokenTrust translates the CAs of the token endpoint.
 func (l *login) tokenTrust() {
@@ -217,10 +241,14 @@ func (l *login) tokenTrust() {
 	if names != "" && !strings.EqualFold(names, "https") {
 		l.refuse("%s has an endpoint.identification.algorithm that is not https, but Oncegate always checks the name of the token endpoint", jaas)
 	}
+	before := len(l.Faults)
 	if path != "probe" { // librdkafka's word for the system's
 		l.setPath(setting, path, from)
 	}
-	// Releases up to 0.3.0 ignore this property, so its file may be absent where Oncegate runs.
+	if slices.Contains(ExtraTokenCAs, from) {
+		l.Warnings = append(l.Warnings, l.Faults[before:]...)
+		l.Faults = l.Faults[:before]
+	}
 	if found := l.Values[setting]; from == "https.ca.location" && found != "" && !exists(found) {
 		delete(l.Values, setting)
 		delete(l.From, setting)

@@ -71,6 +71,7 @@ for use in client server; do
   keytool -genkeypair -keystore purposes.p12 -storepass "$pw" -alias "$use" -dname "CN=$use" -keyalg EC -validity 36500 -ext "eku=${use}Auth"
 done
 java Stores.java "$pw"
+openssl pkcs8 -topk8 -in leaf.key -v2 aes-256-cbc -iter 5000001 -passout "pass:$pw" -out slow.key
 # Stores with an old CA, whose serial number is negative.
 issue old -set_serial -5
 cp "$work/old.pem" .
