@@ -180,7 +180,7 @@ func TestJSONAgreesWithADecoder(t *testing.T) {
 // The scanner takes exactly what a strict library takes, and finds the same.
 func FuzzJSON(f *testing.F) {
 	for _, text := range []string{`{"a":{"id":"x\u00e9\ud83d\ude00 and some more"},"b":[1.5e-3,true,null,{}]}`, `{"a":[-0,{"z":1,"y":false}]}`, `{"specversion":"1","id":"1","source":"s"}`,
-		`{"a":"{\"id\":\"\\u00e9\ud800\",\"n\":NaN}"}`, `{"a":"[1,\"[2]\"]","b":-Infinity}`} {
+		`{"a":"{\"id\":\"\\u00e9\ud800\",\"n\":NaN}"}`, `{"a":"[1,\"[2]\"]","b":-Infinity}`, `"{"`, `"{\"a\":1}"`} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(checkJSON)
@@ -227,7 +227,9 @@ func checkJSON(t *testing.T, text []byte) {
 			return
 		}
 		unreadable := why == Unreadable || why == whyUnreadable(&Record{Value: text})
-		if valid == unreadable && (!valid || len(p) == 1) { // a longer path may lead into a string that is not JSON
+		// A path may lead into a string that is not JSON: behind its first name, or if the whole value is a string.
+		intoString := len(p) > 1 || is(text, skipSpace(text, 0), '"')
+		if valid == unreadable && (!valid || !intoString) {
 			t.Fatalf("%q: valid is %t, but the field %v", text, valid, why)
 		}
 		if utf8.Valid(text) && jsontext.Value(text).IsValid() {
