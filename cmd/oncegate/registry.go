@@ -19,7 +19,9 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 		return nil, err
 	}
 	at := identity.RegistryConfig{URLs: cfg.SchemaRegistryURL, TLS: tls.Config, Token: secret("", config.File(cfg.SchemaRegistryTokenFile))}
-	at.Warn = func(text string) { log.Warn(text) }
+	at.Bypassed = func() {
+		log.Warn("the Schema Registry can't be reached through HTTPS_PROXY; Oncegate connects to it directly, so add its host to NO_PROXY")
+	}
 	if password := secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
 		at.Login = func() (string, string, error) {
 			text, err := password()

@@ -297,7 +297,7 @@ func TestRegistryThatTheProxyCannotReach(t *testing.T) {
 		t.Setenv("NO_PROXY", "other.test")
 		registry := connect(t, RegistryConfig{
 			URLs: []string{strings.Replace(secure.URL, "127.0.0.1", "0.0.0.0", 1)}, TLS: trust, Timeout: 4 * time.Second,
-			Warn: func(string) { warned.Add(1) },
+			Bypassed: func() { warned.Add(1) },
 		})
 		for schema := range 3 {
 			if got := idIn(t, registry, "", prefixed(schema, "\x02")); got != int64(1) {

@@ -22,17 +22,17 @@ import (
 type proxied struct {
 	direct   *http.Transport
 	config   func(host string) (*tls.Config, error) // may be nil
-	warn     func(string)                           // may be nil
+	bypassed func()                                 // may be nil
 	proxyFor func(*url.URL) (*url.URL, error)
 
 	bypass atomic.Bool // the direct way has worked last
-	warned sync.Once
+	told   sync.Once
 }
 
 func newProxied(direct *http.Transport, cfg *RegistryConfig) *proxied {
 	environment := httpproxy.FromEnvironment()
 	environment.HTTPProxy = "" // a proxy would see the login
-	return &proxied{direct: direct, config: cfg.TLS, warn: cfg.Warn, proxyFor: environment.ProxyFunc()}
+	return &proxied{direct: direct, config: cfg.TLS, bypassed: cfg.Bypassed, proxyFor: environment.ProxyFunc()}
 }
 
 // RoundTrip implements http.RoundTripper. The request must have no body.
@@ -62,10 +62,8 @@ func (p *proxied) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("%s: %w; %s: %w", firstName, firstErr, secondName, err)
 	}
 	p.bypass.Store(!bypass)
-	if !bypass && p.warn != nil {
-		p.warned.Do(func() {
-			p.warn("the Schema Registry can't be reached through HTTPS_PROXY, so Oncegate connects to it directly; add its host to NO_PROXY")
-		})
+	if !bypass && p.bypassed != nil {
+		p.told.Do(p.bypassed)
 	}
 	return resp, nil
 }
