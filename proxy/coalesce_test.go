@@ -43,7 +43,7 @@ func offsetsOf(all [][]answerOf) (offsets []int64) {
 func TestABacklogWithoutProducerIDsIsJoined(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t, 1<<20, withoutRules)
-	expect(t, "offsets", offsetsOf(r.dial(t).burst(singles(1, -1, backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
+	expect(t, "offsets", offsetsOf(r.dial(t).burst(mixedSingles(backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
 	expect(t, "requests upstream", r.produces.Load(), 2)
 	expect(t, "batches that were written", r.Stats().Stamped.Load(), 10)
 
@@ -117,40 +117,91 @@ func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
 	}
 }
 
-func TestAnIdempotentBacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
+func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
 	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newStrictRig(t, 1<<20, store)
-		c := r.dial(t)
-		expect(t, "offsets", offsetsOf(c.burst(singles(-1, c.producerID(), "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
-		expect(t, "requests upstream", r.produces.Load(), 1)
-		expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
-		expect(t, "log", r.values(t), "aXbYcZdefXYghi")
-		expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
+		for _, idempotent := range []bool{false, true} {
+			r := newStrictRig(t, 1<<20, store)
+			c, pid := r.dial(t), int64(-1)
+			if idempotent {
+				pid = c.producerID()
+			}
+			expect(t, "offsets", offsetsOf(c.burst(singles(-1, pid, "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
+			expect(t, "requests upstream", r.produces.Load(), 1)
+			expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
+			expect(t, "log", r.values(t), "aXbYcZdefXYghi")
+			expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
+		}
 	})
 }
 
-// Parts without ids are joined only with each other. So they keep their receipts, and their retry is recognised.
+// mixedSingles returns a request without a producer id for each word. Only its small letters have an id.
+func mixedSingles(words string) (all []*kmsg.ProduceRequest) {
+	for word := range strings.FieldsSeq(words) {
+		all = append(all, produceRequest(9, 1, mixed(word)))
+	}
+	return all
+}
+
+// A joined batch with ids leaves receipts for its values without one. Its parts come again: as they were, one by
+// one, or in one batch with new records.
 func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
+	const backlog = "a A b B c C d D eE f F"
 	wherever(t, func(t *testing.T, store func(*Config)) {
-		var lies atomic.Bool
-		var produces atomic.Int32
-		r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
-			produces.Add(1)
-			if lies.Load() {
-				return errorInstead(answer, wire.RequestTimedOut), false
+		for _, c := range []struct {
+			retry   []string // the bursts
+			offsets []int64  // nil if some may be unknown
+			log     string
+		}{
+			{[]string{backlog}, []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11}, "aAbBcCdDeEfF"},
+			{strings.Fields(backlog), []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11}, "aAbBcCdDeEfF"},
+			{[]string{"aAbBcCdDeEfFgG"}, []int64{0}, "aAbBcCdDeEfFgG"},
+			{[]string{"aA bB cC dD eE fFg G h", "a"}, []int64{0, 2, 4, 6, 8, 10, 13, 14, 0}, "aAbBcCdDeEfFgGh"},
+			{[]string{"aA bB cC dD eE fFg G h a"}, nil, "aAbBcCdDeEfFgGh"}, // it is written in turns
+			{[]string{backlog, "A a"}, []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 12, 0}, "aAbBcCdDeEfFA"},
+		} {
+			var lies atomic.Bool
+			var produces atomic.Int32
+			r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+				produces.Add(1)
+				if lies.Load() {
+					return errorInstead(answer, wire.RequestTimedOut), false
+				}
+				return nil, false
+			}, byHeader, store)
+			l.tellProduce(l.f)
+			lies.Store(true)
+			for _, got := range r.dial(t).burst(mixedSingles(backlog)...) {
+				expect(t, "code", got[0].code, wire.RequestTimedOut)
 			}
-			return nil, false
-		}, byHeader, store)
-		l.tellProduce(l.f)
-		all := singles(1, -1, "a b c d e f A B C D E F")
-		lies.Store(true)
-		for _, got := range r.dial(t).burst(all...) {
-			expect(t, "code", got[0].code, wire.RequestTimedOut)
+			expect(t, fmt.Sprint(produces.Load(), " requests upstream are few"), produces.Load() < 3, true)
+			lies.Store(false)
+			var offsets []int64
+			again := r.dial(t)
+			for _, burst := range c.retry {
+				offsets = append(offsets, offsetsOf(again.burst(mixedSingles(burst)...))...)
+			}
+			if c.offsets != nil {
+				expect(t, fmt.Sprint("offsets of ", c.retry), offsets, c.offsets)
+			}
+			expect(t, fmt.Sprint("log after ", c.retry), r.values(t), c.log)
 		}
-		expect(t, fmt.Sprint(produces.Load(), " requests upstream are few"), produces.Load() < 6, true)
-		lies.Store(false)
-		expect(t, "offsets", offsetsOf(r.dial(t).burst(all...)), []int64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
-		expect(t, "log", r.values(t), "abcdefABCDEF")
+	})
+}
+
+// The batch gets an error that leaves its outcome open, and is not stored. Its retry has as many values without
+// an id as records with one. If those were written into its slot, the broker would take the others for stored.
+func TestValuesWithoutIDsNeverFillASlotWithIDs(t *testing.T) {
+	wherever(t, func(t *testing.T, store func(*Config)) {
+		r := newRig(t, byHeader, store)
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return refusal(req, wire.RequestTimedOut), nil, true
+		})
+		c := r.dial(t)
+		expect(t, "code", c.burst(mixedSingles("ABab")...)[0][0].code, wire.RequestTimedOut)
+		for _, word := range []string{"AB", "ab"} {
+			expect(t, "code", c.burst(mixedSingles(word)...)[0][0].code, 0)
+		}
+		expect(t, "log", r.values(t), "ABab")
 	})
 }
 

@@ -180,7 +180,7 @@ func TestRecordsWithoutAKey(t *testing.T) {
 	}
 	r.hangUp(t, r.dial(t), plain(1, "b", recent))
 	expect(t, "a retry without a producer id", r.dial(t).produce(produceRequest(9, 1, plain(1, "b", recent))), []answerOf{{1, 0, 2}})
-	expect(t, "records without a key", r.Stats().Keyless.Load(), 10)
+	expect(t, "records without a key, but for the last retry", r.Stats().Keyless.Load(), 9)
 }
 
 // A topic is deleted and created again. Its keys are new, though no batch with known keys

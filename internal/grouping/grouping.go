@@ -31,7 +31,6 @@ type Batch struct {
 type Kind struct {
 	ProducerID int64 // −1 for none
 	Epoch      int16
-	IDs        IDs
 }
 
 // Limits bound a group.

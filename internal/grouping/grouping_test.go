@@ -11,7 +11,7 @@ import (
 
 // The dialogues in testdata are the rules. "wait" has a line for each request, and a word for each of its batches:
 // a letter for the place, and then options after colons. "answer" has a code for each batch of the last group.
-// "refuse" has the records that the broker blames in its first batch, and "sort" the ids of that batch's parts.
+// "refuse" has the records that the broker blames in its first batch.
 // All print the next group, by the numbers of its requests.
 func TestRules(t *testing.T) {
 	t.Parallel()
@@ -34,12 +34,6 @@ func TestRules(t *testing.T) {
 					r.Records = append(r.Records, int32(n))
 				}
 				r.Apply(all, group[0])
-			case "sort":
-				var ids []IDs
-				for _, arg := range td.CmdArgs {
-					ids = append(ids, map[string]IDs{"all": AllIDs, "none": NoIDs, "some": SomeIDs}[arg.Key])
-				}
-				Sort(all, group[0], ids)
 			default:
 				td.Fatalf(t, "unknown command %s", td.Cmd)
 			}

@@ -37,22 +37,3 @@ func (r Refusal) Apply(all []Batch, parts []int) (blamed []int) {
 	}
 	return blamed
 }
-
-// IDs says which records of a batch without a producer id have an id. Tombstones don't count.
-type IDs uint8
-
-const (
-	AllIDs  IDs = iota // this is assumed until the batch has been read
-	NoIDs              // a receipt protects it, also if it is joined with its like
-	SomeIDs            // nothing protects those without an id, so it goes alone: an error then doubles only these
-)
-
-// Sort records which ids the parts of a joined batch have. From then on, only parts of one sort are joined.
-func Sort(all []Batch, parts []int, ids []IDs) {
-	for n, i := range parts {
-		all[i].Kind.IDs = ids[n]
-		if ids[n] == SomeIDs {
-			all[i].Most = 0
-		}
-	}
-}

@@ -207,7 +207,8 @@ func (r *Receipts) Read(u Unread, batch []byte) {
 	r.change(func(t *stamp.Table) {
 		c := u.copy
 		t.Read(c, u.records)
-		if c.Gone() {
+		// The next process would write into the copy's slot. That is wrong if it may only be searched for.
+		if c.Gone() || c.Searches >= MostSearches {
 			u.note.Remove()
 		} else if r.cfg.Journal != nil {
 			about := describe(c.Place, u.topic, c.Slot, c.Since())

@@ -58,10 +58,14 @@ func (s *Pipeline) Decide(p *step.Request) error {
 		err = s.confirmTopics(p)
 	}
 	if err == nil {
+		err = s.stamping.LeaveOutRetries(p)
+	}
+	if err == nil && s.cfg.Keys != nil {
 		err = s.keying.Decide(p)
+		s.stamping.FollowKeyed(p)
 	}
 	if err == nil {
-		err = s.stamping.Decide(p)
+		err = s.stamping.Stamp(p)
 	}
 	if err == nil && p.Group != nil {
 		putOffOthers(p)

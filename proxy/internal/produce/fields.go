@@ -35,16 +35,28 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 			sent.written = slices.Clone(kb.Verdict.Write)
 		}
 	case step.Stamped:
-		if told.BlamesRecords {
-			s.conn.Lock()
-			sent.written = step.IndexesOf(p.Stamps[i].Claims, false)
-			s.conn.Unlock()
-		}
 	default:
 		return sent
 	}
+	if told.BlamesRecords && b.Shortened {
+		s.conn.Lock()
+		sent.written = pick(step.IndexesOf(p.Stamps[i].Claims, false), sent.written)
+		s.conn.Unlock()
+	}
 	sent.to, sent.stamped = topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: b.Partition}, true
 	return sent
+}
+
+// pick returns the elements of all at some indexes. It returns all if either is nil.
+func pick(all, indexes []int) []int {
+	if all == nil || indexes == nil {
+		return all
+	}
+	some := make([]int, len(indexes))
+	for n, i := range indexes {
+		some[n] = all[i]
+	}
+	return some
 }
 
 // setFields completes the answer for batch i once it is settled. told is its part of the broker's

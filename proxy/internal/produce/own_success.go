@@ -27,7 +27,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			continue
 		}
 		one := ownSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
-		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].Place.Client != ""
+		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsFiltered()
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
 			a := &b.Answer
 			a.LogStartOffset = l.Start

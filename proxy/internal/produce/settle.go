@@ -108,7 +108,8 @@ func (s *Pipeline) settleBatch(p *step.Request, i int, told *wire.ProduceRespons
 	case step.Stamped:
 		return s.stamping.Settle(p, i, told)
 	case step.Keyed:
-		s.keying.Settle(p, i, told)
+		m := s.keying.Settle(p, i, told)
+		s.stamping.SettleKeyed(p, i, m)
 	case step.Tracked:
 		return s.tracking.Settle(p, i, told)
 	}

@@ -29,8 +29,6 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 			a = step.Failure(wire.RequestTimedOut)
 		}
 		switch then := cmp.Or(j.Then, grouping.After(a.ErrorCode, len(parts))); {
-		case j.IDs != nil:
-			grouping.Sort(w.batches, parts, j.IDs)
 		case then == grouping.Answer:
 			then.Apply(w.batches, parts)
 			w.answerParts(parts, a, &p.Batches[i], j)

@@ -63,7 +63,11 @@ func (g Groups) AwaitTurn() (waited bool, err error) {
 
 // admits reports whether a batch of a group can be decided as one.
 func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
-	kb.Parts = p.Group.Joined[kb.Index].Counts
+	j := p.Group.Joined[kb.Index]
+	kb.Parts = j.Counts
+	if j.Left != nil {
+		kb.Parts = j.Left
+	}
 	idempotent := g.step.view.Partitions[kb.Index].Batch.ProducerID >= 0
 	hasValues := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) // without an id
 	switch {
@@ -80,34 +84,10 @@ func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) boo
 		if got.Declared == 0 {
 			return false
 		}
-	case hasValues && got.Declared > 0: // among records with ids, no receipt protects one without
-		p.Group.Joined[kb.Index].IDs = idsOfParts(kb.Parts, got)
-		return false
 	case hasValues && !p.Group.Backlog:
 		return false
 	}
 	return g.step.checkOrder(kb.Index, kb) == keys.InOrder
-}
-
-// idsOfParts says which ids each part of a batch has. counts has the numbers of their records.
-func idsOfParts(counts []int32, got *keyed.Reading) []grouping.IDs {
-	all, rest, end := make([]grouping.IDs, len(counts)), got.Lacking, 0
-	for n, count := range counts {
-		end += int(count)
-		lacking, hasValues := 0, false
-		for ; len(rest) > 0 && rest[0].Record < end; rest = rest[1:] {
-			lacking++
-			hasValues = hasValues || !rest[0].Tombstone
-		}
-		switch {
-		case !hasValues:
-		case lacking == int(count):
-			all[n] = grouping.NoIDs
-		default:
-			all[n] = grouping.SomeIDs
-		}
-	}
-	return all
 }
 
 // hasEqualMarks reports whether two records without an id are equal.
@@ -199,7 +179,7 @@ func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int6
 		rank, _ := slices.BinarySearch(write, first)
 		first += int(count)
 		last := rank + int(count) - 1
-		if last < len(write) && write[last] == first-1 {
+		if count > 0 && last < len(write) && write[last] == first-1 {
 			j.Offsets[n] = written + int64(rank)
 		}
 	}

@@ -87,8 +87,8 @@ func (s *Step) Decide(p *step.Request) error {
 	s.askedFor = s.askedFor[:0]
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		if part.Problem != wire.BatchOK || part.Batch.Control() || p.Batches[i].Fate == step.Local {
-			continue // the broker will refuse it, or it is answered
+		if part.Problem != wire.BatchOK || part.Batch.Control() || p.Batches[i].Fate != step.Untracked {
+			continue // the broker will refuse it, or it is a retry, or it is answered
 		}
 		if code := s.learnName(i); code != wire.None {
 			p.Batches[i].AnswerLocally(step.Failure(code))
@@ -123,7 +123,9 @@ func (s *Step) Decide(p *step.Request) error {
 			s.Groups().putOffUntaken(p, i)
 			continue
 		}
-		s.replaceValues(i)
+		if !p.Stamps[i].IsFiltered() {
+			s.replaceValues(i)
+		}
 		all = append(all, kb)
 	}
 	if all = s.Groups().apart(p, all); len(all) == 0 {

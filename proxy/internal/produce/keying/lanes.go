@@ -21,8 +21,7 @@ func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err
 	part := &s.view.Partitions[kb.Index]
 	for again := true; again; again = s.ids.HandlesAt != s.client.Topics.Version() {
 		s.ids.HandlesAt = s.client.Topics.Version()
-		*st = step.Stamp{}
-		st.Place = stamp.Place{Topic: s.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index}
+		st.Place.Topic, st.Place.Partition = s.client.Topics.Handle(part.Topic, part.TopicID), part.Index
 	}
 	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
 	from, err := s.logEndOf(kb.Topic, at)

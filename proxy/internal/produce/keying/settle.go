@@ -16,10 +16,12 @@ func meaningOf(code int16, offset int64, resent bool) meaning.Meaning {
 
 // Settle records the broker's answer for a batch whose records have keys. If nobody
 // knows whether the batch is stored, its keys stay pending, and the client's retry goes into the
-// same slot.
-func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) {
-	s.recordKeyed(p, i, meaningOf(told.ErrorCode, told.BaseOffset, p.Resent))
+// same slot. Settle returns what the answer means.
+func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) meaning.Meaning {
+	m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
+	s.recordKeyed(p, i, m)
 	s.ids.Answered()
+	return m
 }
 
 // recordKeyed is Settle for either of the session's goroutines.

@@ -36,6 +36,9 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 		return nil
 	}
 	s.cfg.Stats.Doubts.Add(1)
+	if st := &p.Stamps[i]; st.Keyed != nil { // no broker has said that its slot is filled, so one search must do
+		st.Copy.Searches = outcome.MostSearches
+	}
 	batch := p.Records(i)
 	if batch == nil {
 		return nil

@@ -25,21 +25,44 @@ func (s *Step) MayBeRetry(part *wire.ProducePartition) bool {
 	return s.cfg.Receipts.Knows(stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index})
 }
 
-// placeParts tells a group where each part of a stored batch lies. The records without a claim lie from offset on.
+// placeParts tells a group where each part of a stored batch lies. The records without a claim lie from offset on,
+// unless the group knows where they are.
 func (s *Step) placeParts(j *step.Joined, claims []stamp.Claim, offset int64) {
-	for _, count := range j.Counts {
-		own := claims[:count]
-		claims = claims[count:]
-		written := int64(countNew(own))
-		at := int64(step.UnknownOffset)
-		if written == 0 || offset >= 0 {
-			at = s.cfg.Receipts.Offset(own, offset)
-		}
-		j.Offsets, j.Known = append(j.Offsets, at), append(j.Known, written == 0)
-		if offset >= 0 {
-			offset += written
+	if j.Offsets == nil {
+		for _, left := range countLeft(j.Counts, claims) {
+			j.Offsets = append(j.Offsets, offset)
+			if offset >= 0 {
+				offset += int64(left)
+			}
 		}
 	}
+	if j.Known == nil {
+		j.Known = make([]bool, len(j.Counts))
+	}
+	for n, count := range j.Counts {
+		own := claims[:count]
+		claims = claims[count:]
+		j.Offsets[n] = s.offsetOf(own, j.Offsets[n])
+		j.Known[n] = j.Known[n] || countNew(own) == 0
+	}
+}
+
+// offsetOf returns the offset of a client's batch. The records without a claim lie from rest on.
+func (s *Step) offsetOf(claims []stamp.Claim, rest int64) int64 {
+	if rest < 0 && countNew(claims) > 0 {
+		return step.UnknownOffset
+	}
+	return s.cfg.Receipts.Offset(claims, rest)
+}
+
+// countLeft returns how many records of each part are no retries.
+func countLeft(counts []int32, claims []stamp.Claim) []int32 {
+	left := make([]int32, len(counts))
+	for n, count := range counts {
+		left[n] = int32(countNew(claims[:count]))
+		claims = claims[count:]
+	}
+	return left
 }
 
 // countPartial returns how many of the client's batches in batch i have both retries and new records.
@@ -90,6 +113,11 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 		s.cfg.Receipts.Told(&delivered)
 		sent = countNew(delivered.Claims)
 		st.Sent = st.Sent && countNew(st.Claims) > 0
+	}
+	if st.Keyed != nil { // it has left out more
+		written := st.Keyed.Verdict.Write
+		sent, _ = slices.BinarySearch(written, sent)
+		st.Sent = st.Sent && sent < len(written)
 	}
 	if st.Records != nil {
 		st.Records = st.Records[sent:]

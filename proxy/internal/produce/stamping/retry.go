@@ -214,7 +214,10 @@ func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digest
 		}
 		return nil, nil
 	}
-	st.Records = left
+	st.Records, p.Batches[i].Shortened = left, true
+	if p.Group != nil {
+		p.Group.Joined[i].Left = countLeft(p.Group.Joined[i].Counts, claims)
+	}
 	part := &s.view.Partitions[i]
 	for range countPartial(p, i, claims) {
 		s.cfg.Stats.PartlyLeftOut.Add(1)

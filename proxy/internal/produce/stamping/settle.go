@@ -32,9 +32,10 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 	}
 	if told.ErrorCode != wire.None || st.IsPartial() {
 		b.Reword(wire.None)
-		if b.Answer.BaseOffset = m.Offset; st.IsPartial() && m.Offset >= 0 {
-			b.Answer.BaseOffset = receipts.Offset(st.Claims, m.Offset)
-		}
+		b.Answer.BaseOffset = m.Offset
+	}
+	if st.IsPartial() {
+		b.Answer.BaseOffset = s.offsetOf(st.Claims, m.Offset)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ package stamping
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -47,6 +48,8 @@ type Step struct {
 	solo   solo            // the last one that begins has found
 	sureOf int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
 
+	handlesAt uint64 // the version of the topics' handles in this request's places
+
 	deciding *step.Request // it has claimed copies and is not in the queue yet; guarded by conn's lock
 	landed   []landed      // see keepsOrder; used by the goroutine that reads the answers
 }
@@ -78,10 +81,9 @@ func (s *Step) Wants(p *step.Request) bool {
 	return false
 }
 
-// Decide makes the batches without a producer id safe to send twice. Records that are a
-// retry of stored ones are left out. The others get a producer id and sequence of Oncegate's.
-// If records were left out, p.Frame is a new frame afterwards.
-func (s *Step) Decide(p *step.Request) error {
+// LeaveOutRetries is the first filter of a request. It leaves out the records without a producer id that are a
+// retry of stored ones. If there are any, p.Frame is a new frame afterwards.
+func (s *Step) LeaveOutRetries(p *step.Request) error {
 	if s.ask.Unstampable() || !s.Wants(p) {
 		return nil
 	}
@@ -89,19 +91,17 @@ func (s *Step) Decide(p *step.Request) error {
 		return nil
 	}
 	p.HaveStamps()
-	if s.findPlaces(p); !s.isNewest(p) {
+	s.findPlaces(p)
+	if !s.isNewest(p) {
 		return ErrOvertaken
 	}
-	// This comes before anything is changed: if there is no producer id, the request is
-	// forwarded as it came.
+	if !s.mayHaveRetries(p) {
+		return nil
+	}
+	// This comes before anything is changed: without a producer id, the request is forwarded as it came.
 	switch err := s.ids.Have(); {
 	case err == ask.ErrUnstampable:
-		for i := range p.Stamps {
-			if p.Stamps[i].Place.Client != "" {
-				p.Stamps[i] = step.Stamp{}
-				s.ReplaceValues(i)
-			}
-		}
+		s.pass(p)
 		return nil
 	case err != nil:
 		return s.withoutStamps(p, err)
@@ -123,11 +123,40 @@ func (s *Step) Decide(p *step.Request) error {
 		s.ids.NoteOwnAnswer(p, i)
 		shorter.Add(i, rest)
 	}
-	if err := s.view.Replace(p, shorter); err != nil {
-		return err
+	return s.view.Replace(p, shorter)
+}
+
+// mayHaveRetries reports whether the client has open copies in one of p's places.
+func (s *Step) mayHaveRetries(p *step.Request) bool {
+	if s.cfg.Receipts.Empty() {
+		return false
 	}
-	// A topic may have got another handle while a retry had to wait.
-	if s.ids.HandlesAt != s.client.Topics.Version() {
+	for i := range p.Stamps {
+		if p.Stamps[i].IsFiltered() && s.cfg.Receipts.Knows(p.Stamps[i].Place) {
+			return true
+		}
+	}
+	return false
+}
+
+// Stamp gives a producer id and sequence of Oncegate's to the batches that have passed LeaveOutRetries, and that
+// are still undecided.
+func (s *Step) Stamp(p *step.Request) error {
+	if !s.hasUnstamped(p) {
+		return nil
+	}
+	// A topic may have got another handle while a filter had to wait.
+	if s.handlesAt != s.client.Topics.Version() {
+		s.findPlaces(p)
+	}
+	switch err := s.ids.Have(); {
+	case err == ask.ErrUnstampable && !s.hasClaims(p):
+		s.pass(p)
+		return nil
+	case err != nil:
+		return s.withoutStamps(p, err)
+	}
+	if s.handlesAt != s.client.Topics.Version() {
 		s.findPlaces(p)
 		if err := s.ids.Have(); err != nil {
 			return s.withoutStamps(p, err)
@@ -145,6 +174,31 @@ func (s *Step) Decide(p *step.Request) error {
 		return ErrOvertaken
 	}
 	return nil
+}
+
+// hasUnstamped reports whether a batch of p waits for its stamp.
+func (s *Step) hasUnstamped(p *step.Request) bool {
+	for i := range p.Stamps {
+		if p.Stamps[i].IsFiltered() && p.Batches[i].Fate == step.Untracked {
+			return true
+		}
+	}
+	return false
+}
+
+// hasClaims reports whether records of p were taken for retries.
+func (s *Step) hasClaims(p *step.Request) bool {
+	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened || b.Retry })
+}
+
+// pass leaves the undecided batches of p without a stamp.
+func (s *Step) pass(p *step.Request) {
+	for i := range p.Stamps {
+		if p.Stamps[i].IsFiltered() && p.Batches[i].Fate == step.Untracked {
+			p.Stamps[i] = step.Stamp{}
+			s.ReplaceValues(i)
+		}
+	}
 }
 
 // refuseMoved answers the batches whose partitions the broker no longer leads, and reports whether there were any.
@@ -171,7 +225,7 @@ func (s *Step) withoutStamps(p *step.Request, err error) error {
 	defer s.conn.Unlock()
 	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
 	for i := range p.Stamps {
-		if p.Stamps[i].Place.Client != "" {
+		if fate := p.Batches[i].Fate; p.Stamps[i].IsFiltered() && (fate == step.Untracked || fate == step.Stamped) {
 			s.unstamp(&p.Stamps[i])
 			p.Batches[i].AnswerLocally(step.Failure(code))
 		}
@@ -185,6 +239,7 @@ func (s *Step) unstamp(st *step.Stamp) {
 		s.cfg.Receipts.Undo(st.Claims, st.Copy)
 	}
 	st.Leave()
+	*st = step.Stamp{}
 }
 
 // findPlaces sets the places of the batches that are to be stamped. The topics' handles are
@@ -200,6 +255,7 @@ func (s *Step) findPlaces(p *step.Request) {
 		}
 		again = s.ids.HandlesAt != s.client.Topics.Version()
 	}
+	s.handlesAt = s.ids.HandlesAt
 }
 
 // stamp gives a batch its place in a lane.

@@ -25,7 +25,7 @@ var expect = steptest.Expect
 func (c *conn) send(batch []byte) string {
 	c.t.Helper()
 	p := c.Read(batch)
-	expect(c.t, "error", c.Decide(p), nil)
+	expect(c.t, "error", c.decideAll(p), nil)
 	if p.Batches[0].Fate != step.Local {
 		expect(c.t, "error", c.Queueing(p), nil)
 		c.ReadMissed(c.Step.Queued(p))
@@ -152,13 +152,21 @@ func TestUnreadRequestIsDroppedOnceItsClientIsBack(t *testing.T) {
 	old := connect(t, w)
 	old.leaves()
 	connect(t, w).send(plain("a"))
-	expect(t, "error", old.Decide(old.Read(plain("a"))), ErrOvertaken)
+	expect(t, "error", old.decideAll(old.Read(plain("a"))), ErrOvertaken)
 }
 
 func TestUndoFreesTheSlot(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
 	p := c.Read(plain("a"))
-	expect(t, "error", c.Decide(p), nil)
+	expect(t, "error", c.decideAll(p), nil)
 	c.Undo(p)
 	expect(t, "next", c.send(plain("b")), "send b as 100/0")
+}
+
+// decideAll takes a request through the step, as if no topic had a rule.
+func (c *conn) decideAll(p *step.Request) error {
+	if err := c.LeaveOutRetries(p); err != nil {
+		return err
+	}
+	return c.Stamp(p)
 }

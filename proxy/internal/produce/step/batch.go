@@ -16,6 +16,7 @@ type Batch struct {
 	Own       bool  // the client gets Answer, not the broker's
 	Retry     bool  // it is known to be a retry, and goes upstream all the same
 	Written   bool  // Local: it is no duplicate; its records were written beside the request
+	Shortened bool  // some of its records were left out as retries; the next steps see only the others
 	NotLeader bool  // asked about its producer, the broker said that it does not lead the partition
 	Answer    wire.PartitionAnswer
 	Tracked   windows.Batch // set if it has come with a sequence
@@ -65,8 +66,11 @@ const RaisedTimeout = 30_000
 type Stamp struct {
 	outcome.Batch
 	Turn  lanes.Turn
-	Keyed *keyed.Batch // if the fate is Keyed; receipts then know nothing of the batch
+	Keyed *keyed.Batch // if the fate is Keyed
 }
+
+// IsFiltered reports whether the batch has been compared with its client's open copies.
+func (st *Stamp) IsFiltered() bool { return st.Place.Client != "" }
 
 // Seal writes the slot into a batch of so many records.
 func (st *Stamp) Seal(b []byte, count int32) {
@@ -82,7 +86,7 @@ func (st *Stamp) Leave() {
 	} else {
 		st.Turn.Free(false)
 	}
-	*st = Stamp{}
+	st.Turn, st.Slot, st.Keyed = lanes.Turn{}, stamp.Slot{}, nil
 }
 
 // TellsOfSuccess reports whether the batch's answer tells the client that records are stored.

@@ -23,11 +23,10 @@ type Group struct {
 // Joined is what is known of a batch that stands for some of the client's, its parts.
 type Joined struct {
 	Counts   []int32 // of the records in each part
+	Left     []int32 // the same, without the retries that were left out; nil if none were
 	Requests []int   // the number of each part's request
 	// Then is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
 	Then grouping.Then
-	// IDs is set if the parts have to be sorted by their ids, and joined again.
-	IDs  []grouping.IDs
 	Code int16 // the refusal of a batch with acks=0
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool

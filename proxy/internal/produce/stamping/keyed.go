@@ -1,0 +1,102 @@
+package stamping
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// On a topic with a rule, the filter for ids gets what LeaveOutRetries has left of a batch, and chooses its slot.
+// If a value in it has no id, only a receipt can show that value's retry. So such a batch leaves an open copy, too.
+//
+// Other writers may fill its slot with the records that have ids, and they rely on the size of what it holds. So
+// the copy is opened as Taken: its retry reads the slot, and never writes into it. For the same reason it is not
+// noted in the journal, whose copies the next process would write again.
+
+// FollowKeyed completes the decisions that the filter for ids has made on p.
+func (s *Step) FollowKeyed(p *step.Request) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for i := range p.Stamps {
+		b, st := &p.Batches[i], &p.Stamps[i]
+		switch {
+		case !st.IsFiltered():
+		case b.Fate == step.Keyed:
+			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
+			st.Sent = writesValueWithoutID(st.Keyed)
+		case b.Fate != step.Local:
+		case b.Answer.ErrorCode != wire.None && b.Shortened:
+			renumberBlamed(b.Answer.Details, st.Claims)
+			s.unstamp(st)
+		case b.Answer.ErrorCode != wire.None, st.Claims == nil:
+			s.unstamp(st)
+		case b.Shortened:
+			s.placeShortened(p, i, b.Answer.BaseOffset)
+		}
+	}
+}
+
+// renumberBlamed gives the records that an error names their indexes in the client's batch.
+func renumberBlamed(d *wire.Details, claims []stamp.Claim) {
+	if d == nil || d.Partition == nil || claims == nil {
+		return
+	}
+	left := step.IndexesOf(claims, false)
+	*d.Partition = *wire.Refused(*d.Partition, left).Details.Partition
+}
+
+// writesValueWithoutID reports whether a value without an id goes into the slot of kb's verdict.
+func writesValueWithoutID(kb *keyed.Batch) bool {
+	return slices.ContainsFunc(kb.Lacking, func(l records.Lacking) bool {
+		_, isWritten := slices.BinarySearch(kb.Verdict.Write, l.Record)
+		return isWritten && !l.Tombstone
+	})
+}
+
+// SettleKeyed records what the broker's answer means for a batch that the filter for ids has settled.
+func (s *Step) SettleKeyed(p *step.Request, i int, m meaning.Meaning) {
+	b, st := &p.Batches[i], &p.Stamps[i]
+	if !st.IsFiltered() {
+		return
+	}
+	if m.Outcome != meaning.Stored {
+		s.conn.Lock()
+		if st.Sent && m.Outcome == meaning.Refused {
+			s.cfg.Receipts.Refused(&st.Batch)
+		}
+		missed := s.missOne(p, i)
+		s.conn.Unlock()
+		s.ReadMissed(missed)
+		return
+	}
+	s.acknowledge(p, i, m.Offset)
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if st.Sent {
+		s.cfg.Receipts.Answered(&st.Batch, stamp.Stored, m.Offset)
+	}
+	if b.Shortened && b.Own {
+		s.placeShortened(p, i, b.Answer.BaseOffset)
+	} else if b.Shortened {
+		s.placeShortened(p, i, m.Offset)
+	}
+}
+
+// placeShortened sets the success for batch i, of which retries were left out. The other records lie from rest on.
+// The connection is locked.
+func (s *Step) placeShortened(p *step.Request, i int, rest int64) {
+	b, claims := &p.Batches[i], p.Stamps[i].Claims
+	b.Reword(wire.None)
+	if claims == nil { // the client has gone
+		return
+	}
+	b.Answer.BaseOffset = s.offsetOf(claims, rest)
+	if p.Group != nil {
+		s.placeParts(p.Group.Joined[i], claims, rest)
+	}
+}
