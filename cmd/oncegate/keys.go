@@ -2,17 +2,12 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
@@ -59,46 +54,5 @@ func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
 		// The logger limits equal messages, so each has its number.
 		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), zap.Stringer("rule", r),
 			zap.String("window", config.FormatDuration(cmp.Or(r.Window, window))), zap.String("conflict", conflict), zap.String("missing", missing))
-	}
-}
-
-// watchKeyRules passes the rules in IDEMPOTENCY_KEYS_FILE on whenever they change, until ctx
-// ends. As long as the file can't be used, nothing changes.
-func watchKeyRules(ctx context.Context, cfg *config.Config, use func([]keyed.Rule), log *zap.Logger) {
-	file, current := string(cfg.IdempotencyKeysFile), cfg.IdempotencyKeys
-	read := func() (config.KeyRules, error) {
-		rules, err := config.ReadKeyRules(os.Environ())
-		if rules.NeedRegistry() && len(cfg.SchemaRegistryURL) == 0 {
-			return nil, errors.New("avro: needs the Schema Registry, whose settings did not work at the start: repair them, and restart Oncegate")
-		}
-		return rules, err
-	}
-	var cached certs.Cached[config.KeyRules]
-	var warned string
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		err := cached.Refresh(read, file)
-		switch {
-		case err == nil:
-			warned = ""
-			if !slices.Equal(cached.Value, current) {
-				current = cached.Value
-				use(keyRules(current))
-				log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", current))
-				logKeyRules(current, cfg.IdempotencyWindow, log)
-				for _, w := range current.Warnings() {
-					log.Warn(w)
-				}
-			}
-		case warned != err.Error():
-			warned = err.Error()
-			log.Error("IDEMPOTENCY_KEYS_FILE has changed and can't be used; the rules read before stay", zap.Error(err))
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
 	}
 }

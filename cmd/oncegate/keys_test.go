@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -44,7 +45,8 @@ func TestWatchKeyRules(t *testing.T) {
 	used := make(chan []keyed.Rule, 10)
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
-	go watchKeyRules(ctx, &cfg, func(r []keyed.Rule) { used <- r }, zap.New(core))
+	use := func(r config.KeyRules) { used <- keyRules(r) }
+	go followFiles(ctx, nil, &rulesFile{cfg: &cfg, use: use, page: new(telemetry.Warnings), log: zap.New(core)})
 
 	write("a key on\nb/c key observe")
 	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
@@ -133,7 +135,7 @@ func TestARegistryThatCanNotBeUsed(t *testing.T) {
 		t.Error("a rule with avro: starts")
 	}
 	core, logs := observer.New(zap.InfoLevel)
-	go watchKeyRules(t.Context(), cfg, func([]keyed.Rule) {}, zap.New(core))
+	go followFiles(t.Context(), nil, &rulesFile{cfg: cfg, use: func(config.KeyRules) {}, page: new(telemetry.Warnings), log: zap.New(core)})
 	wait.Until(t, "the file is read", func() bool { return logs.Len() > 0 })
 	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "restart Oncegate") {
 		t.Error(got)

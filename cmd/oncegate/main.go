@@ -22,6 +22,19 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate protocol   print what Oncegate does with each kind of Kafka request
   oncegate version    print the version and commit
 
+To start, name your brokers, and set your producer's bootstrap server to 127.0.0.1:9092:
+
+    UPSTREAM_BROKERS=kafka-1:9092,kafka-2:9092 oncegate
+
+The page at http://127.0.0.1:9191/ then shows what is protected. The main variables:
+
+  UPSTREAM_BROKERS           Kafka's bootstrap servers
+  UPSTREAM_PROPERTIES_FILE   a client.properties, if Kafka needs TLS or a login
+  LISTEN_ADDRESS             where producers connect (default 127.0.0.1:9092)
+  ADMIN_ADDRESS              the status page and metrics (default 127.0.0.1:9191)
+  STATE_DIR                  a directory, to recognise retries after a restart too
+  IDEMPOTENCY_KEYS           rules for ids, such as 'payments json:id observe'
+
 'oncegate demo -h' lists the flags of demo. audit, check, config, inject and redirect
 have flags too.
 `

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,6 +25,10 @@ import (
 // runServe serves until ctx ends. It returns the exit code: 2 if the settings are
 // wrong.
 func runServe(ctx context.Context, stderr io.Writer) int {
+	// SIGHUP must not end the process, even before serve listens for it.
+	early := make(chan os.Signal, 1)
+	signal.Notify(early, syscall.SIGHUP)
+	defer signal.Stop(early)
 	cfg, warnings, err := config.Load(os.Environ())
 	if err != nil {
 		for _, w := range warnings { // a misspelt variable may be the reason
@@ -46,6 +52,9 @@ func runServe(ctx context.Context, stderr io.Writer) int {
 
 // serve runs the whole of Oncegate: topology, listeners, admin server.
 func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	up := upstreamConfig(cfg, log)
 	if err := up.Check(); err != nil {
 		return err
@@ -93,14 +102,10 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if noted != nil {
 		p.RememberPorts(cfg.StateDir, len(state) == 0)
 	}
-	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
-	if cfg.IdempotencyKeysFile != "" {
-		go watchKeyRules(quit, cfg, p.SetKeyRules, log)
-	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
-	closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(health, cfg.StateDir, log)), log)
+	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(health, cfg.StateDir, log)), log)
 	if err != nil {
 		p.Shutdown(ctx)
 		return err
@@ -110,7 +115,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 		defer health.ShowStatus(cfg.StatusPage == "local")()
 	}
 	if cfg.QuitAddress != "" {
-		closeQuit, err := serveHTTP("QUIT_ADDRESS", cfg.QuitAddress, telemetry.QuitHandler(quitNow), log)
+		_, closeQuit, err := serveHTTP("QUIT_ADDRESS", cfg.QuitAddress, telemetry.QuitHandler(quitNow), log)
 		if err != nil {
 			p.Shutdown(ctx)
 			return err
@@ -118,6 +123,14 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 		defer closeQuit()
 	}
 	log.Info("listening", zap.Stringer("version", thisBuild()), zap.Stringer("bootstrap", p.Addr()), zap.String("admin", string(cfg.AdminAddress)), zap.Strings("upstream", cfg.UpstreamBrokers))
+	log.Info(nextSteps(p.Bootstrap(), admin, cfg.StatusPage != "off"))
+	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
+	warnOfPod(&health.Warnings, log)
+	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, &health.Warnings, log)
+	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: func(rules config.KeyRules) {
+		p.SetKeyRules(keyRules(rules))
+		warnOfOwnIDs(cfg, rules, &health.Warnings, log)
+	}})
 	if noted == nil && bool(cfg.Stamp) {
 		log.Info("to recognise retries after a restart of Oncegate too, set STATE_DIR")
 	}
@@ -162,13 +175,26 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	return err
 }
 
+// nextSteps tells a new user where to point the producer, and where the status page is.
+func nextSteps(bootstrap string, admin net.Addr, hasPage bool) string {
+	text := "set your producer's bootstrap server to " + bootstrap
+	if !hasPage {
+		return text
+	}
+	host, port, _ := net.SplitHostPort(admin.String())
+	if net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return text + ", then see what is protected at http://" + net.JoinHostPort(host, port) + "/"
+}
+
 // serveHTTP serves h on the address of a setting until stop is called.
-func serveHTTP(setting string, address config.Address, h http.Handler, log *zap.Logger) (stop func(), err error) {
+func serveHTTP(setting string, address config.Address, h http.Handler, log *zap.Logger) (at net.Addr, stop func(), err error) {
 	listener, err := net.Listen("tcp", string(address))
 	if err != nil {
-		return nil, fmt.Errorf("can't listen on %s=%s: %w; free the port, or set %[1]s to another", setting, address, err)
+		return nil, nil, fmt.Errorf("can't listen on %s=%s: %w; free the port, or set %[1]s to another", setting, address, err)
 	}
-	return telemetry.Serve(listener, setting, h, log), nil
+	return listener.Addr(), telemetry.Serve(listener, setting, h, log), nil
 }
 
 func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.Cluster, log *zap.Logger) proxy.Config {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -125,5 +126,38 @@ func TestQuit(t *testing.T) {
 		}
 	case <-time.After(10 * time.Second):
 		t.Fatal("it still runs")
+	}
+}
+
+// The second line of the log says where to point the producer, and where the page is. Rules come later.
+func TestFirstLinesSayWhatToDo(t *testing.T) {
+	w := startWatched(t, "IDEMPOTENCY_KEYS=a key observe")
+	want := "set your producer's bootstrap server to " + w.state().Bootstrap + ", then see what is protected at http://" + w.admin + "/"
+	if got := w.logs.All()[1].Message; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	everywhere := &net.TCPAddr{IP: net.IPv6unspecified, Port: 9191}
+	if got := nextSteps("gate:9092", everywhere, true); !strings.HasSuffix(got, " http://127.0.0.1:9191/") {
+		t.Error(got)
+	}
+	if got := nextSteps("gate:9092", everywhere, false); strings.Contains(got, "http") {
+		t.Errorf("without a page: %s", got)
+	}
+}
+
+// The help is enough for a first start. Its variables and defaults are true.
+func TestHelpNamesTheMainVariables(t *testing.T) {
+	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	var help, settings strings.Builder
+	run(t.Context(), []string{"--help"}, &help, io.Discard)
+	run(t.Context(), []string{"config"}, &settings, io.Discard)
+	named := regexp.MustCompile(`(?m)^  ([A-Z_]+) .*?(?:\(default (.*)\))?$`).FindAllStringSubmatch(help.String(), -1)
+	if len(named) == 0 || named[0][1] != "UPSTREAM_BROKERS" {
+		t.Fatalf("the help is\n%s", help.String())
+	}
+	for _, m := range named {
+		if !regexp.MustCompile(`(?m)^` + m[1] + `\b.*` + regexp.QuoteMeta(m[2])).MatchString(settings.String()) {
+			t.Errorf("'oncegate config' does not have %s %s", m[1], m[2])
+		}
 	}
 }

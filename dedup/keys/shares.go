@@ -50,12 +50,15 @@ func (m *Memory) Shares() []*Share { return m.shares[:m.rules:m.rules] }
 // SetRules replaces the rules. ruleOf returns the index of a topic's rule, −1 if it has none. Such a
 // topic keeps its keys and its window.
 func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64) {
-	before, runs := m.Shares(), m.Runs()
+	before, runs := make(map[uint64]*Share), m.Runs()
+	for _, old := range slices.Backward(m.Shares()) { // of two with one ID, the first counts
+		before[old.ID] = old
+	}
 	m.shares, m.rules, m.ruleOf = make([]*Share, len(all)), len(all), ruleOf
 	for i, terms := range all {
 		s := &Share{Terms: terms, since: now}
-		if n := slices.IndexFunc(before, func(old *Share) bool { return old.ID == terms.ID }); n >= 0 {
-			s.since, s.dropped = before[n].Whole(), before[n].dropped
+		if old := before[terms.ID]; old != nil {
+			s.since, s.dropped = old.Whole(), old.dropped
 		}
 		m.shares[i] = s
 	}

@@ -11,12 +11,21 @@ package certs
 import (
 	"os"
 	"slices"
+	"sync/atomic"
 )
+
+// round counts the calls of ReadAllAgain.
+var round atomic.Uint64
+
+// ReadAllAgain makes the next Refresh of each Cached read its files, even if they look unchanged. A
+// copy can keep a file's size and time.
+func ReadAllAgain() { round.Add(1) }
 
 // Cached is a value read from files, and the state of the files at that time.
 type Cached[T any] struct {
 	Value T
 	seen  []os.FileInfo
+	round uint64
 }
 
 // Loaded reports whether the files have been read successfully at least once.
@@ -31,14 +40,15 @@ func (c *Cached[T]) Refresh(read func() (T, error), files ...string) error {
 	for i, f := range files {
 		infos[i], _ = os.Stat(f)
 	}
-	if c.Loaded() && slices.EqualFunc(c.seen, infos, sameFile) {
+	now := round.Load()
+	if c.Loaded() && c.round == now && slices.EqualFunc(c.seen, infos, sameFile) {
 		return nil
 	}
 	value, err := read()
 	if err != nil {
 		return err
 	}
-	c.Value, c.seen = value, infos
+	c.Value, c.seen, c.round = value, infos, now
 	return nil
 }
 

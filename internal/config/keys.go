@@ -92,6 +92,7 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 	_ = deliveries.UnmarshalText([]byte(values["IDEMPOTENCY_DELIVERY_HEADERS"])) // the setting reports its own fault
 	comment := regexp.MustCompile(`(^|[\s\pZ;])#.*`)
 	lines := strings.Split(text, "\n")
+	var earlier match.Earlier
 	for i, line := range lines {
 		line = comment.ReplaceAllString(input.Trim(line), "")
 		for one := range strings.SplitSeq(line, ";") {
@@ -103,8 +104,9 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 				r = KeyRule{}
 			} else {
 				r.Deliveries = deliveries
-				err = all.admit(r, values)
+				err = all.admit(r, &earlier, values)
 			}
+			earlier.Add(r.Topics)
 			if all = append(all, r); err != nil {
 				at := fmt.Sprintf("%s, rule %d", setting, len(all))
 				if len(lines) > 1 && i+1 != len(all) {
@@ -118,19 +120,16 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 }
 
 // admit returns why a rule can't follow those in all, or why it does not fit the other settings.
-func (all KeyRules) admit(r KeyRule, values map[string]string) error {
+// earlier holds the topics of all.
+func (all KeyRules) admit(r KeyRule, earlier *match.Earlier, values map[string]string) error {
 	switch {
 	case r.By == "content" && r.Window == 0 && values["IDEMPOTENCY_WINDOW"] == "":
 		return errors.New("content needs IDEMPOTENCY_WINDOW, or window= in the rule: set it to the time after which an equal message counts as a new one, such as 10m")
 	case r.needsRegistry() && values[registryURL] == "":
 		return fmt.Errorf("%s needs the schemas of the records: set %s, such as https://registry:8081", r.Identity(), registryURL)
 	}
-	before := make([]match.Topics, len(all))
-	for i := range all {
-		before[i] = all[i].Topics
-	}
-	if n, hidden := r.Topics.HiddenBy(before); hidden {
-		return fmt.Errorf("it is never used, since rule %d names %s before: the first rule that names a topic counts, so move it up or remove it", n+1, before[n])
+	if n, hidden := earlier.Hides(r.Topics); hidden {
+		return fmt.Errorf("it is never used, since rule %d names %s before: the first rule that names a topic counts, so move it up or remove it", n+1, all[n].Topics)
 	}
 	return nil
 }

@@ -48,7 +48,11 @@ func TestHiddenTopics(t *testing.T) {
 		for list := range strings.FieldsSeq(rules) {
 			all = append(all, Topics(list))
 		}
-		if _, got := all[len(all)-1].HiddenBy(all[:len(all)-1]); got != want {
+		var earlier Earlier
+		for _, one := range all[:len(all)-1] {
+			earlier.Add(one)
+		}
+		if _, got := earlier.Hides(all[len(all)-1]); got != want {
 			t.Errorf("%s: hidden is %v", rules, got)
 		}
 	}

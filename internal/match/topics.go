@@ -53,20 +53,6 @@ func (t Topics) Check() error {
 	return nil
 }
 
-// HiddenBy reports whether the lists in before surely have all topics of t. last is the index of
-// the last list that is needed for that.
-func (t Topics) HiddenBy(before []Topics) (last int, hidden bool) {
-	named, excluded := t.split()
-	for _, pattern := range named {
-		at := slices.IndexFunc(before, func(b Topics) bool { return b.hasAll(pattern, excluded) })
-		if at < 0 {
-			return 0, false
-		}
-		last = max(last, at)
-	}
-	return last, true
-}
-
 // hasAll reports whether t surely has all topics of a pattern, apart from those in except.
 func (t Topics) hasAll(pattern string, except []string) bool {
 	named, excluded := t.split()

@@ -2,7 +2,6 @@ package stats
 
 import (
 	"maps"
-	"slices"
 	"sync"
 )
 
@@ -56,9 +55,13 @@ func (r *Rules) Of(name RuleName) *Rule {
 
 // Keep forgets the counts of all other rules.
 func (r *Rules) Keep(names []RuleName) {
+	kept := make(map[RuleName]bool, len(names))
+	for _, name := range names {
+		kept[name] = true
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.known, func(name RuleName, _ *Rule) bool { return !slices.Contains(names, name) })
+	maps.DeleteFunc(r.known, func(name RuleName, _ *Rule) bool { return !kept[name] })
 }
 
 // Rule holds the counts of one rule, and what its newest records say about it.

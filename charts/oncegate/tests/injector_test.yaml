@@ -217,6 +217,9 @@ tests:
       - matchRegex:
           path: data["sidecar.json"]
           pattern: '"name": "POD_UID",\s+"valueFrom": \{\s+"fieldRef": \{\s+"fieldPath": "metadata.uid"'
+      - matchRegex:
+          path: data["sidecar.json"]
+          pattern: '"name": "POD_WARNINGS",\s+"valueFrom": \{\s+"fieldRef": \{\s+"fieldPath": "metadata.annotations\[.injector.oncegate.io/warnings.\]"'
       - notMatchRegex:
           path: data["sidecar.json"]
           pattern: noAddedLimits

@@ -29,6 +29,11 @@ container:
       valueFrom:
         fieldRef:
           fieldPath: metadata.uid
+    # The sidecar repeats the injector's warnings in its log and on its status page.
+    - name: POD_WARNINGS
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.annotations['injector.oncegate.io/warnings']
   # The application starts once this probe has succeeded. It waits for Kafka only at the pod's
   # first start. The injector changes the probes for Jobs, and in a service mesh.
   startupProbe:

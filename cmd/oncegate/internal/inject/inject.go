@@ -42,6 +42,16 @@ func (s *template) pod(p *pod, byNamespace bool) (*answer, error) {
 	if _, mirror := p.Metadata.Annotations["kubernetes.io/config.mirror"]; mirror {
 		return skip("this is a static pod, which a webhook can't change: add the sidecar to the pod's file on the node"), nil
 	}
+	a, err := s.change(p, byNamespace)
+	if err != nil {
+		return nil, err
+	}
+	a.patch = append(a.patch, annotate(&p.Metadata, a)...)
+	return a, nil
+}
+
+// change decides about a pod that wants the sidecar, and that a webhook can change.
+func (s *template) change(p *pod, byNamespace bool) (*answer, error) {
 	if p.windows() {
 		return skip("the pod is for Windows nodes, and Oncegate has no image for Windows: the pod starts without a sidecar"), nil
 	}
@@ -78,7 +88,7 @@ func (s *template) pod(p *pod, byNamespace bool) (*answer, error) {
 }
 
 func skip(why string) *answer {
-	return &answer{outcome: skipped, warnings: []string{"Oncegate: " + why}}
+	return &answer{outcome: skipped, warnings: []string{warningPrefix + why}}
 }
 
 // first injects the sidecar.

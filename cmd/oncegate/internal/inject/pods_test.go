@@ -109,7 +109,7 @@ func ask(t *testing.T, s *template, text string, byNamespace bool, fields []stri
 			out.WriteString(initFields(t, after, fields))
 		}
 		b, again := podAfter(t, s, after, byNamespace)
-		if b == nil || b.outcome != already || len(b.patch) != 0 {
+		if b == nil || b.outcome == injected || (b.outcome == skipped) != (a.outcome == skipped) || len(b.patch) != 0 {
 			t.Errorf("a second review changes the pod again: %+v %s", b, again)
 		}
 		stillThere(t, "", raw, after)

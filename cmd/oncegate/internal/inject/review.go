@@ -21,6 +21,13 @@ type request struct {
 	Object    json.RawMessage `json:"object"`
 }
 
+// generatedName returns how the object's name will begin. A controller's pod has no name yet.
+func (r *request) generatedName() string {
+	var object struct{ Metadata struct{ GenerateName string } }
+	_ = json.Unmarshal(r.Object, &object) // the review has read it before
+	return object.Metadata.GenerateName
+}
+
 type response struct {
 	UID       string   `json:"uid"`
 	Allowed   bool     `json:"allowed"`
@@ -40,7 +47,7 @@ type status struct {
 type decide func(object []byte) (*answer, error)
 
 // webhook answers reviews with the decisions of d, and calls record with each result.
-func webhook(in *intake, d decide, record func(*request, outcome, error)) http.HandlerFunc {
+func webhook(in *intake, d decide, record func(*request, *answer, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var out *review
 		err := in.take(w, r, func(body []byte) (err error) {
@@ -56,7 +63,7 @@ func webhook(in *intake, d decide, record func(*request, outcome, error)) http.H
 	}
 }
 
-func answerTo(body []byte, d decide, record func(*request, outcome, error)) (*review, error) {
+func answerTo(body []byte, d decide, record func(*request, *answer, error)) (*review, error) {
 	var in review
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, err
@@ -67,10 +74,10 @@ func answerTo(body []byte, d decide, record func(*request, outcome, error)) (*re
 	out := &review{APIVersion: in.APIVersion, Kind: in.Kind, Response: &response{UID: in.Request.UID}}
 	a, err := d(in.Request.Object)
 	if err == nil {
-		record(in.Request, a.outcome, nil)
+		record(in.Request, a, nil)
 		err = out.Response.allow(a)
 	} else {
-		record(in.Request, refused, err)
+		record(in.Request, &answer{outcome: refused}, err)
 	}
 	if err != nil {
 		out.Response.Status = &status{http.StatusUnprocessableEntity, "Invalid", "Oncegate: " + err.Error()}

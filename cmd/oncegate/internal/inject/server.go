@@ -1,6 +1,7 @@
 package inject
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -200,13 +201,17 @@ func (i *injector) pod(byNamespace bool) decide {
 }
 
 // record counts and logs the result of a review.
-func (i *injector) record(r *request, o outcome, err error) {
-	i.reviews.WithLabelValues(string(o)).Inc()
-	fields := []zap.Field{zap.String("result", string(o)), zap.String("namespace", r.Namespace), zap.String("name", r.Name)}
+func (i *injector) record(r *request, a *answer, err error) {
+	i.reviews.WithLabelValues(string(a.outcome)).Inc()
+	fields := []zap.Field{zap.String("result", string(a.outcome)), zap.String("namespace", r.Namespace), zap.String("name", r.Name)}
 	if err != nil {
 		fields = append(fields, zap.Error(err))
 	}
 	i.log.Info("review", fields...)
+	if len(a.warnings) > 0 {
+		i.log.Warn("a pod is admitted with warnings", zap.String("namespace", r.Namespace),
+			zap.String("pod", cmp.Or(r.Name, r.generatedName())), zap.Strings("warnings", a.warnings))
+	}
 }
 
 func (i *injector) expiry() float64 {

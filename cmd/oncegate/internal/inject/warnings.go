@@ -13,10 +13,13 @@ import (
 	"github.com/oncegate/oncegate/internal/input"
 )
 
-// named puts Oncegate's name before warnings. kubectl prints those of all webhooks together.
+// warningPrefix begins each warning. kubectl prints those of all webhooks together.
+const warningPrefix = "Oncegate: "
+
+// named puts Oncegate's name before warnings.
 func named(warnings []string) []string {
 	for i := range warnings {
-		warnings[i] = "Oncegate: " + warnings[i]
+		warnings[i] = warningPrefix + warnings[i]
 	}
 	return warnings
 }
@@ -103,6 +106,9 @@ func load(settings map[string]string, names ...string) *config.Config {
 	return &c
 }
 
+// OwnIDs is part of the warning about a sidecar without a shared store.
+const OwnIDs = "each pod has idempotency keys of its own"
+
 // keyWarnings warns if the sidecar enforces keys that the other pods don't know.
 func keyWarnings(w *wishes, settings map[string]string) []string {
 	const store = "IDEMPOTENCY_STORE"
@@ -111,7 +117,7 @@ func keyWarnings(w *wishes, settings map[string]string) []string {
 	if c.IdempotencyStore.Addresses != nil || !enforces && settings["IDEMPOTENCY_KEYS_FILE"] == "" {
 		return nil
 	}
-	text := "each pod has idempotency keys of its own, which end with it, so a message that comes again in another pod is stored twice: name a shared store in " + settingPrefix + store
+	text := OwnIDs + ", which end with it, so a message that comes again in another pod is stored twice: name a shared store in " + settingPrefix + store
 	if !enforces {
 		text = "if IDEMPOTENCY_KEYS_FILE has a rule with enforce, " + text
 	}

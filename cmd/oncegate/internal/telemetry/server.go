@@ -23,6 +23,9 @@ const goneForLong = 30 * time.Second
 
 // Server answers on the admin address. Other pods can reach it, so nothing can be changed there.
 type Server struct {
+	// Warnings are shown on the status page, beside the proxy's notices.
+	Warnings Warnings
+
 	mux         *http.ServeMux
 	proxy       *proxy.Proxy
 	cluster     *upstream.Cluster

@@ -39,7 +39,7 @@ type State struct {
 	Notices []Notice `json:"notices"`
 }
 
-// Notice is something that the log has said once since the start, with all whom it concerns.
+// Notice is something that the log has said once, with all whom it concerns.
 type Notice struct {
 	What   string    `json:"what"`
 	Remedy string    `json:"remedy"`

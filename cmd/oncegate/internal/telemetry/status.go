@@ -105,7 +105,7 @@ func (s *status) state(q question) *State {
 		Totals: Totals{
 			DuplicatesStopped: now.stopped, SentAgain: counters.Rescued.Load(), RecordsProtected: now.protected, BatchesUnprotected: counters.Unprotected.Load(),
 		},
-		Stopped: []Stopped{}, Brokers: []Broker{}, Notices: grouped(s.proxy.Notices()),
+		Stopped: []Stopped{}, Brokers: []Broker{}, Notices: s.Warnings.With(grouped(s.proxy.Notices())),
 		Rules: rulesOf(s.proxy.RuleStates()), LeftOut: leftOutOf(counters.Repeats.Last()),
 	}
 	t.Totals.RetriesAnswered = t.Totals.DuplicatesStopped - min(t.Totals.SentAgain, t.Totals.DuplicatesStopped)

@@ -141,7 +141,7 @@ const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 function fillNotice(now) {
   return (item, n) => {
     const [what, whom, remedy] = item.children;
-    const few = n.for.slice(0, 5).map(s => [s.client_id, s.topic, s.detail].filter(Boolean).map(short).join(' · ')).join(', ');
+    const few = n.for.slice(0, 5).map(s => [short(s.client_id), short(s.topic), s.detail].filter(Boolean).join(' · ')).join(', ');
     const others = n.more ? ' and many more' : n.for.length > 5 ? ` and ${n.for.length - 5} more` : '';
     put(what, sentence(n.what));
     put(whom, `${few ? `${few}${others}. ` : ''}First seen ${ago(now, n.since)}.`);

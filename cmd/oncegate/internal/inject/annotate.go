@@ -1,0 +1,59 @@
+package inject
+
+import (
+	"slices"
+	"strings"
+)
+
+// annotationWarned holds the warnings about a pod, one on each line. The answer to a review goes to
+// whoever creates the pod, and that is mostly a controller. The sidecar reads the annotation, too.
+//
+// Its prefix is not that of the other annotations. Older injectors refuse a pod with an unknown
+// one of those, and they review pods during an upgrade.
+const annotationWarned = "injector.oncegate.io/warnings"
+
+const (
+	// mostAnnotated is Kubernetes' limit for all annotations of an object, in bytes.
+	mostAnnotated = 256 << 10
+	// mostWarned limits the annotation, in bytes. It becomes a variable, whose size Linux limits.
+	mostWarned = 16 << 10
+)
+
+// annotate returns the steps that note the warnings of an answer on its pod.
+func annotate(m *metadata, a *answer) []operation {
+	old, has := m.Annotations[annotationWarned]
+	var lines []string
+	if a.outcome == already && old != "" { // otherwise it was copied from another pod
+		lines = strings.Split(old, "\n")
+	}
+	room := m.roomForWarnings() - len(strings.Join(lines, "\n"))
+	for _, w := range a.warnings {
+		line := strings.Join(strings.Fields(strings.TrimPrefix(w, warningPrefix)), " ")
+		if len(line) < room && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+			room -= len(line) + 1
+		}
+	}
+	const path = "/metadata/annotations"
+	switch text := strings.Join(lines, "\n"); {
+	case text == old:
+		return nil
+	case text == "" && has:
+		return []operation{{Op: "remove", Path: path + "/" + segment(annotationWarned)}}
+	case m.Annotations == nil:
+		return []operation{{"add", path, map[string]string{annotationWarned: text}}}
+	default:
+		return []operation{{"add", path + "/" + segment(annotationWarned), text}}
+	}
+}
+
+// roomForWarnings returns how many bytes the annotation may have.
+func (m *metadata) roomForWarnings() int {
+	room := mostAnnotated - len(annotationWarned)
+	for name, value := range m.Annotations {
+		if name != annotationWarned {
+			room -= len(name) + len(value)
+		}
+	}
+	return min(room, mostWarned)
+}

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/config"
+)
+
+// podWarnings is the variable that holds the injector's warnings about the pod, one on each line. Every
+// injected sidecar has it, even if it is empty.
+const podWarnings = "POD_WARNINGS"
+
+// warnOfPod repeats the injector's warnings in the log and on the status page.
+func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
+	for line := range strings.Lines(os.Getenv(podWarnings)) {
+		// The injector can't look into files and Secrets, so warnOfOwnIDs knows better.
+		if line = strings.TrimSpace(line); line == "" || strings.Contains(line, inject.OwnIDs) {
+			continue
+		}
+		warn(page, log, "pod: "+line, telemetry.Warning{
+			What:   "the injector has warned about this pod",
+			Remedy: "change the pod's template or the chart's values as the warning says, and replace the pod",
+			Detail: line,
+		})
+	}
+}
+
+// warnOfOwnIDs warns while an injected sidecar enforces ids that the other pods don't know.
+func warnOfOwnIDs(cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
+	const cause = "own ids"
+	_, injected := os.LookupEnv(podWarnings)
+	enforces := slices.ContainsFunc(rules, func(r config.KeyRule) bool { return r.Enforce })
+	if !injected || !enforces || usesStore(cfg) {
+		page.End(cause)
+		return
+	}
+	warn(page, log, cause, telemetry.Warning{
+		What:   "each pod has ids of its own, which end with it, so a message that comes again in another pod is stored twice",
+		Remedy: "name a shared store in the annotation oncegate.io/env.IDEMPOTENCY_STORE, or in the sidecar's Secret",
+	})
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config"
+)
+
+// rulesFile follows IDEMPOTENCY_KEYS_FILE.
+type rulesFile struct {
+	cfg  *config.Config
+	use  func(config.KeyRules) // is called with rules that have changed
+	page *telemetry.Warnings
+	log  *zap.Logger
+
+	cached  certs.Cached[config.KeyRules]
+	current config.KeyRules
+	fault   string // the last one that was logged
+}
+
+// The causes of the warnings about the file.
+const (
+	brokenRules = "broken rules"
+	noRules     = "no rules"
+)
+
+// followFiles looks at the file of rules once a second, and reads all files again at each hangup,
+// until ctx ends.
+func followFiles(ctx context.Context, hangups <-chan os.Signal, rules *rulesFile) {
+	rules.current = rules.cfg.IdempotencyKeys
+	rules.refresh()
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			rules.refresh()
+		case <-hangups:
+			certs.ReadAllAgain()
+			rules.fault = "" // whoever asks wants to hear of it again
+			rules.refresh()
+			rules.log.Info("SIGHUP: the files of rules, users and certificates are read again; a changed variable or UPSTREAM_PROPERTIES_FILE needs a restart",
+				zap.Int("rules", len(rules.current)))
+		}
+	}
+}
+
+// refresh passes the rules on if they have changed. As long as the file can't be used, they stay.
+func (f *rulesFile) refresh() {
+	if f.cfg.IdempotencyKeysFile == "" {
+		return
+	}
+	if err := f.cached.Refresh(f.read, string(f.cfg.IdempotencyKeysFile)); err != nil {
+		f.warnOfFault(err)
+		return
+	}
+	f.fault = ""
+	if f.page.End(brokenRules) {
+		f.log.Info("IDEMPOTENCY_KEYS_FILE can be used again")
+	}
+	if !slices.Equal(f.cached.Value, f.current) {
+		f.current = f.cached.Value
+		f.use(f.current)
+		f.log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", f.current))
+		logKeyRules(f.current, f.cfg.IdempotencyWindow, f.log)
+		for _, w := range f.current.Warnings() {
+			f.log.Warn(w)
+		}
+	}
+	f.warnIfEmpty()
+}
+
+func (f *rulesFile) read() (config.KeyRules, error) {
+	rules, err := config.ReadKeyRules(os.Environ())
+	if rules.NeedRegistry() && len(f.cfg.SchemaRegistryURL) == 0 {
+		return nil, errors.New("avro: needs the Schema Registry, whose settings did not work at the start: repair them, and restart Oncegate")
+	}
+	return rules, err
+}
+
+func (f *rulesFile) warnOfFault(err error) {
+	if f.fault == err.Error() {
+		return
+	}
+	f.fault = err.Error()
+	w := telemetry.Warning{
+		What:   "IDEMPOTENCY_KEYS_FILE has changed and can't be used; the rules read before stay",
+		Remedy: "correct the file; until then, Oncegate would not start again",
+		Detail: f.fault,
+	}
+	f.page.Show(brokenRules, w)
+	f.log.Error(w.What, zap.Error(err), zap.String("remedy", w.Remedy))
+}
+
+func (f *rulesFile) warnIfEmpty() {
+	if len(f.current) > 0 {
+		f.page.End(noRules)
+		return
+	}
+	warn(f.page, f.log, noRules, telemetry.Warning{
+		What:   "IDEMPOTENCY_KEYS_FILE has no rule, so no id is checked, and repeats are stored",
+		Remedy: "write the rules into the file; if you want none, remove the setting",
+	})
+}
+
+// warn shows a warning on the status page, and logs it if it is new.
+func warn(page *telemetry.Warnings, log *zap.Logger, cause string, w telemetry.Warning) {
+	if !page.Show(cause, w) {
+		return
+	}
+	fields := []zap.Field{zap.String("remedy", w.Remedy)}
+	if w.Detail != "" {
+		fields = append(fields, zap.String("detail", w.Detail))
+	}
+	log.Warn(w.What, fields...)
+}
