@@ -5,10 +5,13 @@ set -eu
 to=$1 version=$2 commit=$3
 
 # The image must stay under 30 MB. So packages that no batch passes through are built without
-# inlining, and functions are aligned to 16 bytes instead of 32.
+# inlining, and functions are aligned to 16 bytes instead of 32. Redis's package has a thousand
+# commands that Oncegate never calls; its protocol is in another one.
 set --
 for cold in \
-  ./cmd/... ./internal/audit/suggest ./internal/certs ./internal/config ./internal/input ./upstream/internal/sasl \
+  ./cmd/... ./internal/audit/... ./internal/certs ./internal/config ./internal/credentials ./internal/faults \
+  ./internal/input ./internal/properties ./proxy/internal/listen ./upstream/internal/dial ./upstream/internal/sasl \
+  github.com/redis/go-redis/v9 github.com/redis/go-redis/v9/maintnotifications/... \
   crypto/x509 encoding/asn1 encoding/gob encoding/json encoding/xml net/http/... \
   github.com/aws/... github.com/google/nftables/... github.com/IBM/sarama github.com/jcmturner/... \
   github.com/prometheus/... github.com/twmb/avro/... \

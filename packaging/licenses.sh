@@ -1,6 +1,7 @@
 #!/bin/sh
 # Copies the licences of Oncegate, of Go and of every module in the binary to the
-# folder $1. Most of them ask to be passed on with the binary.
+# folder $1. Most of them ask to be passed on with the binary. Many modules have the
+# same text, byte for byte. It is copied once, and the other files say where it is.
 set -eu
 mkdir -p "$1/go"
 cp LICENSE "$1/"
@@ -9,8 +10,14 @@ cache=$(go env GOMODCACHE)
 modules=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Dir}}{{end}}{{end}}' ./cmd/oncegate | sort -u)
 find $modules -type f ! -name '*.go' ! -path '*/.github/*' \
   \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname 'patents*' \) |
-  while read -r file; do
-    to=$1/${file#"$cache"/}
-    mkdir -p "${to%/*}"
-    cp "$file" "$to"
+  sort | xargs sha256sum | sort -s -k1,1 |
+  while read -r sum file; do
+    name=${file#"$cache"/}
+    mkdir -p "$1/${name%/*}"
+    if [ "$sum" = "${copied:-}" ]; then
+      echo "This file has the same text as $first, in the folder of licences." >"$1/$name"
+    else
+      cp "$file" "$1/$name"
+      copied=$sum first=$name
+    fi
   done
