@@ -1,14 +1,10 @@
 package stamping
 
 import (
-	"slices"
-
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/meaning"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // On a topic with a rule, the filter for ids gets what LeaveOutRetries has left of a batch, and chooses its slot.
@@ -28,7 +24,7 @@ func (s *Step) FollowKeyed(p *step.Request) {
 		case !st.IsFiltered():
 		case b.Fate == step.Keyed:
 			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
-			st.Sent = writesValueWithoutID(st.Keyed)
+			st.Sent = st.WritesValueWithoutID()
 		case b.Fate != step.Local:
 		case b.Answer.ErrorCode != wire.None && b.Shortened:
 			renumberBlamed(b.Answer.Details, st.Claims)
@@ -48,14 +44,6 @@ func renumberBlamed(d *wire.Details, claims []stamp.Claim) {
 	}
 	left := step.IndexesOf(claims, false)
 	*d.Partition = *wire.Refused(*d.Partition, left).Details.Partition
-}
-
-// writesValueWithoutID reports whether a value without an id goes into the slot of kb's verdict.
-func writesValueWithoutID(kb *keyed.Batch) bool {
-	return slices.ContainsFunc(kb.Lacking, func(l records.Lacking) bool {
-		_, isWritten := slices.BinarySearch(kb.Verdict.Write, l.Record)
-		return isWritten && !l.Tombstone
-	})
 }
 
 // SettleKeyed records what the broker's answer means for a batch that the filter for ids has settled.

@@ -1,6 +1,8 @@
 package step
 
 import (
+	"slices"
+
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -105,4 +107,14 @@ func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {
 		}
 	}
 	return all
+}
+
+// WritesValueWithoutID reports whether a value without an id goes into the slot of a batch with ids.
+func (st *Stamp) WritesValueWithoutID() bool {
+	for _, l := range st.Keyed.Lacking {
+		if _, isWritten := slices.BinarySearch(st.Keyed.Verdict.Write, l.Record); isWritten && !l.Tombstone {
+			return true
+		}
+	}
+	return false
 }
