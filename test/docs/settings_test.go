@@ -64,7 +64,7 @@ func TestSettingsAreAccepted(t *testing.T) {
 	}
 }
 
-var annotation = regexp.MustCompile(`\boncegate\.io/[\w.-]*\w`)
+var annotation = regexp.MustCompile(`\b(?:injector\.)?oncegate\.io/[\w.-]*\w`)
 
 // Kubernetes objects in examples can be read, and every annotation that a page
 // names exists.
@@ -74,9 +74,13 @@ func TestAnnotationsExist(t *testing.T) {
 			t.Errorf("%s: %v", b.name, err)
 		}
 	}
-	code, err := os.ReadFile(root + "cmd/oncegate/internal/inject/annotations.go")
-	if err != nil {
-		t.Fatal(err)
+	var code []byte
+	for _, file := range []string{"annotations.go", "annotate.go"} { // those that users set, and the injector's own
+		text, err := os.ReadFile(root + "cmd/oncegate/internal/inject/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		code = append(code, text...)
 	}
 	named := 0
 	for _, p := range pages(t) {
