@@ -26,6 +26,7 @@ type KeyRule struct {
 	RejectConflicts bool          // conflict=reject
 	RejectMissing   bool          // missing=reject
 	OnCompacted     bool          // compacted=enforce
+	DeadLetter      string        // dead-letter=: the topic that gets what the rule leaves out; "" for none
 
 	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
 	Deliveries match.Deliveries
@@ -64,6 +65,9 @@ func (r KeyRule) String() string {
 	}
 	if r.OnCompacted {
 		text += " compacted=enforce"
+	}
+	if r.DeadLetter != "" {
+		text += " dead-letter=" + r.DeadLetter
 	}
 	return text
 }
@@ -185,7 +189,7 @@ const longestWindow = 3650 * day
 func (r *KeyRule) setOptions(words []string) error {
 	text := regexp.MustCompile(` ?= ?`).ReplaceAllString(strings.Join(words, " "), "=")
 	hasMode := slices.ContainsFunc(strings.Fields(text), isMode)
-	text = regexp.MustCompile(`(=[0-9.]+) ([A-Za-z]+)( |,|$)`).ReplaceAllString(text, "$1$2$3") // 7 days
+	text = regexp.MustCompile(`(?i)(window=[0-9.]+) ([A-Za-z]+)( |,|$)`).ReplaceAllString(text, "$1$2$3") // 7 days
 	var given []string
 	for _, option := range strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' }) {
 		name, value, has := strings.Cut(option, "=")
@@ -231,15 +235,40 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 			return fmt.Errorf("compacted=%s can't be used: write compacted=skip or compacted=enforce", value)
 		}
 		r.OnCompacted = word == "enforce"
+	case "dead-letter":
+		return r.setDeadLetter(value)
+	case "dlq", "dlt":
+		return fmt.Errorf("%q is not an option; did you mean dead-letter=%s?", name, value)
 	default:
-		for _, known := range []string{"window", "conflict", "missing", "compacted"} {
+		for _, known := range []string{"window", "conflict", "missing", "compacted", "dead-letter"} {
 			if strings.Contains(name, known) && value != "" || input.Edits(name, known) <= 2 {
 				return fmt.Errorf("%q is not an option; did you mean %s=%s?", name, known, value)
 			}
 		}
-		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store, missing=reject or compacted=enforce; a comment begins with #", name)
+		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store, missing=reject, compacted=enforce or dead-letter=TOPIC; a comment begins with #", name)
 	}
 	return err
+}
+
+// topicName matches the names that Kafka accepts, and "." and "..".
+var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+
+// kafkasTopics are those that only the brokers write.
+var kafkasTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}
+
+func (r *KeyRule) setDeadLetter(topic string) error {
+	switch {
+	case !topicName.MatchString(topic), topic == ".", topic == "..":
+		return fmt.Errorf("dead-letter=%s can't be used: name one topic, with up to 249 letters, digits, dots, hyphens and underscores, as in dead-letter=left-out", topic)
+	case slices.Contains(kafkasTopics, topic):
+		return fmt.Errorf("dead-letter=%s can't be used: that topic belongs to Kafka; name one of your own", topic)
+	case slices.Contains(strings.Split(string(r.Topics), ","), topic):
+		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, such as %[1]s.left-out", topic)
+	case r.Topics.Has(topic):
+		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, or exclude it with %s,!%[1]s", topic, r.Topics)
+	}
+	r.DeadLetter = topic
+	return nil
 }
 
 // rejects reads an option that is either reject or its default.
