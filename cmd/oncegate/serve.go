@@ -25,10 +25,7 @@ import (
 // runServe serves until ctx ends. It returns the exit code: 2 if the settings are
 // wrong.
 func runServe(ctx context.Context, stderr io.Writer) int {
-	// SIGHUP must not end the process, even before serve listens for it.
-	early := make(chan os.Signal, 1)
-	signal.Notify(early, syscall.SIGHUP)
-	defer signal.Stop(early)
+	signal.Ignore(syscall.SIGHUP) // until serve listens for it
 	cfg, warnings, err := config.Load(os.Environ())
 	if err != nil {
 		for _, w := range warnings { // a misspelt variable may be the reason

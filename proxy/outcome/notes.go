@@ -1,9 +1,12 @@
 package outcome
 
 import (
+	"time"
+
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/retries"
 )
 
 // The journal must never say that a record is open when its client may have a success for it.
@@ -56,9 +59,10 @@ func (b *Batch) forget() {
 	b.note = nil
 }
 
-// noteChanged brings the journal up to date about the copies that have changed; mu is held.
+// noteChanged brings the journal and the watch for retries up to date about the copies that have changed; mu is held.
 func (r *Receipts) noteChanged() {
 	for _, c := range r.table.Changed() {
+		retries.Of(r).Follow(c, time.Now().UnixMilli())
 		if n := r.noted[c]; c.Gone() {
 			n.Remove()
 			delete(r.noted, c)

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -45,7 +46,11 @@ type Receipts struct {
 	ending  map[string]int // connections whose end is being recorded, by Place.Client
 	changed chan struct{}  // closed at the next change
 	noted   map[*stamp.Copy]*journal.Note
+
+	ofRetries // see retries.Of
 }
+
+type ofRetries = retries.Holder
 
 // Batch is a stamped batch. Its owner must not pass it to two calls at the same time.
 type Batch struct {
@@ -230,6 +235,7 @@ func (r *Receipts) Digest(batch []byte) ([]stamp.Record, error) {
 func (r *Receipts) Told(b *Batch) {
 	b.forget()
 	if b.Claims != nil {
+		retries.Of(r).Paid(b.Claims)
 		r.change(func(t *stamp.Table) { t.End(b.Claims) })
 	}
 }
@@ -273,8 +279,10 @@ const recordBytes = 200
 
 // Sweep ends receipts that are too old, and the oldest ones if there are too many.
 func (r *Receipts) Sweep(now time.Time) {
+	expired := now.Add(-r.cfg.TTL).UnixMilli()
+	retries.Of(r).Sweep(expired, now.UnixMilli())
 	r.change(func(t *stamp.Table) {
-		if early := t.Sweep(now.Add(-r.cfg.TTL).UnixMilli(), int(r.cfg.Memory/recordBytes)); early > 0 {
+		if early := t.Sweep(expired, int(r.cfg.Memory/recordBytes)); early > 0 {
 			r.lapses.Add(1)
 			r.cfg.Log.Warn("forgot batches that clients may still send again, because there are too many; such a retry is stored twice; raise MEMORY_BUDGET_BYTES", zap.Int("forgotten", early))
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/upstream"
@@ -108,6 +109,7 @@ func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find
 		return res.Err
 	default:
 		r.lapses.Add(1)
+		retries.Of(r).Unreadable(c)
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
 	}

@@ -1,7 +1,11 @@
 // Package stats holds what a proxy counts, for metrics and the status page. It knows no session.
 package stats
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/oncegate/oncegate/internal/counts"
+)
 
 // Counters count what a proxy does. They may be read at any time.
 type Counters struct {
@@ -42,4 +46,8 @@ type Counters struct {
 	Rules              Rules         // records by their rule for idempotency keys
 	Repeats            Repeats       // the last records whose id was known
 	Counted            Counted       // lets Rules count a stored record once
+
+	ofMessages // see counts.Of
 }
+
+type ofMessages = counts.Holder

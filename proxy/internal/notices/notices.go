@@ -23,6 +23,8 @@ type Notice struct {
 	Detail string
 	// Severe logs an error instead of a warning. It is for a setting that has no effect.
 	Severe bool
+	// Mild logs it as information. It is for something that is neither a loss nor an unwanted duplicate.
+	Mild bool
 }
 
 // Said is a notice that was logged.
@@ -64,7 +66,7 @@ func (b *Board) Say(log *zap.Logger, n Notice) {
 		return
 	}
 	// From here on only copies are used, so that the caller's strings may stay on its stack.
-	own := Notice{strings.Clone(n.What), strings.Clone(n.Remedy), strings.Clone(n.Topic), strings.Clone(n.Client), strings.Clone(n.Detail), n.Severe}
+	own := Notice{strings.Clone(n.What), strings.Clone(n.Remedy), strings.Clone(n.Topic), strings.Clone(n.Client), strings.Clone(n.Detail), n.Severe, n.Mild}
 	if added, full := b.add(own); added || full {
 		write(log, own, full)
 	}
@@ -120,6 +122,8 @@ func write(log *zap.Logger, n Notice, last bool) {
 	level := zap.WarnLevel
 	if n.Severe {
 		level = zap.ErrorLevel
+	} else if n.Mild {
+		level = zap.InfoLevel
 	}
 	log.Log(level, n.What, fields...)
 }

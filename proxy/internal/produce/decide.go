@@ -133,7 +133,7 @@ func (s *Pipeline) raiseAcks(p *step.Request) {
 	}
 	body := s.view.Body()
 	s.view.SetAcks(body, -1)
-	s.view.Acks = -1
+	s.view.Acks, p.AcksRaised = -1, true
 	s.view.SetTimeout(body, max(s.view.TimeoutMillis, step.RaisedTimeout))
 	s.cfg.Stats.AcksRaised.Add(1)
 }
@@ -144,6 +144,7 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 	local := 0
 	for i := range p.Batches {
 		if b := &p.Batches[i]; b.Fate == step.Local {
+			s.countLocal(p, i)
 			if local++; p.Group == nil && !p.HasAnswer(i) { // a group counts its parts itself
 				s.client.CountOwn(b, &s.view.Partitions[i])
 			}

@@ -14,10 +14,11 @@ import (
 
 // sentAs says how a batch went upstream.
 type sentAs struct {
-	to      topics.Partition // zero if Oncegate does not follow the batch
-	stamped bool             // with a producer id of Oncegate's
-	once    bool             // as far as Oncegate knows, the broker has not seen its sequences before
-	written []int            // the indexes of the records that were sent; nil for all, or if no record is blamed
+	to         topics.Partition // zero if Oncegate does not follow the batch
+	stamped    bool             // with a producer id of Oncegate's
+	idempotent bool             // stamped, although its client has a producer id
+	once       bool             // as far as Oncegate knows, the broker has not seen its sequences before
+	written    []int            // the indexes of the records that were sent; nil for all, or if no record is blamed
 }
 
 // howSent returns how batch i was sent. It must be called before the batch is settled.
@@ -31,6 +32,7 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 	case step.Keyed:
 		kb := p.Stamps[i].Keyed
 		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.Mine
+		sent.idempotent = kb.Producer.ID >= 0
 		if told.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
 			sent.written = slices.Clone(kb.Verdict.Write)
 		}
@@ -93,12 +95,9 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.Pro
 	b.Own, b.Answer = true, a
 }
 
-// withLogStart is the first Produce version whose answer has the log start offset.
-const withLogStart = 5
-
 // setLogFields learns from a success, and corrects its log append time and log start offset.
 func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, a *wire.PartitionAnswer) {
-	stored, hasStart := told.ErrorCode == wire.None, p.Version >= withLogStart
+	stored, hasStart := told.ErrorCode == wire.None, p.Version >= step.WithLogStart
 	// Without idempotence upstream, a success that lacks the log start is Oncegate's own.
 	appended := sent.once && stored && (!hasStart || told.LogStartOffset >= 0)
 	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {

@@ -33,7 +33,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			a.LogStartOffset = l.Start
 			// A retry with sequences costs no round trip. Known keys may come in masses, so the
 			// question is shared by all that come within a second.
-			if p.Version >= withLogStart && !tracked && (hadCopy || l.Start < 0 || l.StartAt != s.cfg.Clock.Seconds()) {
+			if p.Version >= step.WithLogStart && !tracked && (hadCopy || l.Start < 0 || l.StartAt != s.cfg.Clock.Seconds()) {
 				noStart = append(noStart, one)
 			}
 			if l.Clock != topics.Producers {

@@ -65,6 +65,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		if b.Own {
 			reworded, code, offset = true, b.Answer.ErrorCode, b.Answer.BaseOffset
 		}
+		s.countSettled(p, i, sent, told, code, offset)
 		if code != wire.None {
 			if p.Group == nil { // a group counts its parts itself
 				s.cfg.Stats.Clients.Failed(s.client.Name(), code)
@@ -75,7 +76,11 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		} else if b.Retry {
 			s.cfg.Stats.Confirmed.Add(1)
 			s.cfg.Stats.Clients.Retried(s.client.Name())
-			s.client.NoteStopped(stats.Answered, told.Topic, told.TopicID, told.Index, offset)
+			how := stats.Answered
+			if sent.stamped {
+				how = stats.LeftOut
+			}
+			s.client.NoteStopped(how, told.Topic, told.TopicID, told.Index, offset)
 		}
 	}
 	for i := range p.Batches {

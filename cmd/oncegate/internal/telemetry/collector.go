@@ -27,6 +27,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		version:    c.version,
 		upstream:   c.cluster.Err(),
 		stats:      c.proxy.Stats(),
+		messages:   messagesOf(c.proxy),
 		windows:    c.proxy.WindowStats(),
 		openCopies: c.proxy.OpenCopies(),
 		inFlight:   c.proxy.InFlight(),

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -20,7 +21,7 @@ type sample struct {
 }
 
 func take(s *stats.Counters) (now sample) {
-	now.stopped = s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Confirmed.Load() + s.Rescued.Load()
+	now.stopped = counts.Of(s).Stopped()
 	now.protected = s.RecordsProtected.Load()
 	now.timed, _, now.upTo = s.Added.Read()
 	return now

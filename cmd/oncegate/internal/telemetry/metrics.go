@@ -41,6 +41,7 @@ type reading struct {
 	version            string
 	upstream           error
 	stats              *stats.Counters
+	messages           Messages
 	windows            dedup.Stats
 	openCopies         int
 	unresolved         int
@@ -64,7 +65,7 @@ func one[N int | int64 | uint64 | float64](read func(*reading) N) func(*reading,
 	return func(r *reading, say say) { say(float64(read(r))) }
 }
 
-var metrics = slices.Concat(proxyMetrics, ruleMetrics)
+var metrics = slices.Concat(messageMetrics, proxyMetrics, ruleMetrics)
 
 var proxyMetrics = []metric{
 	{
@@ -81,9 +82,9 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "rescues_total", kind: counter, labels: []string{"how"},
-		help: "Batches whose answer was lost without harm. retry: the client sent the batch again, and Oncegate knew it; sent_again: Oncegate sent it again, and the broker stored it once.",
+		help: "Batches that were sent twice and stored once, even if Kafka alone would have done the same. retry: the client sent the batch again, and Oncegate knew it; sent_again: Oncegate sent it again, and the broker stored it once.",
 		values: func(r *reading, say say) {
-			say(float64(r.stats.Duplicates.Load()+r.stats.PartlyLeftOut.Load()+r.stats.Confirmed.Load()), "retry")
+			say(float64(retriesAnswered(r.stats)), "retry")
 			say(float64(r.stats.Rescued.Load()), "sent_again")
 		},
 	},
@@ -172,17 +173,17 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "records_protected_total", kind: counter,
-		help:   "Records in the batches that were sent to Kafka with protection: forwarded, waited or stamped.",
+		help:   "Messages in the batches that were sent to Kafka with protection: forwarded, waited or stamped.",
 		values: one(func(r *reading) uint64 { return r.stats.RecordsProtected.Load() }),
 	},
 	{
 		name: "records_left_out_total", kind: counter,
-		help:   "Records without a producer id that came again and were stored already.",
+		help:   "Messages without a producer id that came again and were stored already.",
 		values: one(func(r *reading) uint64 { return r.stats.RecordsLeftOut.Load() }),
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Records of topics in IDEMPOTENCY_KEYS that were not simply stored by their key. left_out: the key was stored already; repeated: the same, but the topic is only observed, so the record was stored again; other_value: stored, since its record key had another value before; no_key: stored without a key, or its key was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic; rejected: refused because of conflict=reject or missing=reject.",
+		help: "Messages of topics with a rule that were not simply stored with a new id. left_out: the id was stored already; repeated: the same, but the rule only observes, so the message was stored again; other_value: stored, since its record key had another value before; no_key: stored without an id, or its id was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic; rejected: refused because of conflict=reject or missing=reject.",
 		values: func(r *reading, say say) {
 			say(float64(r.stats.KeysLeftOut.Load()), "left_out")
 			say(float64(r.stats.KeysRepeated.Load()), "repeated")
@@ -194,7 +195,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_reused_total", kind: counter,
-		help:   "Records that were left out because of their key, though their content differs from that of the stored record. Points to a fault in the client.",
+		help:   "Conflicts that were skipped: their id was known, but with another record key or value. Points to a wrong rule, or a fault in the client.",
 		values: one(func(r *reading) uint64 { return r.stats.KeysChanged.Load() }),
 	},
 	{
@@ -204,27 +205,27 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys", kind: gauge,
-		help:   "Keys of stored records that Oncegate itself remembers. IDEMPOTENCY_STORE has more.",
+		help:   "Ids of stored messages that Oncegate itself remembers. IDEMPOTENCY_STORE has more.",
 		values: one(func(r *reading) int { return r.keys.Stored }),
 	},
 	{
 		name: "keys_pending", kind: gauge,
-		help:   "Keys of records that were sent to Kafka and may not be stored. Rises with errors; harmless.",
+		help:   "Ids of messages that were sent to Kafka and may not be stored. Rises with errors; harmless.",
 		values: one(func(r *reading) int { return r.keys.Pending }),
 	},
 	{
 		name: "keys_dropped_total", kind: counter,
-		help:   "Keys that were forgotten before IDEMPOTENCY_WINDOW had passed, because IDEMPOTENCY_BYTES was used up.",
+		help:   "Ids that were forgotten before IDEMPOTENCY_WINDOW had passed, because IDEMPOTENCY_BYTES was used up.",
 		values: one(func(r *reading) uint64 { return r.keys.Dropped }),
 	},
 	{
 		name: "keys_window_seconds", kind: gauge,
-		help:   "For how long Oncegate has not forgotten any key early; at most IDEMPOTENCY_WINDOW. A record that comes again later than this may be stored twice.",
+		help:   "For how long Oncegate has not forgotten any id early; at most IDEMPOTENCY_WINDOW. A message that comes again later than this may be stored twice.",
 		values: one(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
 	},
 	{
 		name: "keys_rebuilding", kind: gauge,
-		help:   "1 while keys are read from their topics (IDEMPOTENCY_REBUILD), else 0.",
+		help:   "1 while ids are read from their topics (IDEMPOTENCY_REBUILD), else 0.",
 		values: yesOrNo(func(r *reading) bool { return r.keys.Rebuilding }),
 	},
 	{
@@ -234,7 +235,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_store_lost_total", kind: counter,
-		help:   "Keys that IDEMPOTENCY_STORE had lost, and that this Oncegate has put back. Keys that only others knew may be missing still.",
+		help:   "Ids that IDEMPOTENCY_STORE had lost, and that this Oncegate has put back. Ids that only others knew may be missing still.",
 		values: one(func(r *reading) uint64 { return r.keys.StoreLost }),
 	},
 	{
@@ -312,7 +313,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_misses_total", kind: counter,
-		help:   "Batches whose producer was not known. They went to the broker, and those behind them waited for its answer.",
+		help:   "Batches whose producer was not known. They went to the broker, and the batches after them waited for its answer.",
 		values: one(func(r *reading) uint64 { return r.windows.Misses }),
 	},
 	{
@@ -355,6 +356,11 @@ var proxyMetrics = []metric{
 		help:   "Always 1; the version that runs is its label.",
 		values: func(r *reading, say say) { say(1, r.version) },
 	},
+}
+
+// retriesAnswered returns how many batches of clients were recognised as retries, whole or in part.
+func retriesAnswered(s *stats.Counters) uint64 {
+	return s.Duplicates.Load() + s.PartlyLeftOut.Load() + s.Confirmed.Load()
 }
 
 // byName adds up errors by name. Codes without a name are counted together.

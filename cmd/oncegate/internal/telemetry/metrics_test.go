@@ -164,6 +164,7 @@ func stamped(r *rig) {
 	r.eventually("the broker has answered", func() bool { return r.proxy.Stats().Connections.Load() == 0 })
 	r.produce(r.dial("mail"), lost)
 	r.want("oncegate_records_left_out_total", 1)
+	r.want(`oncegate_duplicates_stopped_total{how="retry"}`, 1)
 	r.want(`oncegate_rescues_total{how="retry"}`, 1)
 	r.want(`oncegate_retries_total{client_id="mail"}`, 1)
 	r.eventually("nothing is open", func() bool { return r.value("oncegate_open_batches") == 0 })
@@ -304,6 +305,7 @@ func TestEveryMetricMoves(t *testing.T) {
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},
 		{"acks=1", acksOne, nil},
+		{"another partition", retriesElsewhere, nil},
 		{"many producers", manyProducers, func(c *proxy.Config) { c.CacheBytes = 64 << 10 }},
 	} {
 		t.Run(story.name, func(t *testing.T) {

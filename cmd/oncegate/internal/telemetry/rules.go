@@ -19,7 +19,7 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_records_total", kind: counter, labels: []string{"rule", "result"},
-		help: "Records by their rule. stored: with a new id; left_out: the id was known; repeated: the same, but the rule only observes, so the record was stored again; no_id: stored without an id; rejected: refused because of conflict=reject or missing=reject.",
+		help: "Messages by their rule. stored: with a new id; left_out: the id was known; repeated: the same, but the rule only observes, so the message was stored again; no_id: stored without an id; rejected: refused because of conflict=reject or missing=reject.",
 		values: eachRule(func(r *proxy.RuleState, say say) {
 			say(float64(r.Stored), r.Name, "stored")
 			say(float64(r.LeftOut), r.Name, "left_out")
@@ -30,12 +30,12 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_conflicts_total", kind: counter, labels: []string{"rule"},
-		help:   "Records whose id was known with another record key or value. They also count as left_out, repeated or rejected.",
+		help:   "Messages whose id was known with another record key or value. They also count as left_out, repeated or rejected.",
 		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Conflicts), r.Name) }),
 	},
 	{
 		name: "rule_suspect", kind: gauge, labels: []string{"rule", "why"},
-		help: "1 while a rule is probably wrong, else 0. no_ids: most of its newest records have no id; conflicts: many of them conflict.",
+		help: "1 while a rule is probably wrong, else 0. no_ids: most of its newest messages have no id; conflicts: many of them conflict.",
 		values: eachRule(func(r *proxy.RuleState, say say) {
 			say(oneIf(r.Doubts.NoIDs != ""), r.Name, "no_ids")
 			say(oneIf(r.Doubts.Conflicts), r.Name, "conflicts")
@@ -43,7 +43,7 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_keys", kind: gauge, labels: []string{"rule"},
-		help: "Keys of a rule in memory. Absent if they are in IDEMPOTENCY_STORE.",
+		help: "Ids of a rule in memory. Absent if they are in IDEMPOTENCY_STORE.",
 		values: eachRule(func(r *proxy.RuleState, say say) {
 			if r.Keys >= 0 {
 				say(float64(r.Keys), r.Name)
@@ -52,12 +52,12 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_keys_dropped_total", kind: counter, labels: []string{"rule"},
-		help:   "Keys of a rule that were forgotten before its window had passed, because IDEMPOTENCY_BYTES was used up.",
+		help:   "Ids of a rule that were forgotten before its window had passed, because IDEMPOTENCY_BYTES was used up.",
 		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Dropped), r.Name) }),
 	},
 	{
 		name: "rule_window_seconds", kind: gauge, labels: []string{"rule"},
-		help:   "A rule's real window: how far back all its keys are known. A record that comes again later than this may be stored twice.",
+		help:   "A rule's real window: how far back all its ids are known. A message that comes again later than this may be stored twice.",
 		values: eachRule(func(r *proxy.RuleState, say say) { say(r.Whole.Seconds(), r.Name) }),
 	},
 	{

@@ -32,7 +32,7 @@ type State struct {
 
 	Stopped []Stopped `json:"stopped"` // the last duplicates, the newest first
 	Brokers []Broker  `json:"brokers"`
-	Keys    *Keys     `json:"keys"`     // null if no topic has keys
+	Keys    *Keys     `json:"keys"`     // null if no topic has a rule
 	Rules   []Rule    `json:"rules"`    // in their order
 	LeftOut []LeftOut `json:"left_out"` // the last records, the newest first
 	// Notices say where protection is off or weaker than asked for, the oldest first.
@@ -71,7 +71,7 @@ func grouped(all []proxy.Notice) []Notice {
 	return list
 }
 
-// Keys says what Oncegate knows of idempotency keys.
+// Keys says what Oncegate knows of ids.
 type Keys struct {
 	Stored        int     `json:"stored"`         // oncegate_keys
 	Pending       int     `json:"pending"`        // oncegate_keys_pending
@@ -84,7 +84,8 @@ type Keys struct {
 
 // Totals count from the start of Oncegate, except for the latency.
 type Totals struct {
-	DuplicatesStopped  uint64   `json:"duplicates_stopped"`  // both of oncegate_rescues_total
+	DuplicatesStopped  uint64   `json:"duplicates_stopped"` // all of oncegate_duplicates_stopped_total
+	Messages           Messages `json:"messages"`
 	RetriesAnswered    uint64   `json:"retries_answered"`    // oncegate_rescues_total{how="retry"}
 	SentAgain          uint64   `json:"sent_again"`          // oncegate_rescues_total{how="sent_again"}
 	RecordsProtected   uint64   `json:"records_protected"`   // oncegate_records_protected_total
@@ -121,6 +122,7 @@ type Producer struct {
 	Last     *time.Time `json:"last,omitempty"` // when the last batch came
 	Promise  string     `json:"promise"`        // once, retry_once, kafka or none
 	Why      string     `json:"why"`            // the reason for the promise
+	Notice   string     `json:"notice"`         // the text of a notice that weakens the promise; "" if there is none
 }
 
 // Stopped is a duplicate that was stopped.

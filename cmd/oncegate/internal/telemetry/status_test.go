@@ -107,7 +107,7 @@ func TestState(t *testing.T) {
 			t.Errorf("%s is %v, and the page tells %d", series, v, told)
 		}
 	}
-	if s.Totals.DuplicatesStopped != 1 || s.Totals.RecordsProtected != 7 || s.Totals.Latency == nil {
+	if s.Totals.DuplicatesStopped != 0 || s.Totals.Messages.Idempotent != 1 || s.Totals.RetriesAnswered != 1 || s.Totals.RecordsProtected != 7 || s.Totals.Latency == nil {
 		t.Errorf("totals: %+v", s.Totals)
 	}
 

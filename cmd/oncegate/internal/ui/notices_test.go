@@ -5,8 +5,12 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/raw"
 )
 
@@ -24,7 +28,7 @@ func TestNotices(t *testing.T) {
 	}
 	t.Cleanup(stop)
 	b.do(chromedp.Navigate("http://" + front(t, "127.0.0.1:0", page).Addr + "/"))
-	b.until("nothing is amiss", `document.getElementById('health').innerText === 'Ready' && document.getElementById('weak').hidden`)
+	b.until("nothing is amiss", `document.getElementById('health').innerText === 'Ready' && document.getElementById('weak').hidden && document.getElementById('warned').hidden`)
 	c, err := raw.Dial(d.Oncegate(), time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -37,4 +41,32 @@ func TestNotices(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.until("it is named", `/acks=0[^]*<img src=x>[^]*set acks=all/.test(document.getElementById('weak').innerText)`)
+}
+
+// Nothing stays green about a producer whose retry is stored twice.
+func TestRetryToAnotherPartition(t *testing.T) {
+	b := newTab(t)
+	broker := fake.Start(t, kfake.SeedTopics(2, "payments"))
+	address, page := before(t, broker)
+	b.do(chromedp.Navigate(page))
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r := req.ResponseKind().(*kmsg.ProduceResponse)
+		r.Topics = []kmsg.ProduceResponseTopic{{Topic: "payments", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: wire.RequestTimedOut, BaseOffset: -1}}}}
+		return r, nil, true
+	})
+	c, err := raw.Dial(address, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.ClientID = "shop"
+	for partition := range int32(2) {
+		if _, err := c.Ask(raw.Request(&raw.Batch{Topic: "payments", Partition: partition, PID: -1, Epoch: -1, First: -1, Values: [][]byte{{1}}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.until("the head points to the notice", `document.getElementById('warned').innerText === '1 notice on protection'`)
+	b.until("it has the remedy", `/another partition[^]*shop · payments[^]*record key/.test(document.getElementById('weak').innerText)`)
+	b.until("it is counted", `document.getElementById('not-stopped').innerText === '1 message probably stored twice'`)
+	b.until("the promise is gone", `rows().length > 0 && rows().every(r => /Not protected\s+has sent retries to another partition/.test(r))`+helpers)
 }

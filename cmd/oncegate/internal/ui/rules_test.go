@@ -34,6 +34,12 @@ func withRules(t *testing.T, topics []string, rules ...keyed.Rule) (address, pag
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
+	return before(t, broker, rules...)
+}
+
+// before is withRules for a given broker.
+func before(t *testing.T, broker *kfake.Cluster, rules ...keyed.Rule) (address, page string) {
+	t.Helper()
 	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
@@ -71,7 +77,7 @@ func TestRules(t *testing.T) {
 	)
 	b.do(chromedp.Navigate(page))
 	const rule = `document.querySelectorAll('#rules li')[%d]?.innerText.replace(/\s+/g, ' ').includes(%q) === true`
-	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Stored 0 Left out 0 Conflicts 0 Without id 0 Real window:"))
+	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Stored 0 Skipped 0 Conflicts 0 Without id 0 Real window:"))
 	b.until("nothing is left out", `document.getElementById('no-left').checkVisibility()`)
 
 	c, err := raw.Dial(address, wait.Limit)
@@ -94,9 +100,9 @@ func TestRules(t *testing.T) {
 	send("shop", "orders", `{"id":"secret%d"}`, 0, 1200)
 	send("<b>shop", "orders", `{"id":"secret%d"}`, 7, 8)
 	for i, texts := range [][]string{
-		{"Stored 1,200 Left out 1 Conflicts 0", "of 7 d. 1,200 keys in memory."},
-		{"clicks header:<img/src=x> enforce conflict=reject", "Without id 12 Rejected 0", "Most records have no id: header:<img/src=x> is missing."},
-		{"observe Stored 1 Would be left out 29 Conflicts 29", "probably not an id"},
+		{"Stored 1,200 Skipped 1 Conflicts 0", "of 7 d. 1,200 ids in memory."},
+		{"clicks header:<img/src=x> enforce conflict=reject", "Without id 12 Rejected 0", "Most messages have no id: header:<img/src=x> is missing."},
+		{"observe Stored 1 Would be skipped 29 Conflicts 29", "probably not an id"},
 	} {
 		for _, text := range texts {
 			b.until("a rule says "+text, fmt.Sprintf(rule, i, text))
@@ -105,6 +111,7 @@ func TestRules(t *testing.T) {
 	b.until("the last records are listed", `(all => all.length === 20 && /<b>shop[^]*orders[^]*Repeats partition 0, offset 7\.[^]*orders json:id/.test(all[0].innerText)
 		&& all[1].innerText.includes('Conflicts with partition 0, offset 0. Stored: only observed.'))(document.querySelectorAll('#left li'))`)
 	b.until("it says what to do", `/audit --suggest[^]*\+content/.test(document.getElementById('weak').innerText)`)
+	b.until("a notice weakens a promise", `rows().some(r => /^shop[^]*Each id stored once\s+its messages have ids/.test(r)) && rows().some(r => /^web[^]*see the notices/.test(r))`+helpers)
 	b.until("no content is shown", `!document.body.innerText.includes('secret')`)
 
 	for _, scheme := range []string{"dark", "light"} {

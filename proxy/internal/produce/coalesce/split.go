@@ -131,6 +131,9 @@ func (w *waiting) answerPart(batch int, a wire.PartitionAnswer, b *step.Batch, j
 		}
 	}
 	m.answer(i, a)
+	if m.view.Acks != 0 {
+		w.Client.CountOffset(&a, part)
+	}
 	switch {
 	case j.Forwarded:
 	case b.Fate == step.Local || known:

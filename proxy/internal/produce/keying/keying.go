@@ -24,6 +24,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
 )
@@ -36,8 +37,9 @@ type Config struct {
 
 	changed, values, repeats, rejected notices.Once
 	registry                           registryTrouble
-	compacted                          sync.Map    // see isCompacted; by topic id
-	withoutIDs                         recentMarks // values with a record key
+	compacted                          sync.Map      // see isCompacted; by topic id
+	withoutIDs                         recentMarks   // values with a record key
+	answered                           stats.Counted // see noteSequences
 	sent                               ownlogin.Sent
 	moves                              handover.Board
 }

@@ -105,6 +105,9 @@ func (s counting) countTurn(kb *keyed.Batch) {
 		kb.Counted[i] = true
 		t.stored(i, kb.Lacking)
 	}
+	if kb.Verdict.Claim.Slot != kb.Mine { // their first attempt may have filled the slot
+		s.client.Counts().Unsure.Add(t.Stored)
+	}
 	s.add(&t)
 }
 
@@ -124,6 +127,7 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 		}
 		s.countOtherValues(kb)
 	}
+	written := t.LeftOut // the broker's answer shows what became of them
 	for r := range v.Repeats() {
 		if kb.Counted != nil && kb.Counted[r.Index] {
 			continue
@@ -133,6 +137,7 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 		}
 		t.repeat(r)
 	}
+	s.countRepeats(kb, t.LeftOut-written)
 	s.add(&t)
 }
 

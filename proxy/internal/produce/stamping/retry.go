@@ -45,6 +45,7 @@ func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, 
 	// If the brokers have no topic ids, a topic that was deleted and created again can't be
 	// recognised by its name. The log tells whether it holds the copies.
 	var found []*stamp.Copy
+	var unsure []*stamp.Copy // see noteLeftOut
 	var throttle int32
 	tail := new(stamp.Tail)
 	for {
@@ -101,6 +102,7 @@ func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, 
 					continue
 				}
 			}
+			noteLeftOut(&p.Batches[i], v.Claims, unsure)
 			rest, err = s.answerClaims(p, i, v.Claims, digests)
 			if throttle > 0 { // if the rest goes upstream, the broker tells it again
 				p.Batches[i].Answer.Details = &wire.Details{ThrottleMillis: throttle}
@@ -121,8 +123,12 @@ func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, 
 			if err != nil || p.Batches[i].Fate == step.Local {
 				return nil, err
 			}
-			if throttle = max(throttle, told); stored {
+			throttle = max(throttle, told.ThrottleMillis)
+			if stored {
 				found = append(found, v.Copy)
+			}
+			if stored && !s.hadBatch(st.Place, i, told) {
+				unsure = append(unsure, v.Copy)
 			}
 		case stamp.Search:
 			s.sureOf = -1

@@ -14,9 +14,8 @@ import (
 )
 
 // fill carries out a Fill verdict that isn't Whole. If the broker refuses the records, fill answers
-// batch i. throttle is how long the broker wants the client to pause, in milliseconds.
-func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, throttle int32, err error) {
-	var told *kmsg.ProduceResponse
+// batch i. told is the broker's answer.
+func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, told *kmsg.ProduceResponse, err error) {
 	stored, code, err := s.cfg.Receipts.Fill(v, s.view.RecordsOf(i), func(some []byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
 		if told, err = s.ask.Produce(i, some); err != nil {
 			return nil, err
@@ -25,13 +24,13 @@ func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, throt
 	})
 	switch {
 	case err != nil:
-		return false, 0, err
+		return false, nil, err
 	case s.refusesStamps(meaning.OfCode(code).Cause, p.Stamps[i].Place.Topic):
 		p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
 	case code != wire.None:
 		p.Batches[i].AnswerLocally(refusedInSlot(told, v.Claims))
 	}
-	return stored, told.ThrottleMillis, nil
+	return stored, told, nil
 }
 
 // search looks in the log for what fills the slot of an older batch, in the topic of batch i.

@@ -264,6 +264,7 @@ func (s *Step) stamp(p *step.Request, i int) error {
 	if err := s.ids.TakeLane(st, false); err != nil {
 		return err
 	}
+	s.noticeRetries(st, i)
 	b := s.view.RecordsOf(i)
 	st.Seal(b, part.Batch.RecordCount)
 	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First

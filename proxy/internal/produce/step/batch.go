@@ -20,6 +20,9 @@ type Batch struct {
 	Written   bool  // Local: it is no duplicate; its records were written beside the request
 	Shortened bool  // some of its records were left out as retries; the next steps see only the others
 	NotLeader bool  // asked about its producer, the broker said that it does not lead the partition
+	Messages  int32 // how many the client has sent in it
+	LeftOut   int32 // how many of them are retries that receipts answer
+	Unsure    int32 // for how many of those nothing shows that the first attempt was stored
 	Answer    wire.PartitionAnswer
 	Tracked   windows.Batch // set if it has come with a sequence
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.

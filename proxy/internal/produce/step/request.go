@@ -14,6 +14,7 @@ import (
 type Request struct {
 	Version     int16
 	Resent      bool  // a copy was sent over an upstream connection that broke
+	AcksRaised  bool  // from 1 to all
 	Waited      bool  // it waited for another batch before it went upstream
 	WithoutAcks bool  // its client wants no answer (acks=0); it is never in the queue
 	Timed       bool  // by the connection's stopwatch
@@ -57,7 +58,7 @@ func (p *Request) Reset() {
 // AddBatches adds an undecided batch for each partition of v.
 func (p *Request) AddBatches(v *View) {
 	for i := range v.Partitions {
-		p.Batches = append(p.Batches, Batch{Partition: v.Partitions[i].Index})
+		p.Batches = append(p.Batches, Batch{Partition: v.Partitions[i].Index, Messages: v.Partitions[i].Batch.RecordCount})
 	}
 }
 

@@ -9,10 +9,11 @@ const view = new URLSearchParams(location.search);
 
 let heard = 0; // when Oncegate answered last
 
-const promises = {once: 'Stored once', retry_once: 'Retries stored once', kafka: 'Kafka’s own', none: 'Not protected'};
+const promises = {once: 'Library’s retries stored once', retry_once: 'Equal retries stored once', kafka: 'Kafka’s own', none: 'Not protected'};
+const hasIDs = p => p.promise === 'once' && !p.why.includes('producer id');
 const reasons = {
-  answered: 'The client sent a stored batch again. Oncegate answered, and Kafka did not get it twice.',
-  left_out: 'The client sent stored records again. Oncegate left them out.',
+  answered: 'An idempotent client sent a batch again. Kafka alone would have stored it once, too.',
+  left_out: 'The client sent messages again, and Oncegate recognised them.',
   sent_again: 'Kafka’s answer was lost. Oncegate sent the batch again, and Kafka stored it once.',
 };
 
@@ -68,9 +69,10 @@ function fillProducer(now) {
     batches.children[0].hidden = p.partition < 0;
     put(batches.children[1], p.partition < 0 ? 'not followed' : `${p.stored} stored, ${p.in_flight} in flight, ${p.waiting} waiting`);
     put(last, p.last ? ago(now, p.last) : '');
-    put(promise.children[0], promises[p.promise]);
-    promise.children[0].className = `promise ${p.promise}`;
-    put(promise.children[1], p.why);
+    put(promise.children[0], hasIDs(p) ? 'Each id stored once' : promises[p.promise]);
+    promise.children[0].className = `promise ${p.notice ? 'weaker' : p.promise}`;
+    put(promise.children[1], p.notice ? 'with an exception: see the notices above' : hasIDs(p) ? 'its messages have ids' : p.why);
+    promise.title = p.notice;
   };
 }
 
@@ -108,18 +110,18 @@ function fillRule(item, r) {
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
     ['Stored', r.stored],
-    (!observes || r.left_out > 0) && ['Left out', r.left_out],
-    (observes || r.repeated > 0) && [observes ? 'Would be left out' : 'Repeats while observed', r.repeated],
+    (!observes || r.left_out > 0) && ['Skipped', r.left_out],
+    (observes || r.repeated > 0) && [observes ? 'Would be skipped' : 'Repeats while observed', r.repeated],
     ['Conflicts', r.conflicts, true],
     ['Without id', r.no_id, true],
     (options.length > 0 || r.rejected > 0) && ['Rejected', r.rejected, true],
   ].filter(Boolean), fillFigure);
   put(keys, `Real window: ${length(r.window_seconds)} of ${length(r.configured_window_seconds)}. `
-    + (r.keys === null ? 'Its keys are in the shared store.' : `${plural(r.keys, 'key', 'keys')} in memory.`)
-    + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'key', 'keys')} forgotten early: raise IDEMPOTENCY_BYTES.` : ''));
+    + (r.keys === null ? 'Its ids are in the shared store.' : `${plural(r.keys, 'id', 'ids')} in memory.`)
+    + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'id', 'ids')} forgotten early: raise IDEMPOTENCY_BYTES.` : ''));
   put(doubt, [
-    r.lacks && `Most records have no id: ${r.lacks}.`,
-    r.many_conflict && 'Many records conflict: this is probably not an id.',
+    r.lacks && `Most messages have no id: ${r.lacks}.`,
+    r.many_conflict && 'Many messages conflict: this is probably not an id.',
   ].filter(Boolean).join(' '));
 }
 
@@ -176,6 +178,15 @@ function plot(svg, values, name, text) {
   svg.setAttribute('aria-label', `${name} in the last minutes; the most in 5 seconds: ${text(most)}`);
 }
 
+// harmless tells of the messages that were sent twice, but don't count as stopped duplicates.
+function harmless(m) {
+  const parts = [
+    m.idempotent && `${number(m.idempotent)} that Kafka would have stopped itself`,
+    m.unsure && `${number(m.unsure)} perhaps not stored before`,
+  ].filter(Boolean);
+  return parts.length ? `Not counted: ${parts.join(', ')}` : '';
+}
+
 function show(state) {
   heard = Date.now();
   const now = new Date(state.now), t = state.totals, h = state.history;
@@ -187,19 +198,23 @@ function show(state) {
   put(get('about'), `${state.version}, started ${ago(now, state.started)}`);
 
   put(get('stopped'), number(t.duplicates_stopped));
-  put(get('stopped-detail'), `${plural(t.retries_answered, 'retry', 'retries')} answered, ${plural(t.sent_again, 'lost answer', 'lost answers')} repaired`);
+  put(get('stopped-detail'), 'messages that Kafka alone would have stored twice');
+  put(get('harmless'), harmless(t.messages));
   put(get('protected'), number(t.records_protected));
-  put(get('protected-detail'), t.batches_unprotected ? `${plural(t.batches_unprotected, 'batch', 'batches')} not protected` : 'all that were sent');
+  put(get('protected-detail'), t.batches_unprotected ? `${plural(t.batches_unprotected, 'batch', 'batches')} not protected` : 'as each producer’s promise says');
+  put(get('not-stopped'), t.messages.not_stopped ? `${plural(t.messages.not_stopped, 'message', 'messages')} probably stored twice` : '');
   put(get('latency'), t.latency ? latency(t.latency.median) : '–');
   put(get('latency-detail'), t.latency ? `99 % of requests: up to ${latency(t.latency.p99)}` : 'no request yet');
   plot(get('stopped-plot'), h.duplicates_stopped, 'Duplicates stopped', number);
-  plot(get('protected-plot'), h.records_protected, 'Records protected', number);
+  plot(get('protected-plot'), h.records_protected, 'Messages protected', number);
   plot(get('latency-plot'), h.latency, 'Latency added', latency);
   const minutes = Math.round(Math.max(12, h.latency.length) * h.step_seconds / 60);
   put(get('span'), `Plots: the last ${minutes === 1 ? 'minute' : `${minutes} minutes`}`);
 
   list(get('notices'), 'weakness', state.notices, fillNotice(now));
   get('weak').hidden = state.notices.length === 0;
+  get('warned').hidden = state.notices.length === 0;
+  put(get('warned'), `${plural(state.notices.length, 'notice', 'notices')} on protection`);
 
   list(get('rules'), 'rule', state.rules, fillRule);
   list(get('left'), 'repeat', state.left_out, fillRepeat(now));
@@ -220,8 +235,8 @@ function show(state) {
   get('keys').hidden = !k;
   if (k) put(get('keys-detail'), k.rebuilding ? 'Being read from their topics. Until then, producers of these topics have to wait.'
     : k.store_down ? 'The shared store can’t be used. The log says why.'
-    : `${plural(k.left_out, 'message', 'messages')} left out. Oncegate knows ${plural(k.stored, 'key', 'keys')} from the last ${span(k.window_seconds)}.`
-      + (k.repeated ? ` With enforce, ${plural(k.repeated, 'more message', 'more messages')} would have been left out.` : ''));
+    : `${plural(k.left_out, 'message', 'messages')} skipped. Oncegate knows ${plural(k.stored, 'id', 'ids')} from the last ${span(k.window_seconds)}.`
+      + (k.repeated ? ` With enforce, ${plural(k.repeated, 'more message', 'more messages')} would have been skipped.` : ''));
   list(get('brokers'), 'broker', state.brokers, fillBroker);
   get('no-brokers').hidden = state.brokers.length > 0;
 }

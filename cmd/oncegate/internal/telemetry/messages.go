@@ -1,0 +1,101 @@
+package telemetry
+
+import (
+	"cmp"
+
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/proxy"
+)
+
+// messageMetrics say what became of the messages that were sent twice.
+var messageMetrics = []metric{
+	{
+		name: "duplicates_stopped_total", kind: counter, labels: []string{"how"},
+		help: "Messages that Kafka alone would have stored twice. id: their id was stored already; retry: a client without idempotence sent them again; sent_again: Kafka's answer was lost, and Oncegate sent them again for such a client.",
+		values: func(r *reading, say say) {
+			say(float64(r.messages.ByID), "id")
+			say(float64(r.messages.Retried), "retry")
+			say(float64(r.messages.SentAgain), "sent_again")
+		},
+	},
+	{
+		name: "harmless_retries_total", kind: counter, labels: []string{"why"},
+		help: "Other messages that were sent twice and stored once. idempotent: their producer has idempotence on, so Kafka alone would have stored them once, too; unsure: nothing shows that Kafka alone would have stored them twice.",
+		values: func(r *reading, say say) {
+			say(float64(r.messages.Idempotent), "idempotent")
+			say(float64(r.messages.Unsure), "unsure")
+		},
+	},
+	{
+		name: "exceptions_total", kind: counter, labels: []string{"why"},
+		help: "Messages that an exception to the guarantees has hit. Probably stored twice: other_partition, other_client, too_late, newer_value, unreadable. Not stored again: deleted. Got an error: too_few_replicas. Stored once, without an offset: unknown_offset.",
+		values: func(r *reading, say say) {
+			for name, n := range r.messages.Exceptions {
+				say(float64(n), name)
+			}
+		},
+	},
+}
+
+// Messages says what became of the messages that were sent twice. Its numbers are those of messageMetrics.
+type Messages struct {
+	ByID       uint64            `json:"id"`
+	Retried    uint64            `json:"retry"`
+	SentAgain  uint64            `json:"sent_again"`
+	Idempotent uint64            `json:"idempotent"`
+	Unsure     uint64            `json:"unsure"`
+	NotStopped uint64            `json:"not_stopped"` // the exceptions after which a message is probably stored twice
+	Exceptions map[string]uint64 `json:"exceptions"`
+}
+
+func messagesOf(p *proxy.Proxy) Messages {
+	m := counts.Of(p.Stats())
+	told := Messages{
+		ByID: m.ByID.Load(), Retried: m.Retried.Load(), SentAgain: m.SentAgain.Load(),
+		Idempotent: m.Idempotent.Load(), Unsure: m.Unsure.Load(), Exceptions: make(map[string]uint64),
+	}
+	for e, words := range counts.Exceptions {
+		n := m.Hit[e].Load()
+		told.Exceptions[words.Name] = n
+		if counts.Exception(e).IsDuplicate() {
+			told.NotStopped += n
+		}
+	}
+	return told
+}
+
+// writer is a client that writes to a topic. An empty name stands for all.
+type writer struct{ clientID, topic string }
+
+// withdrawPromises takes the promise from the producers whose retries were seen to be stored twice.
+func withdrawPromises(all []proxy.ProducerState, notices []proxy.Notice) {
+	reasons := make(map[writer]string)
+	for _, n := range notices {
+		for _, words := range counts.Exceptions {
+			if words.What == n.What && words.Unprotected != "" {
+				reasons[writer{n.ClientID, n.Topic}] = words.Unprotected
+			}
+		}
+	}
+	for i := range all {
+		p := &all[i]
+		if why := reasons[writer{p.ClientID, p.Topic}]; why != "" && p.Promise == proxy.RetryOnce {
+			p.Promise, p.Why = proxy.Nothing, why
+		}
+	}
+}
+
+// pointToNotices gives each producer that has a promise the newest notice about it or its topic.
+func pointToNotices(all []Producer, notices []proxy.Notice) {
+	about := make(map[writer]string)
+	for _, n := range notices {
+		about[writer{n.ClientID, n.Topic}] = n.What
+	}
+	delete(about, writer{})
+	for i := range all {
+		p := &all[i]
+		if p.Promise != promises[proxy.Nothing] {
+			p.Notice = cmp.Or(about[writer{p.ClientID, p.Topic}], about[writer{p.ClientID, ""}], about[writer{"", p.Topic}])
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package telemetry
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/raw"
+)
+
+// retriesElsewhere sends a message that gets no acknowledgement, and then again to another partition.
+func retriesElsewhere(r *rig) {
+	c, b := r.dial("mail"), batch(-1, 0, "a")
+	release := r.hold()
+	r.send(c, b)
+	r.want("oncegate_in_flight_batches", 1)
+	c.Close()
+	r.want("oncegate_open_batches", 1)
+	release()
+	r.eventually("its connection is over", func() bool { return r.value("oncegate_connections") == 0 })
+	b.Partition = 1
+	r.produce(r.dial("mail"), b)
+	r.want(`oncegate_exceptions_total{why="other_partition"}`, 1)
+}
+
+// A producer whose retries are stored twice loses its promise. Others keep theirs.
+func TestRetryToAnotherPartitionIsShown(t *testing.T) {
+	t.Parallel()
+	r := newPage(t)
+	retriesElsewhere(r)
+	r.produce(r.dial("other"), batch(-1, 0, "b"))
+	s := r.state("")
+	for _, p := range s.Producers {
+		if lost := p.Promise == "none" && strings.Contains(p.Why, "another partition"); lost != (p.ClientID == "mail") || p.Notice != "" {
+			t.Errorf("the page has %+v", p)
+		}
+	}
+	if len(s.Producers) != 3 || s.Totals.Messages.NotStopped != 1 || len(s.Notices) != 1 || !strings.Contains(s.Notices[0].Remedy, "record key") {
+		t.Errorf("the page has %+v, %+v and %+v", s.Producers, s.Totals, s.Notices)
+	}
+}
+
+// The headline counts messages, while the older counter still counts batches. A notice about a producer shows in its row.
+func TestDuplicatesAreMessages(t *testing.T) {
+	t.Parallel()
+	r := newPage(t, func(c *proxy.Config) {
+		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
+	})
+	letters := func(text string) *raw.Batch {
+		b := batch(-1, 0, "")
+		b.Values = nil
+		for _, letter := range []byte(text) {
+			b.Values = append(b.Values, []byte{letter})
+		}
+		return b
+	}
+	r.produce(r.dial("first"), letters("abcde"))
+	r.produce(r.dial("second"), letters("acef"))
+	s := r.state("sort=client")
+	if s.Totals.DuplicatesStopped != 3 || s.Totals.RetriesAnswered != 1 || r.value(`oncegate_duplicates_stopped_total{how="id"}`) != 3 {
+		t.Errorf("totals: %+v", s.Totals)
+	}
+	if len(s.Producers) != 2 || s.Producers[0].Notice != "" || !strings.Contains(s.Producers[1].Notice, "offset -1") {
+		t.Errorf("producers: %+v", s.Producers)
+	}
+}

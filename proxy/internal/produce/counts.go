@@ -1,0 +1,75 @@
+package produce
+
+import (
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
+// counts nothing. keying counts the repeats that it leaves out.
+
+// countLocal counts the messages of batch i, which Oncegate answers itself.
+func (s *Pipeline) countLocal(p *step.Request, i int) {
+	b, part := &p.Batches[i], &s.view.Partitions[i]
+	if b.Answer.ErrorCode != wire.None || p.HasAnswer(i) {
+		return
+	}
+	s.countLeftOut(b)
+	switch offset := b.Answer.BaseOffset; {
+	case b.Tracked.Link != 0:
+		s.client.Counts().Idempotent.Add(uint64(b.Messages))
+	case b.LeftOut == 0 && offset >= 0 && offset < b.Answer.LogStartOffset:
+		s.client.Hit(counts.Deleted, part.Topic, part.TopicID, b.Messages)
+	}
+	if p.Group == nil { // a group looks at each of its parts
+		s.client.CountOffset(&b.Answer, part)
+	}
+}
+
+// countSettled counts the messages of batch i, for which the broker has answered. The client gets code and offset.
+func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, code int16, offset int64) {
+	b := &p.Batches[i]
+	if p.AcksRaised && (told.ErrorCode == wire.NotEnoughReplicas || told.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
+		s.client.Hit(counts.TooFewReplicas, told.Topic, told.TopicID, b.Messages)
+	}
+	if code != wire.None || b.Fate == step.Untracked {
+		return
+	}
+	s.countLeftOut(b)
+	if offset < 0 && p.Group == nil {
+		s.client.Hit(counts.UnknownOffset, told.Topic, told.TopicID, b.Messages)
+	}
+	if !sent.once || b.Retry {
+		s.countSentTwice(p, i, sent, told)
+	}
+}
+
+// countLeftOut counts the retries that receipts have answered.
+func (s *Pipeline) countLeftOut(b *step.Batch) {
+	if b.LeftOut > 0 {
+		s.client.Counts().Retried.Add(uint64(b.LeftOut - b.Unsure))
+		s.client.Counts().Unsure.Add(uint64(b.Unsure))
+	}
+}
+
+// countSentTwice counts the messages of batch i, which went into its slot a second time.
+func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition) {
+	if s.asked.ReadOnce(p.Frame) != nil {
+		return
+	}
+	h, all := &s.asked.Partitions[i].Batch, s.client.Counts()
+	success := step.Success{Version: p.Version, Code: told.ErrorCode, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
+	count := &all.ByID
+	switch {
+	case !sent.stamped, sent.idempotent && p.Resent:
+		count = &all.Idempotent
+	case sent.idempotent, !s.client.HadBatch(sent.to, success, h.MaxTimestamp):
+		count = &all.Unsure
+	case p.Batches[i].Retry:
+		count = &all.Retried
+	case p.Resent:
+		count = &all.SentAgain
+	}
+	count.Add(uint64(max(0, h.RecordCount)))
+}

@@ -1,0 +1,54 @@
+package stamping
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/retries"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// firstRounds is how many requests of a connection are compared with the open copies of other clients. A
+// producer that is made for a retry sends it at once. Comparing all would let one client slow down the others.
+const firstRounds = 16
+
+// noticeRetries tells the user if batch i is stored as new, but looks like a retry. Usually no copy is
+// open, and this costs only a look at a flag.
+func (s *Step) noticeRetries(st *step.Stamp, i int) {
+	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
+	isNew := s.client.Round.Load() <= firstRounds
+	// A client that has gone has sent the batch before it knew of a failure.
+	if s.client.Gone.Load() || !watch.Wants(st.Place, int(part.Batch.RecordCount), isNew) {
+		return
+	}
+	digests := st.Records
+	if digests == nil {
+		digests, _ = s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
+	}
+	for e, n := range watch.Find(st.Place, digests, isNew) {
+		if n > 0 {
+			s.client.Hit(counts.Exception(e), part.Topic, part.TopicID, int32(n))
+		}
+	}
+}
+
+// hadBatch reports whether the success for some records of batch i shows that their slot was filled before.
+func (s *Step) hadBatch(at stamp.Place, i int, r *kmsg.ProduceResponse) bool {
+	told := &r.Topics[0].Partitions[0]
+	success := step.Success{Version: r.Version, Code: told.ErrorCode, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
+	return s.client.HadBatch(topics.Partition{Topic: at.Topic, Index: at.Partition}, success, s.view.Partitions[i].Batch.MaxTimestamp)
+}
+
+// noteLeftOut notes how many records of b are retries. b itself may have been the first to store the unsure copies.
+func noteLeftOut(b *step.Batch, claims []stamp.Claim, unsure []*stamp.Copy) {
+	b.LeftOut = int32(len(claims) - countNew(claims))
+	for _, c := range claims {
+		if slices.Contains(unsure, c.Copy) {
+			b.Unsure++
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package step
+
+import (
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/topics"
+)
+
+// WithLogStart is the first Produce version whose answer has the log start offset.
+const WithLogStart = 5
+
+// Success is a broker's answer that a batch is stored.
+type Success struct {
+	Version, Code           int16
+	LogAppendTime, LogStart int64
+}
+
+// HadBatch reports whether a success shows that the broker had the batch before. newest is the newest
+// timestamp in the batch. The result is for counting only, since not every broker shows it.
+//
+// For a duplicate, Kafka tells a log append time, even if the topic has no such times. Others leave out the
+// log start offset, or answer DUPLICATE_SEQUENCE_NUMBER.
+func (c *Client) HadBatch(at topics.Partition, told Success, newest int64) (had bool) {
+	if told.Code != wire.None || told.Version >= WithLogStart && told.LogStart < 0 {
+		return true
+	}
+	c.Topics.WithLog(at, func(l *topics.Log) {
+		had = l.Clock == topics.Producers || l.Clock == topics.UnknownClock && told.LogAppendTime <= newest
+	})
+	return had && told.LogAppendTime >= 0
+}
+
+// Counts returns the counters of messages.
+func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
+
+// Hit counts the messages that an exception has hit, and says so once for the client and the topic.
+func (c *Client) Hit(e counts.Exception, topic []byte, id [16]byte, messages int32) {
+	c.Counts().Hit[e].Add(uint64(max(0, messages)))
+	words := &counts.Exceptions[e]
+	c.NoticeOnce(notices.Notice{What: words.What, Remedy: words.Remedy, Topic: c.Topics.Name(topic, id), Mild: words.Mild})
+}
+
+// CountOffset counts the messages of a batch if the client gets a success without an offset for it.
+func (c *Client) CountOffset(a *wire.PartitionAnswer, part *wire.ProducePartition) {
+	if a.ErrorCode == wire.None && a.BaseOffset < 0 {
+		c.Hit(counts.UnknownOffset, part.Topic, part.TopicID, part.Batch.RecordCount)
+	}
+}
