@@ -42,17 +42,30 @@ const unlikelyNumber = 1 << 24
 
 // compareWithPrefix is for a record that has just been scanned by its header. If its prefix names a schema
 // that fits too, both must agree on the id.
+//
+// With some schemas, each value begins like another prefix. Once the registry has denied mostUnknown of these
+// for a topic and its header's schema, only schemas that are known already compete with the header.
 func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []path) (Why, error) {
-	ofHeader := r.avro.schema
+	w := &r.avro
+	ofHeader, unknown := w.schema, w.unknown
 	fields := r.avroFields(ofHeader, rec.Value, paths)
+	source := w.schemaID
+	source.topic = r.Topic
+	settled := r.Registry.falsePrefixes.of(source) >= mostUnknown
+	w.knownOnly = settled
 	why, err := r.scanByPrefix(ctx, rec.Value, paths)
+	w.knownOnly = false
+	if w.unknown > unknown && (why == UnknownSchema || why == ApicurioID) {
+		r.Registry.falsePrefixes.add(source)
+		w.unknown = unknown
+	}
 	switch {
 	case err != nil:
 		return Found, err
 	case why == Found && bytes.Equal(fields, r.scannedFields(paths)):
 		return Found, nil
-	case why == Unreadable, why == ApicurioID, why == UnknownSchema && r.avro.unknown < mostUnknown:
-		return r.avro.scan(ofHeader, rec.Value, paths), nil
+	case why == Unreadable, why == ApicurioID, why == UnknownSchema && (settled || unknown < mostUnknown):
+		return r.scanValue(ofHeader, rec.Value, paths), nil
 	}
 	return HeaderOrPrefix, nil
 }
@@ -106,7 +119,7 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 		if schema == nil {
 			continue
 		}
-		switch why = r.avro.scan(schema, body, paths); why {
+		switch why = r.scanValue(schema, body, paths); why {
 		case Found:
 			fitting = append(fitting, schema)
 		case Unreadable:
@@ -127,7 +140,7 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 
 // avroFields scans a value that fits a schema, and returns all that its paths would add to an id.
 func (r *Reader) avroFields(schema *avroType, body []byte, paths []path) []byte {
-	r.avro.scan(schema, body, paths)
+	r.scanValue(schema, body, paths)
 	return r.scannedFields(paths)
 }
 
@@ -150,7 +163,28 @@ func (r *Reader) scanBy(ctx context.Context, id schemaID, body []byte, paths []p
 	if schema == nil {
 		return why, err
 	}
-	return r.avro.scan(schema, body, paths), nil
+	return r.scanValue(schema, body, paths), nil
+}
+
+// scanValue scans a value with its schema, or with that one's rival. If both fit, they must agree on the id.
+func (r *Reader) scanValue(schema *avroType, body []byte, paths []path) Why {
+	w := &r.avro
+	if schema.rival == nil {
+		return w.scan(schema, body, paths)
+	}
+	var ofRival []byte
+	rivalFits := w.scan(schema.rival, body, paths) == Found
+	if rivalFits {
+		ofRival = r.scannedFields(paths)
+	}
+	fits := w.scan(schema, body, paths) == Found
+	switch {
+	case fits && (!rivalFits || bytes.Equal(ofRival, r.scannedFields(paths))):
+		return Found
+	case !fits && rivalFits:
+		return w.scan(schema.rival, body, paths)
+	}
+	return TwoVersions
 }
 
 // avroSchema returns a schema, or why there is none.
@@ -162,7 +196,7 @@ func (r *Reader) avroSchema(ctx context.Context, id schemaID) (*avroType, Why, e
 	if w.schema != nil && w.schemaID == id {
 		return w.schema, Found, nil
 	}
-	got, asked, err := r.Registry.schema(ctx, id, w.unknown < mostUnknown)
+	got, asked, err := r.Registry.schema(ctx, id, w.unknown < mostUnknown && !w.knownOnly)
 	switch {
 	case err != nil:
 		return nil, Found, err

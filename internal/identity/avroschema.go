@@ -23,6 +23,8 @@ type avroType struct {
 	decimal  bool
 	scale    int64
 	unit     byte // of a time that is finer than milliseconds
+
+	rival *avroType // of a whole schema: the same with other versions of its types; see withRival
 }
 
 type avroField struct {

@@ -23,9 +23,10 @@ type avroWalker struct {
 	found [MaxParts]avroValue
 	twice set
 
-	schemaID schemaID // of the last record
-	schema   *avroType
-	unknown  int
+	schemaID  schemaID // of the last record
+	schema    *avroType
+	unknown   int
+	knownOnly bool // the registry is not asked for schemas that are new
 }
 
 type avroValue struct {

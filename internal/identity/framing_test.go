@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -98,6 +99,64 @@ func TestHeaderAndPrefixThatCompete(t *testing.T) {
 	// Protobuf needs no schema, so a header changes nothing.
 	message := prefixed(0, "\x00\x08\x07")
 	classes(t, nil, "protobuf:1", []Record{{Value: message}, headers(message, confluentHeader, string(prefixed(1, "\x00")), apicurioType, "T")})
+}
+
+// Behind a header, each value may begin like another prefix: with true, or with two nulls.
+func TestValuesThatBeginLikeAPrefix(t *testing.T) {
+	t.Parallel()
+	id, text := field("id", `"string"`), `["null","string"]`
+	rule, _ := Of("avro:id")
+	for start, schema := range map[string]string{
+		"\x01":     record("R", field("paid", `"boolean"`), id),
+		"\x00\x00": record("R", field("note", text), field("coupon", text), id),
+	} {
+		var garbage atomic.Int32
+		registry, _ := handling(t, func(w http.ResponseWriter, req *http.Request) {
+			if req.URL.Path == "/schemas/ids/1" {
+				fmt.Fprintf(w, `{"schema":%q}`, schema)
+				return
+			}
+			garbage.Add(1)
+			unknown(w, req)
+		})
+		for batch := range 3 {
+			r := Reader{Registry: registry}
+			for i := range 30 {
+				rec := headers(fmt.Appendf(nil, "%s\x28%02d%018d", start, 30*batch+i, 0), confluentHeader, string(prefixed(0, "")))
+				if _, lack, err := r.Read(t.Context(), rule, &rec); err != nil || lack.Why != Found {
+					t.Fatalf("%q: %v, %v", rec.Value, lack, err)
+				}
+			}
+		}
+		if got := garbage.Load(); got > mostUnknown {
+			t.Errorf("%q: %d requests for schemas that nobody has named", start, got)
+		}
+	}
+}
+
+// A program may copy the headers of such a topic to another one. There, the prefixes still count.
+func TestFalsePrefixesConcernOneTopic(t *testing.T) {
+	t.Parallel()
+	whole := record("R", field("id", `{"type":"fixed","name":"F","size":6}`))
+	registry, _ := handling(t, withContexts(schemaIn("a", 1, plainSchema), schemaIn("b", 2, whole)))
+	rule, _ := Of("avro:id")
+	whyIn := func(topic string, prefix int) Why {
+		rec := headers(prefixed(prefix-1, "\x02"), confluentHeader, string(prefixed(1, "")))
+		_, lack, _ := (&Reader{Registry: registry, Topic: topic}).Read(t.Context(), rule, &rec)
+		return lack.Why
+	}
+	for i := range 2 * mostUnknown {
+		whyIn("input", 10+i)
+	}
+	if why := whyIn("output", 1); why != HeaderOrPrefix {
+		t.Errorf("in another topic, the id %v", why)
+	}
+	for i := range 2 * mostUnknown {
+		whyIn("output", 10+i)
+	}
+	if why := whyIn("output", 1); why != HeaderOrPrefix {
+		t.Errorf("behind a prefix that is known, the id %v", why)
+	}
 }
 
 // An id of 8 bytes may be either of Apicurio's ids. The wrong schema must not give an id.

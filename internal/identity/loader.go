@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -49,15 +50,22 @@ var (
 type loader struct {
 	server   *server
 	compiler avroCompiler
-	seen     map[reference]bool // without their names
-	subjects map[string]string  // by the name of each reference that was followed
-	bytes    int                // of the texts
+	seen     map[reference]bool   // without their names
+	followed map[string]reference // by their names
+	bytes    int                  // of the texts
 	digest   digest
+
+	backward    bool // it follows a schema's last reference first
+	twoVersions bool // it has left out a second version of a type
+}
+
+func newLoader(s *server) *loader {
+	return &loader{server: s, seen: make(map[reference]bool), followed: make(map[string]reference)}
 }
 
 // loadFrom asks a server for a schema. An error says that the server gave no usable answer.
 func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
-	l := loader{server: s, seen: make(map[reference]bool), subjects: make(map[string]string)}
+	l := newLoader(s)
 	schema, err := l.byID(ctx, id)
 	var topics reach
 	if id.kind == inReserve && err == nil {
@@ -175,9 +183,34 @@ func (l *loader) whole(ctx context.Context, schema *described, path string, quer
 	}
 	if t, err := new(avroCompiler).add(resolved.Text); err == nil {
 		l.bytes, l.digest = len(resolved.Text), l.digest.with(resolved.Text)
+		return l.withRival(ctx, t, schema)
+	}
+	t, err := l.add(ctx, schema) // not every registry can do that
+	if err != nil || !l.twoVersions {
+		return t, err
+	}
+	return l.withRival(ctx, t, schema)
+}
+
+// withRival returns t with a rival if its schema refers to two versions of one type. t has the first version,
+// as in Confluent's registry and its serializer for Java. The rival has the last, as in that for Python.
+func (l *loader) withRival(ctx context.Context, t *avroType, schema *described) (*avroType, error) {
+	other := newLoader(l.server)
+	other.backward = true
+	rival, err := other.add(ctx, schema)
+	switch {
+	case isLasting(err), errors.Is(err, errUnusable), errors.Is(err, errTooLong): // only the registry can resolve it
+		return t, nil
+	case err != nil:
+		return nil, err
+	case !other.twoVersions:
 		return t, nil
 	}
-	return l.add(ctx, schema) // not every registry can do that
+	l.bytes += other.bytes
+	l.digest = l.digest.with(string(other.digest[:]))
+	both := *t
+	both.rival = rival
+	return &both, nil
 }
 
 // add compiles a schema, after those that it refers to.
@@ -185,12 +218,22 @@ func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) 
 	if l.bytes += len(schema.Text); l.bytes > mostSchemaBytes || !schema.isAvro() {
 		return nil, errUnusable
 	}
-	for _, ref := range schema.References {
-		if ref.Subject = qualified(ref.Subject, schema.Subject); l.has(ref) {
+	references := slices.All(schema.References)
+	if l.backward {
+		references = slices.Backward(schema.References)
+	}
+	for _, ref := range references {
+		ref.Subject = qualified(ref.Subject, schema.Subject)
+		unnamed := reference{Subject: ref.Subject, Version: ref.Version}
+		if l.seen[unnamed] {
 			continue
 		}
-		l.seen[reference{Subject: ref.Subject, Version: ref.Version}] = true
-		l.subjects[ref.Name] = ref.Subject
+		if l.hasOtherVersion(ref) {
+			l.twoVersions = true
+			continue
+		}
+		l.seen[unnamed] = true
+		l.followed[ref.Name] = ref
 		if len(l.seen) > mostReferences {
 			return nil, errUnusable
 		}
@@ -210,14 +253,10 @@ func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) 
 	return t, nil
 }
 
-// has reports whether a reference adds nothing. Of two versions of one type, the first counts, as in
-// Confluent's clients.
-func (l *loader) has(ref reference) bool {
-	subject, named := l.subjects[ref.Name]
-	if named && (subject == ref.Subject || l.compiler.defines(ref.Name)) {
-		return true
-	}
-	return l.seen[reference{Subject: ref.Subject, Version: ref.Version}]
+// hasOtherVersion reports whether the type of a new reference has been added already.
+func (l *loader) hasOtherVersion(ref reference) bool {
+	earlier, named := l.followed[ref.Name]
+	return named && (earlier.Subject == ref.Subject || l.compiler.defines(ref.Name))
 }
 
 // qualified puts a subject into the context of another one, unless it names its own. A subject in a context

@@ -217,6 +217,44 @@ func TestTypeInTwoVersions(t *testing.T) {
 	}
 }
 
+// Confluent's serializer for Java writes with the first version of a type, and that for Python with the last.
+// A registry that puts the references in does as Java does.
+func TestEitherVersionMayBeWritten(t *testing.T) {
+	t.Parallel()
+	a, b := field("a", `"int"`), field("b", `"int"`)
+	for _, c := range []struct {
+		name, last, identity, body string
+		want                       any
+	}{
+		{"only the first fits", record("K", a), "avro:k.a", "\x02\x04\x06", int64(1)},
+		{"only the last fits", record("K", b), "avro:k.b", "\x04\x06", int64(2)},
+		{"both fit, and agree", record("K", b, a), "avro:n", "\x02\x04\x06", int64(3)},
+		{"both fit, and disagree", record("K", b, a), "avro:k.a", "\x02\x04\x06", "two versions"},
+		{"neither fits", record("K", a), "avro:n", "\x02", "two versions"},
+	} {
+		first, last := record("K", a, b), schemaIn("k", 12, c.last)
+		last.version = 2
+		plain := withContexts(
+			schemaIn("k", 11, first), last,
+			schemaIn("line", 13, record("Line", field("k", `"K"`)), reference{"K", "k", 2}),
+			schemaIn("order", 1, record("Order", field("k", `"K"`), field("n", `"int"`)), reference{"K", "k", 1}, reference{"Line", "line", 1}),
+		)
+		for _, resolves := range []bool{false, true} {
+			registry, _ := handling(t, func(w http.ResponseWriter, req *http.Request) {
+				if resolves && req.URL.Query().Has("format") {
+					fmt.Fprintf(w, `{"schema":%q}`, record("Order", field("k", first), field("n", `"int"`)))
+				} else {
+					plain(w, req)
+				}
+			})
+			got, why := read(t, registry, c.identity, Record{Value: prefixed(0, c.body)})
+			if why == Found && decodeID(got, false) != c.want || why != Found && !strings.Contains(why.String(), fmt.Sprint(c.want)) {
+				t.Errorf("%s, resolved %v: %q %v", c.name, resolves, got, why)
+			}
+		}
+	}
+}
+
 // With ACLs, Redpanda's registry gives one answer for a schema that is unknown and one that is forbidden.
 func TestRegistryThatHidesUnknownIDs(t *testing.T) {
 	t.Parallel()

@@ -51,6 +51,8 @@ type Registry struct {
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
 
+	falsePrefixes idCounts // see compareWithPrefix
+
 	mu      sync.Mutex
 	entries map[schemaID]*entry
 	known   shelf // schemas have room of their own, so garbage can't push them out

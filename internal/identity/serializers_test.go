@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -54,7 +55,7 @@ func (r recorded) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 func TestRealSerializers(t *testing.T) {
 	t.Parallel()
-	for file, path := range map[string]string{"confluent.json": "", "apicurio2.json": "/apis/ccompat/v7", "apicurio3.json": "/apis/ccompat/v7"} {
+	for file, path := range map[string]string{"confluent.json": "", "connect.json": "", "apicurio2.json": "/apis/ccompat/v7", "apicurio3.json": "/apis/ccompat/v7"} {
 		all := readRecorded(t, file)
 		server := httptest.NewServer(all)
 		defer server.Close()
@@ -64,7 +65,8 @@ func TestRealSerializers(t *testing.T) {
 			r := Reader{Registry: registry, Topic: s.Name}
 			for i, rec := range s.Records {
 				order := "order-" + string(rune('0'+i))
-				want := map[string]string{"json:id": "s\x00\x00\x00\x07", "avro:id": "s\x07", "protobuf:1": "\x02\x07"}[s.Identity] + order
+				format, _, _ := strings.Cut(s.Identity, ":")
+				want := map[string]string{"json": "s\x00\x00\x00\x07", "avro": "s\x07", "protobuf": "\x02\x07"}[format] + order
 				if what, lack, err := r.Read(t.Context(), id, &rec); err != nil || lack.Why != Found || string(what[4:]) != want {
 					t.Errorf("%s, %s: %q has the id %q; %v, %v", file, s.Name, rec.Value, what, lack, err)
 					break
@@ -74,6 +76,16 @@ func TestRealSerializers(t *testing.T) {
 					t.Errorf("%s, %s: the id is no candidate (%v)", file, s.Name, err)
 				}
 			}
+		}
+	}
+}
+
+func TestGlueSerializerIsNamed(t *testing.T) {
+	t.Parallel()
+	registry := knowing(t, plainSchema)
+	for _, s := range readRecorded(t, "glue.json").Series {
+		if _, why := read(t, registry, s.Identity, s.Records[0]); why != GlueFraming {
+			t.Errorf("%s: the id %v", s.Name, why)
 		}
 	}
 }

@@ -24,6 +24,7 @@ const (
 	HeaderOrPrefix // a header and the value's prefix name schemas, and it is not clear which one is meant
 	RefusedID      // the registry refuses requests for a GUID or a global id
 	ReplacedTime   // Kafka has replaced the producer's timestamp
+	TwoVersions    // the schema has a type in two versions, and it is not clear which one is meant
 )
 
 const useHeader = "send the id in a header, and use header:NAME in the rule"
@@ -60,6 +61,10 @@ var reasons = [...]struct{ text, remedy string }{
 	HeaderOrPrefix: {
 		"can't be read, since a header and the value's first bytes may name different schemas",
 		"don't copy a header that names a schema from one message to another; or " + useHeader,
+	},
+	TwoVersions: {
+		"can't be read, since its schema refers to two versions of one type, and it is not clear which one the producer has used",
+		"let all references of the schema name the same version of each type; or " + useHeader,
 	},
 	RefusedID: {
 		"can't be read, since the registry refuses requests for this kind of schema id",

@@ -12,6 +12,8 @@ from collections.abc import Callable
 from typing import Any
 
 from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaReference,
     SchemaRegistryClient,
     header_schema_id_serializer,
 )
@@ -24,6 +26,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 CLIENT = SchemaRegistryClient.new_client({"url": "mock://"})
 ANSWERS: dict[str, dict[str, Any]] = {}
 SERIES: list[dict[str, Any]] = []
+BY_TOPIC = {"subject.name.strategy": lambda context, _: f"{context.topic}-value"}
 
 
 def guid_in_prefix(payload: bytes, _: SerializationContext, schema_id: Any) -> bytes:
@@ -47,12 +50,46 @@ def write(name: str, rule: str, serializer: Any, order: Callable[[str], Any]) ->
     SERIES.append({"name": name, "identity": rule, "records": records})
     if rule.startswith("avro:"):
         known = CLIENT.get_latest_version(f"{name}-value")
-        body = json.dumps({"schema": known.schema.schema_str})
+        body = json.dumps(known.schema.to_dict())
         for path in (
             f"/schemas/guids/{known.guid}",
             f"/schemas/ids/{known.schema_id}?subject={name}-value",
         ):
             ANSWERS[path] = {"status": 200, "body": body}
+
+
+def record(name: str, **fields: Any) -> str:
+    listed = [{"name": field, "type": of} for field, of in fields.items()]
+    return json.dumps({"type": "record", "name": name, "fields": listed})
+
+
+def register(name: str, text: str, *references: SchemaReference) -> SchemaReference:
+    schema = Schema(text, "AVRO", list(references))
+    CLIENT.register_schema(name, schema)
+    version = CLIENT.lookup_schema(name, schema).version
+    body = json.dumps(schema.to_dict())
+    ANSWERS[f"/subjects/{name}/versions/{version}?deleted=true"] = {
+        "status": 200,
+        "body": body,
+    }
+    return SchemaReference(name, name, version)
+
+
+def write_two_versions() -> None:
+    """Order and Line refer to different versions of Money."""
+    older = register("Money", record("Money", cents="long"))
+    newer = register("Money", record("Money", cents="long", currency="string"))
+    line = register("Line", record("Line", price="Money"), older)
+    order = record("Order", total="Money", line="Line", id="string")
+    money = {"cents": 5, "currency": "EUR"}
+    for last, references in {"older": [newer, line], "newer": [line, newer]}.items():
+        schema = Schema(order, "AVRO", references)
+        write(
+            f"avro-{last}-version-last",
+            "avro:id",
+            AvroSerializer(CLIENT, schema, conf=BY_TOPIC),
+            lambda text: {"total": money, "line": {"price": money}, "id": text},
+        )
 
 
 def protobuf_type() -> Any:
@@ -66,11 +103,7 @@ def protobuf_type() -> Any:
 
 def main() -> None:
     # Without a note, a value begins with a zero, as a prefix does.
-    fields = [
-        {"name": "note", "type": ["null", "string"]},
-        {"name": "id", "type": "string"},
-    ]
-    avro = json.dumps({"type": "record", "name": "Order", "fields": fields})
+    avro = record("Order", note=["null", "string"], id="string")
     order = protobuf_type()
     places: dict[str, dict[str, Any]] = {
         "default": {},
@@ -78,7 +111,7 @@ def main() -> None:
         "guid": {"schema.id.serializer": guid_in_prefix},
     }
     for place, own in places.items():
-        conf = {"subject.name.strategy": lambda c, _: f"{c.topic}-value", **own}
+        conf = {**BY_TOPIC, **own}
         write(
             f"avro-{place}",
             "avro:id",
@@ -97,6 +130,7 @@ def main() -> None:
             ProtobufSerializer(order, CLIENT, conf),
             lambda text: order(id=text),
         )
+    write_two_versions()
     odd = [float("nan"), float("inf"), float("-inf")]
     write(
         "json-dumps",

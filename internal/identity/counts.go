@@ -1,0 +1,27 @@
+package identity
+
+import "sync"
+
+// mostCounted is how many ids have a count. Beyond that, all counts begin again.
+const mostCounted = 10_000
+
+// idCounts has a number for each schema id. Goroutines may share it.
+type idCounts struct {
+	mu     sync.Mutex
+	counts map[schemaID]int
+}
+
+func (c *idCounts) of(id schemaID) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.counts[id]
+}
+
+func (c *idCounts) add(id schemaID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.counts == nil || len(c.counts) > mostCounted {
+		c.counts = make(map[schemaID]int)
+	}
+	c.counts[id]++
+}
