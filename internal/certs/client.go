@@ -59,7 +59,7 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 			inline = properties.InlineTokenCA
 		}
 		stale = append(stale, c.roots.Refresh(func() (*x509.CertPool, error) {
-			return addTrusted(c.basePool(), forServers, c.prefix+"_CA", f.CAFile, f.Passwords.CA, inline)
+			return addTrusted(c.basePool(), forServers, c.prefix+"_CA", f.CAFile, f.Passwords, inline)
 		}, caFiles(f.CAFile)...))
 		cfg.RootCAs = c.roots.Value
 	}

@@ -75,6 +75,25 @@ func TestKeyThatNoPasswordOpens(t *testing.T) {
 	}
 }
 
+// Java takes one file as the key store and as the trust store, also if the key has a password of its own.
+func TestOneStoreForBothUsesWithTwoPasswords(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"two-passwords.jks", "two-passwords.p12"} {
+		for _, p := range []Passwords{{Key: "for-the-key"}, {KeyFile: write(t, "for-the-key")}} {
+			file := at(name)
+			p.CA, p.Store = password, password
+			cfg, err := NewClient("X", Files{CAFile: file, CertFile: file, KeyFile: file, Passwords: p}, zap.NewNop()).Config("")
+			if err != nil || !trusts(t, cfg.RootCAs, "chain.pem") || trusts(t, cfg.RootCAs, "root.pem") {
+				t.Errorf("%s, for a client: %v", name, err)
+			}
+			server := Server{ClientCAFile: file, CertFile: file, KeyFile: file, Passwords: p, Log: zap.NewNop()}
+			if _, err := server.Config(); err != nil {
+				t.Errorf("%s, for a server: %v", name, err)
+			}
+		}
+	}
+}
+
 // A store may hold anything. Reading it never panics, and gives only keys that fit their certificates.
 // The input is also sealed as a store's content, since a checksum keeps most changes from the code behind it.
 func FuzzPKCS12(f *testing.F) {

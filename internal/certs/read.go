@@ -43,6 +43,15 @@ func (p Passwords) with(files ...string) []string {
 	return files
 }
 
+// ofKey returns the key's password as it is now.
+func (p Passwords) ofKey() (Password, error) {
+	if p.KeyFile == "" {
+		return p.Key, nil
+	}
+	text, err := secrets.Read(p.KeyFile)
+	return Password(text), err
+}
+
 // The formats, as messages call them.
 const (
 	formatPEM    = "PEM"
@@ -135,12 +144,12 @@ func (f *file) lacks(what string) error {
 
 // Pool reads trusted certificates. Errors name the settings prefix_FILE and prefix_PASSWORD.
 func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
-	return addTrusted(x509.NewCertPool(), forServers, prefix, path, password, properties.InlineCA)
+	return addTrusted(x509.NewCertPool(), forServers, prefix, path, Passwords{CA: password}, properties.InlineCA)
 }
 
 // addTrusted is Pool for the certificates of servers, or for those of clients. It adds them to pool, and
 // returns that. inline is as in open.
-func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path string, password Password, inline []string) (_ *x509.CertPool, err error) {
+func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path string, p Passwords, inline []string) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("%s_FILE: %w", prefix, err)
@@ -158,12 +167,14 @@ func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path
 	s := store{trusted: trustedFor(purpose, f.blocks)}
 	switch f.format {
 	case formatJKS:
-		s.trusted, err = trustedInJKS(f.raw, password)
+		s.trusted, err = trustedInJKS(f.raw, p.CA)
 	case formatPKCS12:
-		s, err = readPKCS12(f.raw, password, password)
+		// The store may also be the key's. Which certificates are trusted shows only once the key is open.
+		ofKey, _ := p.ofKey() // a fault shows when the key is needed
+		s, err = readPKCS12(f.raw, p.CA, cmp.Or(ofKey, p.CA))
 	}
 	if err != nil {
-		return nil, f.explain(err, f.format, prefix+"_PASSWORD", password)
+		return nil, f.explain(err, f.format, prefix+"_PASSWORD", p.CA)
 	}
 	empty := true
 	for _, der := range s.trusted {
@@ -224,13 +235,11 @@ func ReadPair(cert, key string, p Passwords, variable string) (tls.Certificate, 
 }
 
 func readPairs(cert, key string, p Passwords, variable string, log *zap.Logger) ([]tls.Certificate, error) {
-	if p.KeyFile != "" {
-		text, err := secrets.Read(p.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("the password can't be read: %w", err)
-		}
-		p.Key = Password(text)
+	ofKey, err := p.ofKey()
+	if err != nil {
+		return nil, fmt.Errorf("the password can't be read: %w", err)
 	}
+	p.Key = ofKey
 	certFile, err := open(cert, properties.InlineChain)
 	if err != nil {
 		return nil, err

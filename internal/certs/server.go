@@ -48,7 +48,7 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	err := s.pair.Refresh(s.Pairs, s.Passwords.with(s.CertFile, s.KeyFile)...)
 	if s.ClientCAFile != "" {
 		err = errors.Join(err, s.clients.Refresh(func() (*x509.CertPool, error) {
-			return addTrusted(x509.NewCertPool(), forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords.CA, properties.InlineCA)
+			return addTrusted(x509.NewCertPool(), forClients, "LISTEN_TLS_CLIENT_CA", s.ClientCAFile, s.Passwords, properties.InlineCA)
 		}, caFiles(s.ClientCAFile)...))
 	}
 	if err != nil {
