@@ -256,7 +256,7 @@ FUZZTIME ?= 1000000x
 fuzz: ## every parser, and whole connections; FUZZTIME (executions, or a time) each
 	@for f in internal/wire:Produce internal/wire:RequestHeader internal/wire:ProduceResponse internal/wire:Batch internal/wire:Rewrite internal/wire:ApiVersions \
 			internal/identity:Parse internal/identity:JSON internal/identity:Avro internal/identity:Protobuf internal/identity:Framing internal/certs:PKCS12 \
-			internal/records:Decode internal/journal:Decode internal/audit:Batches test/hostile:Connection; do \
+			internal/config:Rule internal/properties:Read internal/records:Decode internal/journal:Decode internal/audit:Batches test/hostile:Connection; do \
 		$(GO) test ./$${f%:*} -run XXX -fuzz "Fuzz$${f#*:}$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit 1; \
 	done
 

@@ -3,6 +3,8 @@ package properties
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -50,6 +52,29 @@ func TestAnyPasswordInAJAASLine(t *testing.T) {
 		file, err := Parse([]byte(text))
 		if _, options, jaasErr := parseJAAS(file[jaas]); err != nil || jaasErr != nil || options["password"] != password {
 			t.Fatalf("%s gives %q, %v, %v", text, options, err, jaasErr)
+		}
+	})
+}
+
+// A file may hold anything. Reading it never panics, and each setting names the property that gave it.
+func FuzzRead(f *testing.F) {
+	const login = "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n"
+	f.Add(login + jaas + `=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
+		oauth.token.endpoint.uri="https://idp.test" oauth.audience="a" oauth.ssl.truststore.certificates="-----END \\n";`)
+	f.Add(login + "sasl.oauthbearer.token.endpoint.url=https://idp.test\nhttps.ca.location=ca.pem\nssl.key.password=\\u00e4")
+	path := filepath.Join(f.TempDir(), "client.properties")
+	f.Fuzz(func(t *testing.T, text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		settings := Read(path, nil)
+		for name := range settings.Values {
+			if settings.From[name] == "" {
+				t.Errorf("%s comes from no property", name)
+			}
+		}
+		if file, err := Parse([]byte(text)); err == nil {
+			file.Inline(InlineTokenCA...)
 		}
 	})
 }
