@@ -22,6 +22,8 @@ var (
 		"oncegate-again",
 		// Spring Cloud Stream, KafkaMessageChannelBinder. HTTP proxies use the prefix, too.
 		"x-original-topic", "x-original-partition", "x-original-offset",
+		// Watermill: its Requeuer, and its poison queue, to which several handlers can send one message.
+		"_watermill_requeuer_retries", "topic_poisoned", "handler_poisoned",
 	}
 )
 

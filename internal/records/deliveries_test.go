@@ -62,6 +62,7 @@ func TestEachDeliveryHasAKeyOfItsOwn(t *testing.T) {
 			{"kafka_dlt-original-offset=7 kafka_dlt-original-topic=a", "kafka_dlt-original-topic=a kafka_dlt-original-offset=7"},
 			{"kafka_original-offset=7"}, {"x-original-offset=7"}, {"dead-letter-offset=7"}, {"delayed-retry-count=1"},
 			{"__connect.errors.offset=7"}, {"__streams.errors.offset=7"},
+			{"_watermill_requeuer_retries=1"}, {"_watermill_requeuer_retries=2"}, {"handler_poisoned=pay"}, {"handler_poisoned=ship"}, {"topic_poisoned=a"},
 			{"oncegate-again", "oncegate-again="}, {"oncegate-again=1"},
 			{"dead-letter-a=bc"}, {"dead-letter-ab=c"},
 		} {
