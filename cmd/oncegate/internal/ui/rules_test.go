@@ -102,7 +102,7 @@ func TestRules(t *testing.T) {
 	for i, texts := range [][]string{
 		{"Stored 1,200 Skipped 1 Conflicts 0", "of 7 d. 1,200 ids in memory."},
 		{"clicks header:<img/src=x> enforce conflict=reject", "Without id 12 Rejected 0", "Most messages have no id: header:<img/src=x> is missing."},
-		{"observe Stored 1 Would be skipped 29 Conflicts 29", "probably not an id"},
+		{"observe Stored 1 Would be skipped 29 Conflicts 29", "repeats with a change, or the rule is wrong"},
 	} {
 		for _, text := range texts {
 			b.until("a rule says "+text, fmt.Sprintf(rule, i, text))

@@ -56,20 +56,23 @@ var (
 	ruleFindsNoIDs = notices.Notice{What: "most records of a rule have no id, so the rule does not protect them"}
 	ruleRejectsAll = notices.Notice{What: "most records of a rule have no id, so the rule rejects them"}
 
+	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
 	conflictsDropped = notices.Notice{
-		What: "many records of a rule have a known id but other content, and are dropped; the rule's id is probably not an id",
-		Remedy: "find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records, " +
-			"or conflict=reject to give their producers an error; if repeats differ only in a time or their schema, all is well",
+		What: "many records of a rule have a known id but other content, and are dropped",
+		Remedy: "if they are repeats that only have a new time or schema, all is well. " + findID +
+			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
 	}
 	conflictsObserved = notices.Notice{
-		What:   "many records of a rule have a known id but other content, and enforce would not store them; the rule's id is probably not an id",
-		Remedy: conflictsDropped.Remedy,
+		What:   "many records of a rule have a known id but other content, and enforce would not store them",
+		Remedy: "'oncegate check kafka' names the fields in which they differ: " + conflictsDropped.Remedy,
 	}
 	conflictsRejected = notices.Notice{
-		What:   "many records of a rule have a known id but other content, and are rejected; the rule's id is probably not an id",
-		Remedy: "find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records",
+		What:   "many records of a rule have a known id but other content, and are rejected",
+		Remedy: "if they are repeats that only have a new time or schema, remove conflict=reject. " + findID,
 	}
 )
+
+const findID = "If they are different messages, find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records"
 
 const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
 

@@ -121,7 +121,7 @@ function fillRule(item, r) {
     + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'id', 'ids')} forgotten early: raise IDEMPOTENCY_BYTES.` : ''));
   put(doubt, [
     r.lacks && `Most messages have no id: ${r.lacks}.`,
-    r.many_conflict && 'Many messages conflict: this is probably not an id.',
+    r.many_conflict && 'Many messages conflict: they are repeats with a change, or the rule is wrong.',
   ].filter(Boolean).join(' '));
 }
 
