@@ -20,8 +20,8 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                    "audit certs check config credentials demo identity inject journal keyed keystore match oauth peer proxy records redirect scan suggest telemetry upstream",
-	"cmd/oncegate/internal/check":     "identity journal logs match ports records sizing upstream",
+	"cmd/oncegate":                    "audit certs check config credentials demo export identity inject journal keyed keystore match oauth peer proxy records redirect scan suggest telemetry upstream",
+	"cmd/oncegate/internal/check":     "fields identity journal logs match ports records sizing upstream",
 	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "certs config limit",
 	"cmd/oncegate/internal/limit":     "",
@@ -34,9 +34,11 @@ var allowed = map[string]string{
 	"dedup/keys":                      "",
 	"dedup/stamp":                     "",
 	"internal/audit":                  "identity",
+	"internal/audit/export":           "audit fields identity scan",
+	"internal/audit/fields":           "identity match",
 	"internal/audit/referee":          "audit",
 	"internal/audit/scan":             "audit identity match records",
-	"internal/audit/suggest":          "audit identity match",
+	"internal/audit/suggest":          "audit fields identity match",
 	"internal/backoff":                "",
 	"internal/certs":                  "properties secrets",
 	"internal/config":                 "certs identity match properties secrets",

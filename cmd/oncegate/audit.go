@@ -48,7 +48,7 @@ func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 }
 
 func runChecks(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (code int, err error) {
-	result, err := auditTopic(ctx, f, stderr)
+	result, err := auditTopic(ctx, f, stdout, stderr)
 	if err != nil {
 		return auditFailed, err
 	}
@@ -60,6 +60,9 @@ func runChecks(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (co
 	if f.json {
 		return code, printAuditJSON(stdout, result)
 	}
+	if f.options.List { // stdout has the list
+		stdout = stderr
+	}
 	fmt.Fprint(stdout, result)
 	return code, nil
 }
@@ -70,7 +73,7 @@ func printAuditJSON(stdout io.Writer, v any) error {
 	return out.Encode(v)
 }
 
-func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (_ *scan.Result, err error) {
+func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_ *scan.Result, err error) {
 	if id := f.options.Identity; id != nil && id.NeedsRegistry() {
 		if f.options.Registry, err = registryFromEnv(os.Environ(), zap.NewNop()); err != nil {
 			return nil, err
@@ -114,7 +117,12 @@ func auditTopic(ctx context.Context, f *auditFlags, stderr io.Writer) (_ *scan.R
 		return nil, err
 	}
 	p.comparing()
-	return auditor.Result()
+	result, err := auditor.Result()
+	if err != nil || !f.options.List {
+		return result, err
+	}
+	p.end()
+	return result, listDuplicates(ctx, auditor, f, stdout, stderr)
 }
 
 // auditOverhead is the memory for everything but the checks: answers of brokers,

@@ -22,6 +22,7 @@ const auditUsage = `oncegate audit reads a topic and reports duplicates, gaps an
   oncegate audit --brokers localhost:9092 --topic orders
   oncegate audit --topic orders --by sequence,content --since 24h --json
   oncegate audit --topic orders --by json:order.id+json:type
+  oncegate audit --topic payments --by json:id --list csv > doubled.csv
   oncegate audit --command-config client.properties --topic orders --since 7d
 
 TLS and the login have the same settings as in the proxy: the variables UPSTREAM_TLS and
@@ -31,8 +32,9 @@ Exit code 0: nothing found; 1: something found; 2: the audit could not run.
 Records without a sequence number are compared by content. If equal records
 are intended, use --by sequence.
 
-With --suggest, it finds the id of a topic's messages, and prints a rule for
-IDEMPOTENCY_KEYS. The rule says observe while there are doubts.
+With --suggest, it looks for the id in a sample of a topic's messages, and prints a
+rule for IDEMPOTENCY_KEYS. The rule says enforce only if all repeats are equal byte for
+byte, or together with a dead-letter topic.
 
   oncegate audit --topic 'orders,payments-*' --suggest
 
@@ -53,6 +55,8 @@ type auditFlags struct {
 	json      bool
 	suggest   bool
 	sample    int64
+
+	listsCSV, withContent bool // for options.List
 }
 
 // failOnWords are the values of --fail-on.
@@ -89,6 +93,8 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	set.IntVar(&f.options.Keep, "show", 10, "how many findings of each kind to print")
 	failOn := set.String("fail-on", "dup,gap,order", "`findings` that cause exit code 1, separated by commas: dup, gap, order; or none")
 	set.BoolVar(&f.json, "json", false, "print one JSON object")
+	set.Func("list", "print each duplicate with its id, record key, time and both places, in this `format`: csv or jsonl; the summary goes to stderr", f.parseList)
+	set.BoolVar(&f.withContent, "with-content", false, "with --list: also print the value and the headers")
 	if err := input.ParseFlags(set, args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprint(stderr, auditUsage)
@@ -98,7 +104,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 		return nil, err
 	}
 	return f, errors.Join(
-		noMore(set), f.readConnection(stderr), f.complete(), f.checkSuggest(set), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
+		noMore(set), f.readConnection(stderr), f.complete(), f.checkSuggest(set), f.checkList(), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
 }
 
 func noMore(set *flag.FlagSet) error {

@@ -38,10 +38,12 @@ func TestSuggestCommand(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"--topic pay-eu", 0, "  IDEMPOTENCY_KEYS='pay-eu json:event_id enforce'\n\nrecords with this id: 121 of 121\nduplicates that it would have stopped: 1\ntime from the original: 2h0m0s", ""},
+		{"--topic pay-eu", 0, "  IDEMPOTENCY_KEYS='pay-eu json:event_id enforce'\n\nrecords with this id: 121 of 121\nduplicates that it would have stopped among these records: 1\ntime from the original: 2h0m0s", ""},
 		{"--topic pay-eu --window 1h", 0, "enforce window=4h'", ""},
 		{"--topic pay-eu --sample 50", 0, "sampled: 50 of 121 offsets", ""},
 		{"--topic pay-eu --to 120", 0, "json:event_id observe'", ""},
+		{"--topic pay-eu --sample 100 --to 120", 0, "none of the 100 records that were read repeats an id", ""},
+		{"--topic pay-eu --to 120", 0, "json:event_id enforce dead-letter=pay-eu.left-out'", ""},
 		{"--topic pay-*", 0, both, ""},
 		{"--topic pay-us --topic pay-eu", 0, both, ""},
 		{"--topic *,!empty", 0, both, ""},

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -21,9 +20,13 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
-const checkUsage = `oncegate check asks a running Oncegate whether it is ready. With --live, it only asks
-whether Oncegate listens. With --startup, it is enough that Oncegate has once been ready
-for this question, also before a restart with the same STATE_DIR and POD_UID.
+const checkUsage = `oncegate check asks a running Oncegate whether it is ready. It also prints what keeps
+producers from writing, such as a broker or a store that is down. That changes the exit
+code only with --strict: use it after an upgrade, and not for probes.
+
+With --live, it only asks whether Oncegate listens. With --startup, it is enough that
+Oncegate has once been ready for this question, also before a restart with the same
+STATE_DIR and POD_UID.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
 environment variables as Oncegate itself, and also tries its files, ports, STATE_DIR and
@@ -40,13 +43,14 @@ Exit code 0: ready; 1: not ready; 2: the command could not run.
 // runCheck checks a running Oncegate, or the Kafka cluster that one is to use.
 func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
-		return checkRunning(ctx, stdout, stderr)
+		return checkRunning(ctx, false, stdout, stderr)
 	}
 	set := flag.NewFlagSet("oncegate check", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are printed below
 	asJSON := set.Bool("json", false, "with kafka: print one JSON object")
 	live := set.Bool("live", false, "without kafka: only ask whether Oncegate listens")
 	started := set.Bool("startup", false, "without kafka: ask as the startup probe of a sidecar does")
+	strict := set.Bool("strict", false, "without kafka: also fail if a broker, the store or the Schema Registry can't be used")
 	var cluster clusterFlags
 	cluster.addTo(set, "with kafka: ")
 	kafka := strings.EqualFold(args[0], "kafka")
@@ -70,6 +74,10 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		err = errors.New("--startup asks a running Oncegate, and takes no other argument")
 	case err == nil && *started:
 		return runProbe(ctx, "/readyz?startup", "started", stdout, stderr)
+	case err == nil && *strict && (kafka || set.NFlag() > 1):
+		err = errors.New("--strict asks a running Oncegate, and takes no other argument")
+	case err == nil && *strict:
+		return checkRunning(ctx, true, stdout, stderr)
 	case err == nil && !kafka:
 		err = fmt.Errorf("%s needs kafka before it", strings.Split(args[0], "=")[0])
 	}
@@ -91,26 +99,6 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate check: %v\n", err)
 		return 2
 	case !report.Ready:
-		return 1
-	}
-	return 0
-}
-
-// checkRunning asks a running Oncegate with the same environment whether it is ready.
-// It is for health checks that run a command.
-func checkRunning(ctx context.Context, stdout, stderr io.Writer) int {
-	cfg, _, err := config.Load(append(os.Environ(), "UPSTREAM_BROKERS=unused:1"))
-	if err != nil {
-		fmt.Fprintf(stderr, "oncegate: %v\n", err)
-		return 2
-	}
-	ready, text, err := check.Readiness(ctx, string(cfg.AdminAddress))
-	if err != nil {
-		fmt.Fprintf(stderr, "oncegate: no answer from ADMIN_ADDRESS=%s: %v; is Oncegate running, with the same ADMIN_ADDRESS? Before you start it, 'oncegate check kafka' examines Kafka\n", cfg.AdminAddress, err)
-		return 1
-	}
-	fmt.Fprint(stdout, text)
-	if !ready {
 		return 1
 	}
 	return 0
@@ -212,6 +200,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 		plan.Rules = append(plan.Rules, check.Rule{
 			Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce,
 			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing, OnCompacted: r.OnCompacted,
+			RejectConflicts: r.RejectConflicts, DropConflicts: r.DropConflicts, DeadLetter: r.DeadLetter, Deliveries: r.Deliveries,
 		})
 	}
 	plan.Registry, _ = registryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong

@@ -77,7 +77,7 @@ func TestCheckLooksForIDs(t *testing.T) {
 		{"orders header:id enforce", true, "none of the newest records of orders has header:id"},
 		{"orders header:100%s enforce", true, "orders has header:100%s, and"},
 		{"orders json:id enforce missing=reject", false, "missing=reject refuses such records"},
-		{"orders json:customer enforce", true, "of an earlier one, but other content"},
+		{"orders json:customer enforce", false, "of an earlier one, but differ in json:meta.eventId"},
 		{"orders json:customer+content enforce", true, ""},
 		{"orders json:meta.eventId enforce window=30d", true, "before their rule's window is over"},
 		{"order.* json:id enforce", true, "write order*"},

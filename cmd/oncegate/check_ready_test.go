@@ -33,7 +33,7 @@ func startProxy(t *testing.T) string {
 			t.Errorf("the proxy ends with code %d\n%s", code, log.String())
 		}
 	})
-	wait.Until(t, "the proxy is ready", func() bool { return checkRunning(ctx, io.Discard, io.Discard) == 0 })
+	wait.Until(t, "the proxy is ready", func() bool { return checkRunning(ctx, false, io.Discard, io.Discard) == 0 })
 	return os.Getenv("LISTEN_ADDRESS")
 }
 
@@ -165,7 +165,7 @@ func TestCheckBesideARunningOncegate(t *testing.T) {
 			t.Errorf("%s", &r)
 		}
 	})
-	if after := listing(t, dir); after != before || checkRunning(t.Context(), io.Discard, io.Discard) != 0 {
+	if after := listing(t, dir); after != before || checkRunning(t.Context(), false, io.Discard, io.Discard) != 0 {
 		t.Errorf("it is not ready any more, or STATE_DIR has changed from\n%s to\n%s", before, after)
 	}
 }

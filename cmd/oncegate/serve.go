@@ -102,7 +102,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
-	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(health, cfg.StateDir, log)), log)
+	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(withProblems(health, p, &settings, cfg), cfg.StateDir, log)), log)
 	if err != nil {
 		p.Shutdown(ctx)
 		return err

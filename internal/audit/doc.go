@@ -4,6 +4,8 @@
 // The packages below it judge what was read:
 //
 //   - scan needs only the log. It finds duplicates, gaps and reordering.
+//   - export writes the duplicates that scan has found.
+//   - fields compares records field by field.
 //   - suggest finds the id of a topic's messages.
 //   - referee also knows what was sent and acknowledged. It is for tests and the demo.
 package audit

@@ -24,6 +24,7 @@ type KeyRule struct {
 
 	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
 	RejectConflicts bool          // conflict=reject
+	DropConflicts   bool          // it says conflict=drop, although that is the default
 	RejectMissing   bool          // missing=reject
 	OnCompacted     bool          // compacted=enforce
 	DeadLetter      string        // dead-letter=: the topic that gets what the rule leaves out; "" for none
@@ -221,6 +222,7 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 			return fmt.Errorf("conflict= has no effect, since %s includes the content, and other content makes a new message: remove the option, or name only the id", r.Identity())
 		}
 		r.RejectConflicts, err = rejects(name, value, "drop")
+		r.DropConflicts = !r.RejectConflicts
 	case "missing":
 		if r.By == "content" {
 			return errors.New("missing= has no effect, since every record has content: remove the option")

@@ -21,7 +21,7 @@ func TestRulesHavePartsAndOptions(t *testing.T) {
 	c, _, err := loadRules("a json:order.id+record-key enforce missing=reject window=1d12h conflict=reject; b header:id observe conflict=drop missing=store")
 	want := KeyRules{
 		{Topics: "a", By: "parts", Parts: "json:order.id+record-key", Enforce: true, Window: 36 * time.Hour, RejectConflicts: true, RejectMissing: true},
-		{Topics: "b", By: "header", Header: "id"},
+		{Topics: "b", By: "header", Header: "id", DropConflicts: true},
 	}
 	if err != nil || len(c.IdempotencyKeys) != 2 || c.IdempotencyKeys[0] != want[0] || c.IdempotencyKeys[1] != want[1] {
 		t.Errorf("%#v, %v", c.IdempotencyKeys, err)

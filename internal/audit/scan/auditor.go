@@ -34,6 +34,7 @@ type Options struct {
 	Memory  int64  // bytes for the checks; what does not fit is sorted on disk
 	TempDir string // for sorting on disk; empty: the system's
 	Keep    int    // how many findings of each kind are listed; all are counted
+	List    bool   // keep the places of all duplicates, for Auditor.List
 }
 
 // minMemory is the least memory for one check, in bytes.
@@ -50,6 +51,7 @@ type Auditor struct {
 	bodies *spill[digest]
 	hasher *hasher
 	rule   *keyCheck
+	list   *listing
 	result Result
 }
 
@@ -62,6 +64,7 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	if checks == 0 {
 		return nil, errors.New("audit: no check is selected")
 	}
+	checks += count(o.List)
 	memory := o.Memory / checks
 	if memory < minMemory {
 		return nil, fmt.Errorf("audit: %d bytes of memory are too little for %d checks; each needs %d", o.Memory, checks, minMemory)
@@ -78,6 +81,9 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	}
 	if o.Content || o.Plain {
 		a.bodies = newDigestSpill(o.TempDir, memory)
+	}
+	if o.List {
+		a.list = &listing{places: newDuplicateSpill(o.TempDir, memory), spans: make(map[int32][2]int64)}
 	}
 	return a, nil
 }
@@ -165,7 +171,7 @@ func (a *Auditor) Result() (*Result, error) {
 
 func (a *Auditor) judgeSequences(found *findings) error {
 	found.check(DuplicateBySequence, Gap, OrderBreak)
-	s := &sequenceCheck{found: found, whole: make(map[int32]bool), newer: noOffset}
+	s := &sequenceCheck{found: found, list: a.list, whole: make(map[int32]bool), newer: noOffset}
 	for _, r := range a.topic.Ranges {
 		s.whole[r.Partition] = r.Start == 0 && r.LogStart == 0 && !a.topic.Compacted()
 	}
@@ -184,7 +190,7 @@ func (a *Auditor) judgeSequences(found *findings) error {
 
 func (a *Auditor) judgeDigests(found *findings, digests *spill[digest], kind FindingKind) error {
 	found.check(kind)
-	c := &digestCheck{kind: kind, window: a.opts.Window, found: found, fromFirst: kind == DuplicateByKey && a.opts.Identity != nil}
+	c := &digestCheck{kind: kind, window: a.opts.Window, found: found, list: a.list, fromFirst: kind == DuplicateByKey && a.opts.Identity != nil}
 	for d, err := range digests.sorted() {
 		if err != nil {
 			return err
@@ -203,6 +209,9 @@ func (a *Auditor) Close() error {
 	var errs []error
 	if a.marks != nil {
 		errs = append(errs, a.marks.close())
+	}
+	if a.list != nil {
+		errs = append(errs, a.list.places.close())
 	}
 	for _, s := range []*spill[digest]{a.keys, a.bodies} {
 		if s != nil {

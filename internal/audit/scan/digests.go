@@ -72,6 +72,7 @@ type digestCheck struct {
 	// fromFirst counts the window from the first copy, as a rule does. Otherwise each copy renews it.
 	fromFirst bool
 	found     *findings
+	list      *listing
 	last      digest
 	any       bool
 }
@@ -80,6 +81,7 @@ func (c *digestCheck) add(d *digest) {
 	if c.any && d.repeats(&c.last, c.window) {
 		first := c.last.place()
 		c.found.add(Finding{Kind: c.kind, Place: d.place(), Records: 1, First: &first})
+		c.list.add(Duplicate{Kind: c.kind, Place: d.place(), First: first, FirstTime: c.last.time})
 		if c.window > 0 && !c.fromFirst {
 			c.last = *d
 		}

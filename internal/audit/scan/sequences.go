@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/oncegate/oncegate/internal/audit"
 )
@@ -65,6 +66,7 @@ func newMarkSpill(dir string, memory int64) *spill[mark] {
 // sequenceCheck checks the batches of one producer after the other.
 type sequenceCheck struct {
 	found *findings
+	list  *listing
 	whole map[int32]bool // partitions that are read from their first record
 
 	current mark  // the last batch, with the producer, epoch and partition being checked
@@ -166,6 +168,9 @@ func (s *sequenceCheck) miss(u unseen) {
 // again takes sequences below the expected one. They fill gaps, out of order, or
 // they are duplicates.
 func (s *sequenceCheck) again(m *mark, from, to int64) {
+	if s.list != nil {
+		s.listRecords(m, from, to)
+	}
 	late := s.seen(from, to)
 	if late > 0 {
 		s.found.add(Finding{Kind: OrderBreak, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: late, Range: m.sequences(),
@@ -187,14 +192,34 @@ func (s *sequenceCheck) again(m *mark, from, to int64) {
 	s.found.add(f)
 }
 
+// listRecords lists those of a batch's sequences that were stored before. from is its first sequence.
+func (s *sequenceCheck) listRecords(m *mark, from, to int64) {
+	earlier := slices.Clone(s.recent[:min(s.batches, len(s.recent))])
+	earlier = slices.DeleteFunc(earlier, func(r stored) bool { return r.to <= from || to <= r.from })
+	slices.SortFunc(earlier, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
+	for sequence := from; sequence < to; sequence++ {
+		if i := s.firstUnseen(sequence); i < len(s.unseen) && s.unseen[i].from <= sequence {
+			continue
+		}
+		d := Duplicate{
+			Kind: DuplicateBySequence, Place: audit.Place{Partition: m.partition, Offset: m.offset + sequence - from},
+			First: audit.Place{Partition: m.partition, Offset: -1}, FirstTime: -1,
+		}
+		if i := slices.IndexFunc(earlier, func(r stored) bool { return r.from <= sequence && sequence < r.to }); i >= 0 {
+			d.First.Offset = earlier[i].offset + sequence - earlier[i].from
+		}
+		s.list.add(d)
+	}
+}
+
+// firstUnseen returns the index of the first unseen range that ends behind a sequence.
+func (s *sequenceCheck) firstUnseen(sequence int64) int {
+	return sort.Search(len(s.unseen), func(i int) bool { return s.unseen[i].to > sequence })
+}
+
 // seen removes sequences from the unseen ones and returns how many it removed.
 func (s *sequenceCheck) seen(from, to int64) (n int64) {
-	i, _ := slices.BinarySearchFunc(s.unseen, from, func(u unseen, from int64) int {
-		if u.to <= from {
-			return -1
-		}
-		return 1
-	})
+	i := s.firstUnseen(from)
 	j := i
 	var rest []unseen
 	for ; j < len(s.unseen) && s.unseen[j].from < to; j++ {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 )
 
 // Advice is what was found for one topic. It has names and places, but no content.
@@ -26,17 +27,21 @@ type Advice struct {
 	Notes      []string     `json:"notes"`
 }
 
-// Suggestion is a rule, and what it would have done.
+// Suggestion is a rule, and what it would have done with the sample.
 type Suggestion struct {
-	Rule            string   `json:"rule"` // with enforce if it is sure, else with observe
+	Rule string `json:"rule"` // with enforce if it is sure, else with observe
+	// WithDeadLetter is the rule with enforce and a topic that keeps what it leaves out.
+	WithDeadLetter  string   `json:"with_dead_letter"`
 	Identity        string   `json:"identity"`
 	Window          string   `json:"window,omitempty"` // if the default is too short
-	Sure            bool     `json:"sure"`             // there are no doubts
+	Sure            bool     `json:"sure"`             // there are no doubts: all repeats are equal, byte for byte
 	Doubts          []Remark `json:"doubts"`
 	WithID          int      `json:"with_id"`    // records
 	Duplicates      int      `json:"duplicates"` // that the rule would have left out
 	Apart           *Apart   `json:"apart"`      // nil without duplicates
 	RepeatsDifferIn []string `json:"repeats_differ_in"`
+
+	deadLetter string // the topic
 }
 
 // Apart says how far duplicates lay from their originals, by their timestamps.
@@ -54,9 +59,10 @@ type Remark struct {
 
 // Warning is a part that looks like an id, but repeats with other content.
 type Warning struct {
-	Identity  string  `json:"identity"`
-	WouldLose int     `json:"would_lose"` // records
-	Example   Example `json:"example"`
+	Identity  string   `json:"identity"`
+	WouldLose int      `json:"would_lose"` // records
+	Example   Example  `json:"example"`
+	DifferIn  []string `json:"differ_in"` // the parts that are no times or traces
 }
 
 // Example is two messages with one value of a part.
@@ -73,7 +79,7 @@ type Refused struct {
 
 func newAdvice(s *Sample) *Advice {
 	a := &Advice{
-		Topic: s.Topic, Cleanup: s.Cleanup, Ranges: append([]audit.Range{}, s.Ranges...), Records: len(s.rows), Offsets: s.Offsets,
+		Topic: s.Topic, Cleanup: s.Cleanup, Ranges: append([]audit.Range{}, s.Ranges...), Records: len(s.Rows), Offsets: s.Offsets,
 		Others: []Suggestion{}, Warnings: []Warning{}, Refused: []Refused{}, Notes: []string{},
 	}
 	a.Sampled = a.offsetsRead() < a.Offsets
@@ -107,16 +113,13 @@ func (a *Advice) Text(show int) string {
 		fmt.Fprintf(&b, "\n\nno rule: %s\n", a.NoRule.Text)
 	}
 	section(&b, "these fit, too:", a.Others, show, func(s Suggestion) string {
-		return fmt.Sprintf("%s  duplicates: %d, doubts: %d", short(s.Identity), s.Duplicates, len(s.Doubts))
+		return fmt.Sprintf("%s  duplicates among these records: %d, doubts: %d", fields.Short(s.Identity), s.Duplicates, len(s.Doubts))
 	})
-	section(&b, "warning: these repeat with other content, so don't use them alone:", a.Warnings, show, func(w Warning) string {
-		text := fmt.Sprintf("%s  records that it would lose: %d, such as %v after %v", short(w.Identity), w.WouldLose, w.Example.Places[1], w.Example.Places[0])
-		if w.Example.DifferIn != "" {
-			text += " (another " + short(w.Example.DifferIn) + ")"
-		}
-		return text
+	section(&b, "warning: these repeat in records that differ in more than times and traces. Use one only if such records are the same message:", a.Warnings, show, func(w Warning) string {
+		return fmt.Sprintf("%s  would leave out %d such records, such as %v after %v; they differ in %s",
+			fields.Short(w.Identity), w.WouldLose, w.Example.Places[1], w.Example.Places[0], fields.Some(w.DifferIn))
 	})
-	section(&b, "not suggested:", a.Refused, show, func(r Refused) string { return short(r.Identity) + "  " + r.Text })
+	section(&b, "not suggested:", a.Refused, show, func(r Refused) string { return fields.Short(r.Identity) + "  " + r.Text })
 	if len(a.Notes) > 0 {
 		b.WriteString("\nnote: " + strings.Join(a.Notes, "\nnote: ") + "\n")
 	}
@@ -125,7 +128,7 @@ func (a *Advice) Text(show int) string {
 
 func (s *Suggestion) write(b *strings.Builder, records int) {
 	fmt.Fprintf(b, "\n\n  %s\n\nrecords with this id: %d of %d\n", Setting(s.Rule), s.WithID, records)
-	fmt.Fprintf(b, "duplicates that it would have stopped: %d\n", s.Duplicates)
+	fmt.Fprintf(b, "duplicates that it would have stopped among these records: %d\n", s.Duplicates)
 	if s.Apart != nil {
 		fmt.Fprintf(b, "time from the original: %s in the median, %s at most\n", span(s.Apart.Median), span(s.Apart.Most))
 	}
@@ -133,9 +136,13 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 		fmt.Fprintf(b, "without window=%s, it would have missed: %d\n", s.Window, s.Apart.BeyondWindow)
 	}
 	if len(s.RepeatsDifferIn) > 0 {
-		fmt.Fprintf(b, "they differ from their originals only in: %s\n", some(s.RepeatsDifferIn))
+		fmt.Fprintf(b, "they differ from their originals in: %s\n", fields.Some(s.RepeatsDifferIn))
 	}
-	section(b, "check this before you change observe to enforce:", s.Doubts, len(s.Doubts), func(r Remark) string { return "- " + r.Text })
+	if s.Sure {
+		b.WriteString("each of them equals its original, byte for byte\n")
+	}
+	section(b, "the sample does not prove that this is an id:", s.Doubts, len(s.Doubts), func(r Remark) string { return "- " + r.Text })
+	fmt.Fprintf(b, "\nto enforce it and keep all that it leaves out, create the topic %s, and set:\n\n  %s\n", s.deadLetter, Setting(s.WithDeadLetter))
 }
 
 func section[T any](b *strings.Builder, title string, all []T, show int, line func(T) string) {
@@ -154,15 +161,6 @@ func section[T any](b *strings.Builder, title string, all []T, show int, line fu
 // Setting returns the setting for rules, as a shell reads it.
 func Setting(rules string) string {
 	return "IDEMPOTENCY_KEYS='" + strings.ReplaceAll(rules, "'", `'\''`) + "'"
-}
-
-// short returns a part for a line of text. Its characters can all be printed, but it may be long.
-func short(part string) string {
-	const half = 40
-	if all := []rune(part); len(all) > 2*half+3 {
-		return string(all[:half]) + "..." + string(all[len(all)-half:])
-	}
-	return part
 }
 
 // span returns milliseconds in the largest units that fit.

@@ -3,8 +3,9 @@ package suggest
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/audit/fields"
 )
 
 const (
@@ -24,7 +25,7 @@ func (j *judge) advise(window time.Duration) *Advice {
 	}
 	for _, t := range j.conflicting {
 		if t.distinct > 1 { // nobody takes a constant for an id
-			a.Warnings = append(a.Warnings, Warning{Identity: t.id.part, WouldLose: t.conflicts, Example: t.example})
+			a.Warnings = append(a.Warnings, Warning{Identity: t.id.Part, WouldLose: t.conflicts, Example: t.example, DifferIn: t.differences.Parts(fields.InMore)})
 		}
 	}
 	j.addNotes()
@@ -34,22 +35,33 @@ func (j *judge) advise(window time.Duration) *Advice {
 func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 	s := Suggestion{
 		Identity: t.identity(), WithID: t.covered, Duplicates: t.stopped,
-		RepeatsDifferIn: append([]string{}, t.differing(byTrace)...), Doubts: j.doubts(t),
+		RepeatsDifferIn: t.differences.Parts(fields.InTimes), Doubts: j.doubts(t), deadLetter: deadLetterOf(j.Topic),
 	}
-	// The word enforce is never pasted while there is a doubt.
+	options := ""
+	if len(t.apart) > 0 {
+		most := t.apart[len(t.apart)-1]
+		within, _ := slices.BinarySearch(t.apart, window.Milliseconds())
+		s.Apart = &Apart{Median: t.apart[len(t.apart)/2], Most: most, BeyondWindow: len(t.apart) - within}
+		if s.Apart.BeyondWindow > 0 {
+			s.Window = windowFor(most)
+			options = " window=" + s.Window
+		}
+	}
+	// While there is a doubt, enforce is printed only with a dead-letter topic.
 	s.Sure = len(s.Doubts) == 0
-	s.Rule = j.Topic + " " + s.Identity + map[bool]string{true: " enforce", false: " observe"}[s.Sure]
-	if len(t.apart) == 0 {
-		return s
+	mode := "observe"
+	if s.Sure {
+		mode = "enforce"
 	}
-	most := t.apart[len(t.apart)-1]
-	within, _ := slices.BinarySearch(t.apart, window.Milliseconds())
-	s.Apart = &Apart{Median: t.apart[len(t.apart)/2], Most: most, BeyondWindow: len(t.apart) - within}
-	if s.Apart.BeyondWindow > 0 {
-		s.Window = windowFor(most)
-		s.Rule += " window=" + s.Window
-	}
+	s.Rule = fmt.Sprintf("%s %s %s%s", j.Topic, s.Identity, mode, options)
+	s.WithDeadLetter = fmt.Sprintf("%s %s enforce%s dead-letter=%s", j.Topic, s.Identity, options, s.deadLetter)
 	return s
+}
+
+// deadLetterOf returns a name for a topic's dead-letter topic.
+func deadLetterOf(topic string) string {
+	const longest, end = 249, ".left-out"
+	return topic[:min(len(topic), longest-len(end))] + end
 }
 
 // windowFor returns a window that is about twice as long as so many milliseconds.
@@ -69,27 +81,27 @@ func (j *judge) doubts(t *trial) []Remark {
 			all = append(all, Remark{code, fmt.Sprintf(format, args...)})
 		}
 	}
-	id, sure := short(t.id.part), t.id.role.isSure()
+	id := fields.Short(t.id.Part)
+	doubt(t.unequal > 0, "repeats_differ", "repeats that differ from their originals in %s: %d; if that makes them messages of their own, they are lost",
+		fields.Some(t.differences.Parts(fields.InTimes)), t.unequal)
+	doubt(t.repeats == 0, "no_duplicates", "none of the %d records that were read repeats an id, so nothing shows that a message keeps it when it is sent again; "+
+		"to count in the whole topic, run audit with --by and this identity", len(j.Rows))
+	doubt(j.isCompacted(), "compacted", "compaction may have removed updates that have the same %s; enforce would lose such updates", id)
+	doubt(j.Cleanup == "", "cleanup_unknown", "the topic may be compacted, and updates that have the same %s may be gone", id)
 	switch {
 	case t.withContent:
 		doubt(true, "shared", "some messages share their %s with another; +content keeps them apart, but also stores a repeat that differs", id)
 	case t.second != nil:
-		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, short(t.second.part))
+		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, fields.Short(t.second.Part))
 	default:
-		doubt(!sure, "meaning", "if a later message can have the same %s, such as an update, it is lost; with %[1]s+content, only equal ones are left out", id)
-		doubt(t.id.shape != shapeRandom && t.id.role != roleDeclared, "not_random",
+		doubt(!t.id.role.namesMessage(), "meaning", "if a later message can have the same %s, such as an update, it is lost; with %[1]s+content, only equal ones are left out", id)
+		doubt(t.id.shape != fields.Random && t.id.role != roleDeclared, "not_random",
 			"%s is not random; if it starts again, or each producer counts for itself, messages are lost", id)
 	}
-	least := byTime
-	if sure && j.hasWitness(t) {
-		least = perhaps
-	}
-	doubt(t.worst() >= least, "repeats_differ", "the duplicates differ from their originals in %s; if that makes them messages of their own, they are lost", some(t.differing(least)))
-	doubt(t.repeats == 0, "no_duplicates", "there are no duplicates, so nothing shows that a message keeps this id when it is sent again")
 	doubt(t.repeats*2 > t.covered, "mostly_duplicates", "most records would be left out: %d of %d", t.repeats, t.covered)
 	doubt(t.repeats > t.stopped, "transactions", "duplicates in transactions, to which no rule applies: %d", t.repeats-t.stopped)
 	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.valued-t.valued)
-	tombstones := len(j.rows) - j.valued - (t.covered - t.valued)
+	tombstones := len(j.Rows) - j.valued - (t.covered - t.valued)
 	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and so are the repeats behind it", tombstones)
 	doubt(t.distinct < manyMessages, "few", "%d messages are a small sample", t.distinct)
 	return all
@@ -104,14 +116,14 @@ func (j *judge) addNotes() {
 	}
 	switch {
 	case a.Suggestion != nil:
-	case len(j.rows) == 0:
+	case len(j.Rows) == 0:
 		a.NoRule = &Remark{"empty", "there are no records to look at"}
-	case j.contents < leastMessages && len(j.rows) < manyMessages:
+	case j.contents < leastMessages && len(j.Rows) < manyMessages:
 		a.NoRule = &Remark{"few", fmt.Sprintf("there are too few records to tell; it takes %d different ones", leastMessages)}
 	default:
-		a.NoRule = &Remark{"no_candidate", "no header, record key or field looks like the id of a message; the best remedy is that producers send one"}
+		a.NoRule = &Remark{"no_candidate", "the sample shows no header, record key or field to be the id of a message; the best remedy is that producers send one"}
 	}
-	equal := len(j.rows) - j.contents
+	equal := len(j.Rows) - j.contents
 	note(a.Suggestion == nil && equal > 0 && !j.isCompacted(),
 		"records with the record key and value of an earlier one: %d; if equal messages are never meant, a rule by content stops them", equal)
 	note(a.Sampled, "this is a sample from the partitions' ends: older records, and repeats that lie further apart, were not seen; --sample and --memory make it larger, and --by IDENTITY reads everything")
@@ -120,20 +132,4 @@ func (j *judge) addNotes() {
 	note(j.uncommitted > 0, "records of aborted or open transactions, which were not looked at: %d", j.uncommitted)
 	note(j.isCompacted(), "the topic is compacted: duplicates and updates may be gone already")
 	note(j.Cleanup == "", "the topic's cleanup.policy is unknown (permission DescribeConfigs is missing): if it is compacted, a field may be unique only because its updates are gone")
-}
-
-// some names the first few parts of a list.
-func some(parts []string) string {
-	const most = 3
-	var names []string
-	for _, p := range parts[:min(len(parts), most)] {
-		names = append(names, short(p))
-	}
-	switch {
-	case len(parts) == 0:
-		return "a rare field"
-	case len(parts) > most:
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(parts)-most)
-	}
-	return strings.Join(names, ", ")
 }

@@ -15,7 +15,7 @@ func BenchmarkJudge(b *testing.B) {
 		g.json(`{"order_id":"A-%d","type":"t%d","customer_id":%d,"amount":%d,"country":"c%d","at":"2026-01-01T00:00:%02dZ"}`, i/3, i%3, g.IntN(9999), g.IntN(9999), g.IntN(20), i%60)
 	}
 	for b.Loop() {
-		s := sampler{Sample: Sample{byPart: make(map[string]*column)}}
+		s := sampler{}
 		for _, r := range g.records {
 			if err := s.take(b.Context(), new(identity.Reader), &audit.Entry{Value: r.Value}, false); err != nil {
 				b.Fatal(err)

@@ -164,6 +164,11 @@ func (b *broker) checkRule(s *Suggestion, topic *audit.Topic, o Options) {
 	if len(cfg.IdempotencyKeys) != 1 || rule.Topics != "t" || rule.Identity() != s.Identity || rule.Enforce != s.Sure {
 		b.Fatalf("%s is read as %v", s.Rule, cfg.IdempotencyKeys)
 	}
+	kept, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1", "SCHEMA_REGISTRY_URL=http://a:1", "IDEMPOTENCY_KEYS=" + s.WithDeadLetter})
+	b.must(err)
+	if r := kept.IdempotencyKeys[0]; !r.Enforce || r.DeadLetter == "" || r.Identity() != s.Identity || r.Window != rule.Window {
+		b.Fatalf("%s is read as %v", s.WithDeadLetter, r)
+	}
 	id, err := identity.Parse(rule.Identity())
 	b.must(err)
 	if rule.Window == 0 {
@@ -197,6 +202,9 @@ func facts(a *Advice) (all []string) {
 	}
 	for _, w := range a.Warnings {
 		all = append(all, "warning="+w.Identity)
+		for _, part := range w.DifferIn {
+			all = append(all, "differ="+part)
+		}
 	}
 	for _, r := range a.Refused {
 		all = append(all, r.Identity+"="+r.Code)

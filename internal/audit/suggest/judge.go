@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
@@ -21,8 +22,8 @@ const (
 // judge holds what Judge has found out so far.
 type judge struct {
 	*Sample
-	fields   []field
-	byTime   []*row
+	all      []field
+	byTime   []row
 	valued   int // records that are no tombstones
 	contents int // different ones
 	advice   *Advice
@@ -43,17 +44,16 @@ func Judge(s *Sample, window time.Duration) *Advice {
 }
 
 func newJudge(s *Sample) *judge {
-	j := &judge{Sample: s, fields: fieldsOf(s), advice: newAdvice(s)}
+	j := &judge{Sample: s, all: fieldsOf(s), advice: newAdvice(s)}
 	contents := make(map[uint64]bool)
-	for i := range s.rows {
-		r := &s.rows[i]
+	for i := range s.Rows {
+		r := row{&s.Rows[i], &s.origins[i]}
 		j.byTime = append(j.byTime, r)
-		if contents[r.content+r.scope] = true; !r.tombstone {
-			j.valued++
-		}
+		contents[r.Content+r.Scope] = true
+		j.valued += number(!r.Tombstone)
 	}
 	j.contents = len(contents)
-	slices.SortStableFunc(j.byTime, func(a, b *row) int { return cmp.Compare(a.time, b.time) })
+	slices.SortStableFunc(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	return j
 }
 
@@ -68,12 +68,12 @@ func (j *judge) coversAll(t *trial) bool { return t.valued*100 >= j.valued*95 }
 
 // choose returns up to most fields for which is returns true. Those with the best names come first.
 func (j *judge) choose(most int, is func(*field) bool, by func(*field) role) (chosen []*field) {
-	for i := range j.fields {
-		if f := &j.fields[i]; f.distinct > 0 && is(f) {
+	for i := range j.all {
+		if f := &j.all[i]; f.distinct > 0 && is(f) {
 			chosen = append(chosen, f)
 		}
 	}
-	slices.SortStableFunc(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.rows, a.rows)) })
+	slices.SortStableFunc(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
 	return chosen[:min(len(chosen), most)]
 }
 
@@ -89,14 +89,14 @@ func (j *judge) trySingles() {
 		}
 	}
 	// These are named because they look like an answer.
-	isUnique := func(f *field) bool { return !f.looksLikeID() && !f.isContainer() && f.distinct*100 >= j.contents*95 }
+	isUnique := func(f *field) bool { return !f.looksLikeID() && !f.IsContainer() && f.distinct*100 >= j.contents*95 }
 	for _, f := range j.choose(mostSingles, isUnique, (*field).rank) {
 		j.refuse(f, j.faultOfField(f))
 	}
 }
 
 func (j *judge) refuse(f *field, why Remark) {
-	j.advice.Refused = append(j.advice.Refused, Refused{Identity: f.part, Remark: why})
+	j.advice.Refused = append(j.advice.Refused, Refused{Identity: f.Part, Remark: why})
 }
 
 // faultOfField says why a field is no id by itself, though it may be unique in the sample.
@@ -104,9 +104,9 @@ func (j *judge) faultOfField(f *field) Remark {
 	switch {
 	case f.role == roleTrace:
 		return Remark{"trace", "belongs to a trace: a repeat gets a new one, and several messages can share one"}
-	case f.role == roleTime, f.shape == shapeTime:
+	case f.role == roleTime, f.shape == fields.Time:
 		return Remark{"time", "is a time: two messages can have the same, and a repeat may get a new one"}
-	case f.role == roleCounter, f.role == roleAttempt, f.shape == shapeInteger && f.counts() && !f.looksLikeID():
+	case f.role == roleCounter, f.shape == fields.Integer && f.Counts() && !f.looksLikeID():
 		return Remark{"counter", "looks like a counter: it can start again, and a repeat may get a new value"}
 	case f.role == roleDigest:
 		return Remark{"digest", "looks like a checksum or a secret, which two messages can share"}
@@ -116,7 +116,7 @@ func (j *judge) faultOfField(f *field) Remark {
 		return Remark{"needs_source", "is unique only together with the event's source"}
 	case !f.looksLikeID(), !f.hasShapeOfID():
 		return Remark{"chance", "does not look like an id, and may be unique by chance"}
-	case !f.role.isSure() && f.numbersByChance():
+	case !f.role.namesMessage() && f.numbersByChance():
 		return Remark{"chance", "has numbers that lie far apart, and may be unique by chance"}
 	}
 	return Remark{}
@@ -124,79 +124,38 @@ func (j *judge) faultOfField(f *field) Remark {
 
 // faultOf says why a trial without conflicts shows too little.
 func (j *judge) faultOf(t *trial) Remark {
-	sure := t.id.role.isSure()
 	switch {
 	case !j.isCommon(t.valued):
-		return Remark{"rare", fmt.Sprintf("is in only %d of %d records", t.covered, len(j.rows))}
+		return Remark{"rare", fmt.Sprintf("is in only %d of %d records", t.covered, len(j.Rows))}
 	case t.distinct < leastMessages:
 		return Remark{"few", fmt.Sprintf("has too few different values to tell: %d", t.distinct)}
-	case !sure && t.distinct*10 < t.covered:
+	case t.distinct*10 < t.covered && !t.id.role.namesMessage():
 		return Remark{"few", fmt.Sprintf("has only %d different values in %d records", t.distinct, t.covered)}
-	case !sure && t.worst() >= byTime && (t.repeats*10 > t.covered*7 || t.id.role < roleID && !j.hasWitness(t)):
-		return Remark{"unclear", "repeats in records that differ in " + some(t.differing(byTime)) + ", and nothing shows that they are one message"}
-	case j.isCompacted() && t.id.kind == identity.KindRecordKey && t.second == nil:
-		return Remark{"compacted", "is not enforced on a compacted topic, where updates have the same record key"}
-	case j.isCompacted() && !sure && !j.changesWithUpdates(t):
-		return Remark{"compacted", "may be unique only because compaction has removed the updates"}
+	case t.unequal*10 > t.covered*7:
+		return Remark{"unclear", "repeats in most records, which differ in " + fields.Some(t.differences.Parts(fields.InTimes)) + "; nothing shows that they are one message"}
+	case j.isCompacted() && t.second == nil && t.id.isRecordKey():
+		return Remark{"compacted", "is the record key of a compacted topic, so all updates have the same"}
 	}
 	return Remark{}
 }
 
-// hasWitness reports whether repeats agree in a field that tells messages apart, such as an amount.
-// A copy of the id is no such field.
-func (j *judge) hasWitness(t *trial) bool {
-	for i := range j.fields {
-		f := &j.fields[i]
-		isCopy := f.looksLikeID() && f.distinct == t.id.distinct
-		if f != t.second && !isCopy && f.distinct >= 10 && j.isCommon(f.rows) && f.excuse(t.id) == noExcuse {
-			return true
-		}
-	}
-	return false
-}
-
-// changesWithUpdates reports whether some record keys have several ids.
-func (j *judge) changesWithUpdates(t *trial) bool {
-	recordKey, updates := j.byPart["record-key"], 0
-	last := make(map[cell]key)
-	for i := 0; i < len(j.rows) && recordKey != nil; i++ {
-		r := &j.rows[i]
-		of, hasKey := r.get(recordKey)
-		if k, ok := t.keyOf(r); ok && hasKey && r.scope == 0 {
-			if before, known := last[of]; known && before != k {
-				updates++
-			}
-			last[of] = k
-		}
-	}
-	return updates >= leastMessages
-}
-
-// tryPairs looks for a second part for each id that several messages share.
+// tryPairs looks for a type of event that tells the few messages with one id apart.
 func (j *judge) tryPairs() {
-	seconds := j.choose(mostSeconds, j.canBeSecond, func(f *field) role {
-		return map[role]role{roleKind: 3, roleCounter: 2, roleThing: 1}[f.role]
-	})
-	tried := 0
-	for _, first := range j.conflicting {
-		id := first.id
-		if !j.isCommon(id.rows) || !id.hasShapeOfID() && id.role != roleThing || id.role == roleHalf {
-			continue
-		}
-		if tried++; tried > mostFirsts {
-			return
-		}
+	seconds := j.choose(mostSeconds, j.canBeSecond, func(f *field) role { return role(number(f.role == roleKind)) })
+	firsts := slices.DeleteFunc(slices.Clone(j.conflicting), func(t *trial) bool { return !j.canBeFirst(t.id) })
+	for _, first := range firsts[:min(len(firsts), mostFirsts)] {
 		var fit []*trial
 		for _, second := range seconds {
-			// Only a counter tells the many messages of a thing apart.
-			if second == id || second.role != roleCounter && (id.role == roleThing || id.distinct < 10 || id.distinct*20 < id.rows) {
+			if second == first.id {
 				continue
 			}
-			t := j.try(&trial{id: id, second: second})
-			if t.conflicts == 0 && j.faultOf(t).Text == "" && j.pairEvidence(t) >= beyondChance && t.canBeWritten() {
-				if fit = append(fit, t); j.coversAll(t) {
-					break
-				}
+			t := j.try(&trial{id: first.id, second: second})
+			if t.conflicts > 0 || j.faultOf(t).Text != "" || j.pairEvidence(t) < beyondChance || !t.canBeWritten() {
+				continue
+			}
+			fit = append(fit, t)
+			if j.coversAll(t) {
+				break
 			}
 		}
 		if len(fit) > 0 {
@@ -205,16 +164,21 @@ func (j *judge) tryPairs() {
 	}
 }
 
+func (j *judge) canBeFirst(f *field) bool {
+	hasFewMessages := f.distinct >= 10 && f.distinct*20 >= f.Rows
+	return j.isCommon(f.Rows) && f.hasShapeOfID() && hasFewMessages && f.role != roleThing && f.role != roleHalf
+}
+
 func (j *judge) canBeSecond(f *field) bool {
 	switch {
-	case f.distinct < 2, !j.isCommon(f.rows), f.shape == shapeTime, f.shape == shapeFraction, f.shape == shapeMessage:
+	case f.distinct < 2, !j.isCommon(f.Rows), f.shape == fields.Time, f.shape == fields.Fraction, f.shape == fields.Message:
 		return false
-	case f.role == roleCounter, f.role == roleThing, f.role == roleNamed, f.role == roleKind:
+	case f.role == roleKind:
 		return true
 	case f.role == roleUnnamed:
 		return f.distinct <= mostKinds
 	}
-	return f.role == roleOther && f.distinct <= mostKinds && (f.shape == shapeWord || f.shape == shapeCode)
+	return f.role == roleOther && f.distinct <= mostKinds && (f.shape == fields.Word || f.shape == fields.Code)
 }
 
 // tryWithContent tries ids that a few other messages share. With +content, only equal ones are left out.
@@ -234,7 +198,7 @@ func (j *judge) better(a, b *trial) int {
 	marks := func(t *trial) []int {
 		return []int{
 			number(j.coversAll(t)), number(t.repeats > 0), int(t.id.rank()), number(t.second == nil),
-			t.covered, t.repeats, number(t.id.shape == shapeRandom),
+			t.covered, t.repeats, number(t.id.shape == fields.Random),
 		}
 	}
 	return slices.Compare(marks(b), marks(a))
@@ -250,11 +214,11 @@ func number(b bool) int {
 func (t *trial) parts() []string {
 	switch {
 	case t.second != nil:
-		return []string{t.id.part, t.second.part}
+		return []string{t.id.Part, t.second.Part}
 	case t.withContent:
-		return []string{t.id.part, "content"}
+		return []string{t.id.Part, "content"}
 	}
-	return []string{t.id.part}
+	return []string{t.id.Part}
 }
 
 func (t *trial) identity() string { return strings.Join(t.parts(), "+") }

@@ -45,7 +45,7 @@ func Read(ctx context.Context, t *audit.Topic, o Options) (*Sample, error) {
 		}
 		if cost := pilot.cost(); cost > 0 {
 			const spare = 0.9
-			fit := spare * float64(o.Memory) / float64(cost) * float64(len(pilot.rows))
+			fit := spare * float64(o.Memory) / float64(cost) * float64(len(pilot.Rows))
 			offsets = int64(max(1, min(float64(offsets), fit)))
 		}
 	}
@@ -70,11 +70,12 @@ type sampler struct {
 }
 
 // cost returns how much of the memory is spent.
-func (s *sampler) cost() int64 { return max(s.memory, s.bytes/readPerMemory) }
+func (s *sampler) cost() int64 { return max(s.Table.Memory, s.bytes/readPerMemory) }
 
 // read reads the topic's ranges, or as much of them as the memory allows.
 func (s *sampler) read(ctx context.Context, t *audit.Topic) error {
-	s.Sample = Sample{Topic: t.Name, Cleanup: t.Cleanup, Ranges: slices.Clone(t.Ranges), deliveries: s.Deliveries, byPart: make(map[string]*column)}
+	s.Sample = Sample{Topic: t.Name, Cleanup: t.Cleanup, Ranges: slices.Clone(t.Ranges)}
+	s.Table.Deliveries = s.Options.Deliveries
 	progress := func(*audit.Batch) {}
 	if s.Progress != nil {
 		progress = s.Progress(t.Total())
@@ -91,7 +92,7 @@ func (s *sampler) read(ctx context.Context, t *audit.Topic) error {
 		reader := identity.Reader{Registry: s.Registry, Topic: t.Name}
 		for i := range b.Entries {
 			e := &b.Entries[i]
-			if s.cost() >= s.Memory {
+			if s.cost() >= s.Options.Memory {
 				s.endAt(e.Place())
 				return nil
 			}
@@ -112,7 +113,8 @@ func (s *sampler) take(ctx context.Context, reader *identity.Reader, e *audit.En
 	if s.Registry == nil && identity.NamesSchema(&record) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
 		s.opaque++
 	}
-	s.add(e, parts, transactional)
+	s.Add(&record, parts)
+	s.origins = append(s.origins, origin{e.Place(), e.Timestamp, transactional})
 	s.bytes += int64(len(e.Key) + len(e.Value))
 	for _, h := range e.Headers {
 		s.bytes += int64(len(h.Key) + len(h.Value))

@@ -31,7 +31,7 @@ var situations = []struct {
 			return r
 		})
 	}},
-	{"repeats with new times and traces", "rule=json:event_id sure=true json:ts_ms=time json:sent=time header:traceparent=trace", func(g *generator) {
+	{"repeats with new times and traces", "rule=json:event_id sure=false doubt=repeats_differ json:ts_ms=time json:sent=time header:traceparent=trace", func(g *generator) {
 		g.messages(300, func(int) func() {
 			id, amount := g.uuid(), g.IntN(500)
 			return func() {
@@ -40,7 +40,7 @@ var situations = []struct {
 			}
 		})
 	}},
-	{"Filebeat has the application's JSON in a string", "rule=json:message.event_id sure=true", func(g *generator) {
+	{"Filebeat has the application's JSON in a string", "rule=json:message.event_id sure=false", func(g *generator) {
 		g.messages(300, func(int) func() {
 			event := fmt.Sprintf(`{"event_id":%q,"note":"a \"SECRET\"","amount":%d}`, g.uuid(), g.IntN(500))
 			return func() { g.json(`{"ts_ms":%d,"message":%q}`, g.now(), event) }
@@ -54,13 +54,14 @@ var situations = []struct {
 	{"a header, and values that are plain text", "rule=header:Idempotency-Key sure=true", func(g *generator) {
 		g.equal(300, func(i int) *kgo.Record { return g.raw([]byte("SECRET"), "Idempotency-Key", fmt.Sprint("job.csv:", i)) })
 	}},
-	{"a counter that is new in each repeat", "rule=json:payment_id doubt=repeats_differ json:seq=counter", func(g *generator) {
+	{"a counter that is new in each repeat", "none=no_candidate warning=json:payment_id differ=json:seq json:seq=counter", func(g *generator) {
 		g.messages(300, func(int) func() {
 			id, amount := g.uuid(), g.IntN(500)
 			return func() { g.json(`{"seq":%d,"payment_id":%q,"amount":%d}`, len(g.records), id, amount) }
 		})
 	}},
-	{"a header that is new in each repeat", "rule=json:payment_id doubt=repeats_differ other=header:id", func(g *generator) {
+	{"a header that is new in each repeat", "rule=header:id doubt=no_duplicates warning=json:payment_id differ=header:id", func(g *generator) {
+		defer func() { g.repeats = 0 }() // nothing shows that they are repeats
 		g.messages(300, func(int) func() {
 			id, amount := g.uuid(), g.IntN(500)
 			return func() { withHeaders(g.json(`{"payment_id":%q,"amount":%d}`, id, amount), "id", g.uuid()) }
@@ -71,7 +72,7 @@ var situations = []struct {
 			return withHeaders(g.json(`{"order_id":"A-%d","amount":%[1]d}`, i-number(i%7 == 6)), "id", g.uuid())
 		})
 	}},
-	{"a count of attempts", "rule=json:event_id doubt=repeats_differ", func(g *generator) {
+	{"a count of attempts", "none=no_candidate warning=json:event_id differ=json:retry_count", func(g *generator) {
 		g.messages(300, func(int) func() {
 			id, attempt := g.uuid(), 0
 			return func() { attempt++; g.json(`{"event_id":%q,"retry_count":%d}`, id, attempt) }
@@ -103,7 +104,7 @@ var situations = []struct {
 			return r
 		})
 	}},
-	{"the values name a user", "none=no_candidate json:id=thing", func(g *generator) {
+	{"the values name a user", "rule=json:id sure=false doubt=meaning", func(g *generator) {
 		g.equal(200, func(int) *kgo.Record { return g.json(`{"id":"user_%s"}`, g.uuid()) })
 	}},
 	{"Debezium has seen only inserts so far", "none=no_candidate record-key=thing json:source.txId=thing json:after.id=thing json:source.lsn=counter", func(g *generator) {
@@ -119,6 +120,48 @@ var situations = []struct {
 			return func() { g.json(`{"message_id":%q,"status":"opened","ts":%d}`, id, g.now()) }
 		})
 	}},
+	{"mails are opened again an hour later", "rule=json:message_id sure=false doubt=repeats_differ", func(g *generator) {
+		g.messages(300, func(i int) func() {
+			id := g.uuid()
+			return func() {
+				g.ms += 54 * 60_000 * int64(number(i == 9))
+				g.json(`{"message_id":%q,"campaign":"c-%d","timestamp":%d}`, id, i%30, g.now()/1000)
+			}
+		})
+	}},
+	{"compacted: rows keep the id of their request", "rule=json:idempotency_key sure=false doubt=compacted", func(g *generator) {
+		g.equal(300, func(i int) *kgo.Record {
+			r := g.json(`{"idempotency_key":%q,"status":"captured"}`, g.uuid())
+			r.Key = fmt.Append(nil, i)
+			return r
+		})
+	}},
+	{"repeats that differ only in a trace", "rule=json:event_id sure=false doubt=repeats_differ", func(g *generator) {
+		g.messages(300, func(int) func() {
+			id := g.uuid()
+			return func() { withHeaders(g.json(`{"event_id":%q}`, id), "traceparent", g.uuid()) }
+		})
+	}},
+	{"a framework sends a message again on purpose", "none=no_candidate warning=header:message-id differ=header:round", func(g *generator) {
+		for range 300 {
+			id := g.uuid()
+			g.raw([]byte("SECRET"), "message-id", id)
+			g.raw([]byte("SECRET"), "message-id", id, "round", "1")
+		}
+	}},
+	{"a process and the offsets in its file", "none=no_candidate warning=json:agent.ephemeral_id", func(g *generator) {
+		for range 2 {
+			process := g.uuid()
+			for i := range 300 {
+				g.json(`{"agent":{"ephemeral_id":%q},"log":{"offset":%d},"message":"SECRET line %d"}`, process, 40*i, g.Uint32())
+			}
+		}
+	}},
+	{"the demo's payments have a time in nanoseconds", "rule=json:id doubt=repeats_differ json:sent=time", func(g *generator) {
+		g.messages(300, func(i int) func() {
+			return func() { g.json(`{"id": "payment:%d", "cents": 1250, "sent": %d}`, i, g.now()*1e6) }
+		})
+	}},
 	{"baggage is not always a trace", "none=no_candidate warning=json:event_id", func(g *generator) {
 		for i := range 300 {
 			g.json(`{"event_id":"E-%d","baggage":%d}`, i%280, i)
@@ -129,7 +172,8 @@ var situations = []struct {
 			g.json(`{"id":"S-%d","station_id":"S-%[1]d","status":"ok","ts":%d}`, i%50, g.now())
 		}
 	}},
-	{"a few look at a page again", "none=no_candidate json:page_id=unclear", func(g *generator) {
+	{"a few look at a page again", "rule=json:page_id sure=false doubt=repeats_differ", func(g *generator) {
+		g.repeats = 20 // the sample can't tell them from repeats
 		for i := range 300 {
 			g.json(`{"page_id":"P-%d","action":"view","ts":%d}`, i%280, g.now())
 		}
@@ -156,7 +200,7 @@ var situations = []struct {
 			return r
 		})
 	}},
-	{"each device counts for itself", "rule=json:device_id+json:seq sure=false", func(g *generator) {
+	{"each device counts for itself", "none=no_candidate warning=json:device_id", func(g *generator) {
 		g.equal(300, func(i int) *kgo.Record {
 			return g.json(`{"device_id":"d%d","seq":%d,"value":%f}`, i%5, i/5, g.Float64())
 		})
@@ -224,14 +268,14 @@ var situations = []struct {
 			g.json(`{"id":%q,"balance":%d}`, id, g.IntN(50)).Key = []byte(id)
 		}
 	}},
-	{"compacted: each update has an id", "rule=json:id warning=record-key", func(g *generator) {
+	{"compacted: each update has an id", "rule=json:id sure=false doubt=compacted warning=record-key", func(g *generator) {
 		g.equal(300, func(i int) *kgo.Record {
 			r := g.json(`{"id":%q}`, g.uuid())
 			r.Key = fmt.Append(nil, i%50)
 			return r
 		})
 	}},
-	{"wide and deep", "rule=json:event_id sure=true", func(g *generator) {
+	{"wide and deep", "rule=json:event_id doubt=repeats_differ", func(g *generator) {
 		g.messages(120, func(i int) func() {
 			id, wide := g.uuid(), ""
 			for n := range 300 {
@@ -259,7 +303,7 @@ var situations = []struct {
 			g.json(`{"event_id":"E-%d","ts":%d,"items":[1,2,%d]}`, i%280, g.now(), i)
 		}
 	}},
-	{"Avro", "rule=avro:event_id sure=true avro:sent_at=time", func(g *generator) {
+	{"Avro", "rule=avro:event_id doubt=repeats_differ avro:sent_at=time", func(g *generator) {
 		g.messages(300, func(int) func() {
 			id, amount := g.uuid(), g.Int64N(500)
 			return func() { g.raw(avro(id, g.now(), amount, 2, 3)) }
@@ -453,7 +497,7 @@ func TestRecordsLargerThanExpected(t *testing.T) {
 	const memory = 300_000
 	sample, err := Read(t.Context(), b.open(), Options{Records: 1000, Memory: memory})
 	b.must(err)
-	if a := Judge(sample, day); sample.memory > memory+2000 || !a.Sampled || a.offsetsRead() != int64(a.Records) {
-		t.Errorf("%d bytes for %+v", sample.memory, a)
+	if a := Judge(sample, day); sample.Memory > memory+2000 || !a.Sampled || a.offsetsRead() != int64(a.Records) {
+		t.Errorf("%d bytes for %+v", sample.Memory, a)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 )
 
 // trial is what an identity does with the sample.
@@ -15,28 +16,30 @@ type trial struct {
 	covered  int     // records that have the id
 	valued   int     // those of them that are no tombstones
 	distinct int     // ids
-	repeats  int     // records that are the same message as an earlier one
+	repeats  int     // records that have an earlier one's id, and differ from it at most in times and traces
 	stopped  int     // repeats that a rule leaves out: it does not apply to transactions
 	apart    []int64 // milliseconds from each of these to its original, sorted
 
-	excused   map[*field]excuse // the fields in which repeats differ
-	conflicts int               // records that have an earlier one's id, and are another message
-	example   Example           // the first of them
+	unequal     int                // repeats that differ from their originals, in times and traces
+	conflicts   int                // records that have an earlier one's id, and differ from it in more
+	example     Example            // the first conflict
+	differences fields.Differences // of repeats and conflicts
 }
 
 // key is an id.
 type key struct {
-	id, second cell
+	id, second fields.Cell
 	more       uint64
 }
 
-func (t *trial) keyOf(r *row) (k key, ok bool) {
-	k.id, ok = r.get(t.id.column)
+func (t *trial) keyOf(r row) (k key, ok bool) {
+	k.id, ok = r.Get(t.id.Column)
 	if ok && t.second != nil {
-		k.second, ok = r.get(t.second.column)
+		k.second, ok = r.Get(t.second.Column)
 	}
-	if k.more = r.scope; t.withContent {
-		k.more += r.content
+	k.more = r.Scope
+	if t.withContent {
+		k.more += r.Content
 	}
 	return k, ok
 }
@@ -45,29 +48,25 @@ func (t *trial) keyOf(r *row) (k key, ok bool) {
 func (j *judge) try(t *trial) *trial {
 	type originals struct{ first, stored *row } // stored is the first that a rule remembers
 	seen := make(map[key]originals)
-	t.excused = make(map[*field]excuse)
-	for _, r := range j.byTime {
-		k, ok := t.keyOf(r)
+	t.differences = make(fields.Differences)
+	for i := range j.byTime {
+		r := &j.byTime[i]
+		k, ok := t.keyOf(*r)
 		if !ok {
 			continue
 		}
-		if t.covered++; !r.tombstone {
-			t.valued++
-		}
+		t.covered++
+		t.valued += number(!r.Tombstone)
 		o, known := seen[k]
 		if !known {
 			o.first = r
-		} else if differs, same := j.compare(t, o.first, r); !same {
-			if t.conflicts++; t.conflicts == 1 {
-				t.example = Example{Places: [2]audit.Place{o.first.place, r.place}, DifferIn: differs}
-			}
-			if t.second != nil {
-				return t
-			}
-		} else if t.repeats++; o.stored != nil && !r.transactional {
-			if t.stopped++; o.stored.time >= 0 {
-				t.apart = append(t.apart, r.time-o.stored.time)
-			}
+		} else if degree := j.Compare(o.first.Row, r.Row, t.differences); degree == fields.InMore {
+			t.addConflict(o.first, r)
+		} else {
+			t.addRepeat(o.stored, r, degree)
+		}
+		if t.conflicts > 0 && t.second != nil {
+			return t
 		}
 		if o.stored == nil && !r.transactional {
 			o.stored = r
@@ -79,57 +78,28 @@ func (j *judge) try(t *trial) *trial {
 	return t
 }
 
-// compare reports whether two records with one id are the same message. If not, it names a part in
-// which they differ, if there is one that many records have.
-func (j *judge) compare(t *trial, a, b *row) (differs string, same bool) {
-	var room [8]*field
-	excused, inContent := room[:0], false
-	for x, y := a.cells, b.cells; len(x) > 0 || len(y) > 0; {
-		var c cell
-		switch {
-		case len(x) > 0 && len(y) > 0 && x[0] == y[0]:
-			x, y = x[1:], y[1:]
-			continue
-		case len(y) == 0 || len(x) > 0 && x[0] < y[0]:
-			c, x = x[0], x[1:]
-		default:
-			c, y = y[0], y[1:]
-		}
-		f := &j.fields[c.column()]
-		if f.excuse(t.id) == noExcuse {
-			if f.distinct == 0 { // the name of a rare field may be content
-				return "", false
-			}
-			return f.part, false
-		}
-		excused, inContent = append(excused, f), inContent || !f.isHeader()
+func (t *trial) addConflict(first, r *row) {
+	t.conflicts++
+	if t.conflicts > 1 {
+		return
 	}
-	if a.rest != b.rest || a.content != b.content && !inContent {
-		return "", false
+	t.example.Places = [2]audit.Place{first.place, r.place}
+	if parts := t.differences.Parts(fields.InMore); len(parts) > 0 {
+		t.example.DifferIn = parts[0]
 	}
-	for _, f := range excused {
-		t.excused[f] = f.excuse(t.id)
-	}
-	return "", true
 }
 
-// differing returns the parts in which repeats differ, with this excuse or a worse one.
-func (t *trial) differing(least excuse) (parts []string) {
-	for f, e := range t.excused {
-		if e >= least && !f.isContainer() && f.distinct > 0 {
-			parts = append(parts, f.part)
-		}
+// addRepeat counts a repeat. stored is nil if all earlier copies are in transactions.
+func (t *trial) addRepeat(stored, r *row, degree fields.Degree) {
+	t.repeats++
+	t.unequal += number(degree != fields.Equal)
+	if stored == nil || r.transactional {
+		return
 	}
-	slices.Sort(parts)
-	return parts
-}
-
-// worst returns the worst excuse that a repeat has needed.
-func (t *trial) worst() (worst excuse) {
-	for _, e := range t.excused {
-		worst = max(worst, e)
+	t.stopped++
+	if stored.time >= 0 {
+		t.apart = append(t.apart, r.time-stored.time)
 	}
-	return worst
 }
 
 // Something is no chance if chance would bring it about once in e^beyondChance samples, which is
@@ -163,6 +133,6 @@ func (j *judge) pairEvidence(t *trial) float64 {
 // numbersByChance reports whether a field's numbers may be unique only because they are far apart.
 func (f *field) numbersByChance() bool {
 	const vast = 1e15 // random numbers or Snowflake ids
-	n, span := float64(f.distinct), f.most-f.least+1
-	return f.numbers*10 >= f.rows*9 && !f.counts() && f.most < vast && n*(n-1)/2/span < beyondChance
+	n, span := float64(f.distinct), f.Most-f.Least+1
+	return f.Numbers*10 >= f.Rows*9 && !f.Counts() && f.Most < vast && n*(n-1)/2/span < beyondChance
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -44,6 +45,11 @@ type Rule struct {
 	Window        time.Duration      // 0 for that of the plan
 	RejectMissing bool
 	OnCompacted   bool // compacted=enforce
+
+	RejectConflicts bool
+	DropConflicts   bool   // the rule itself says conflict=drop
+	DeadLetter      string // the topic for what it leaves out; may be empty
+	Deliveries      match.Deliveries
 }
 
 type checker struct {

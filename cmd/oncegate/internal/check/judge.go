@@ -78,8 +78,8 @@ func promises(k Cluster, stamp, keys, emulates bool) []Producer {
 	if emulates {
 		k.Idempotence, k.Transactions, k.ProducerIDs, rarely = Yes, No, Yes, ", with rare exceptions"
 	}
-	with := Producer{"with_idempotence", "once", "each batch is stored once" + rarely}
-	without := Producer{"without_idempotence", "retry_once", "a message that is sent again is stored once" + rarely}
+	with := Producer{"with_idempotence", "once", "the library's retries are stored once" + rarely + "; what your program sends again needs a rule"}
+	without := Producer{"without_idempotence", "retry_once", "a retry is stored once if it is unchanged and goes to the same partition (docs/guarantees.md has the exceptions)"}
 	transactional := Producer{"transactions", "kafka", "what Kafka itself promises"}
 	unconfirmed := Producer{"acks_0", "kafka", "no protection: set acks=all in the client (kafka-go's default is 0)"}
 	if keys {

@@ -48,7 +48,7 @@ func (c *checker) judgeKeys(all []topic) {
 		c.noKeys("Kafka gives topics no ids", needsTopicIDs)
 		return
 	}
-	var short, shortOfOwn, compacted, stuck, unasked, noID []string
+	var short, shortOfOwn, compacted, stuck, unasked, noID, replayed []string
 	used := make(map[*Rule]bool)
 	for _, t := range all {
 		n := c.plan.numberOf(t.name)
@@ -62,6 +62,9 @@ func (c *checker) judgeKeys(all []topic) {
 		}
 		if !rule.Enforce {
 			continue
+		}
+		if t.compacts() && !rule.skipsCompacted() {
+			replayed = append(replayed, t.name)
 		}
 		if t.lacksID {
 			noID = append(noID, t.name)
@@ -86,6 +89,8 @@ func (c *checker) judgeKeys(all []topic) {
 	about(stuck, c.Problem, "Oncegate's user may not ask whether Kafka compacts %s, so the rule with key or record-key gives producers an error", "give it DESCRIBE_CONFIGS on these topics")
 	about(unasked, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: if it does, the rule with content can leave out a value that is meant to replace a newer one", "give it DESCRIBE_CONFIGS on these topics")
 	about(compacted, c.Note, "Kafka compacts %s, so rules with only key, record-key or content are not enforced there", "name an id in the rule, such as header:NAME or json:PATH; if each message has a record key of its own, add compacted=enforce")
+	about(replayed, c.Note, "Kafka compacts %s: if a program sends messages again that are older than the rule's window, they are stored while newer ones are left out, so a record key can end with an old value",
+		"choose a window= that reaches further back than any replay")
 	about(short, c.Note, fmt.Sprintf("Kafka deletes messages of %%s before IDEMPOTENCY_WINDOW=%v is over, so Oncegate can't always read their keys again", c.plan.Window),
 		"set retention.ms of these topics to a longer time, or IDEMPOTENCY_WINDOW to a shorter one")
 	about(shortOfOwn, c.Note, "Kafka deletes messages of %s before their rule's window is over, so Oncegate can't always read their keys again",

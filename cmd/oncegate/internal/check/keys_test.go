@@ -74,8 +74,10 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 		ready   bool
 		says    string // "" for no fault
 	}{
-		"compacted=enforce":         {orders{compacted: true}, onCompacted, true, ""},
-		"all is well":               {orders{compacted: true}, rule("orders", "header", true), true, ""},
+		"compacted=enforce":         {orders{compacted: true}, onCompacted, true, "can end with an old value"},
+		"all is well":               {orders{}, rule("orders", "header", true), true, ""},
+		"compacted, header":         {orders{compacted: true}, rule("orders", "header", true), true, "can end with an old value"},
+		"compacted, observed":       {orders{compacted: true}, rule("orders", "header", false), true, ""},
 		"old, without rules":        {orders{options: old}, nil, true, ""},
 		"old":                       {orders{options: old}, rule("later", "header", true), false, "gives topics no ids use Kafka 2.8"},
 		"old, observed":             {orders{options: old}, rule("orders", "header", false), true, "can only observe"},

@@ -108,7 +108,7 @@ func (m *Machine) heldByOncegate(ctx context.Context) *holdings {
 	var told *holdings
 	answers := false
 	if inUse(m.Admin) {
-		answer, text, err := askReady(ctx, m.Admin)
+		answer, text, err := askAdmin(ctx, m.Admin, "/readyz", patience)
 		if answers = err == nil && strings.HasPrefix(strings.TrimPrefix(text, "not "), "ready"); answers {
 			told = holdingsIn(answer.Header)
 		}
@@ -135,21 +135,21 @@ const patience = 5 * time.Second
 
 // Readiness asks the Oncegate at an ADMIN_ADDRESS whether it is ready.
 func Readiness(ctx context.Context, admin string) (ready bool, text string, err error) {
-	answer, text, err := askReady(ctx, admin)
+	answer, text, err := askAdmin(ctx, admin, "/readyz", patience)
 	return answer != nil && answer.StatusCode == http.StatusOK, text, err
 }
 
-func askReady(ctx context.Context, admin string) (_ *http.Response, text string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/readyz", nil)
+func askAdmin(ctx context.Context, admin, path string, within time.Duration) (_ *http.Response, text string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+path, nil)
 	if err != nil {
 		return nil, "", err
 	}
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}} // it ignores HTTP_PROXY
+	client := http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}} // it ignores HTTP_PROXY
 	answer, err := client.Do(req)
 	if err != nil {
 		return nil, "", err
 	}
 	defer answer.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, 4096))
+	body, err := io.ReadAll(io.LimitReader(answer.Body, 64<<10))
 	return answer, string(body), err
 }

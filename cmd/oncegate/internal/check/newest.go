@@ -53,9 +53,12 @@ func (n *newest) ask(addr string) upstream.Ask {
 	}
 }
 
+// visitor takes a record, which is valid only during the call.
+type visitor func(r *identity.Record, transactional bool) error
+
 // read calls each for the newest records of a topic. Its partitions share the limits. If some of them
 // can't be read, it reads the others, and returns the first error.
-func (n *newest) read(ctx context.Context, t *topic, each func(*identity.Record) error) (first error) {
+func (n *newest) read(ctx context.Context, t *topic, each visitor) (first error) {
 	partitions := t.partitions[:min(len(t.partitions), mostPartitions)]
 	left := room{mostRecords, mostTopicBytes}
 	for i, p := range partitions {
@@ -81,7 +84,7 @@ func (n *newest) read(ctx context.Context, t *topic, each func(*identity.Record)
 type room struct{ records, bytes int }
 
 // readEnd calls each for the records at the last offsets of a log.
-func (left *room) readEnd(ctx context.Context, log *logs.Reader, offsets int, each func(*identity.Record) error) error {
+func (left *room) readEnd(ctx context.Context, log *logs.Reader, offsets int, each visitor) error {
 	start, err := log.Start(ctx)
 	if err != nil {
 		return err
@@ -105,7 +108,7 @@ func (left *room) readEnd(ctx context.Context, log *logs.Reader, offsets int, ea
 		for i := max(0, batch.Len()-int(wanted)); i < batch.Len() && offsets > 0 && failed == nil; i++ {
 			if failed = ctx.Err(); failed == nil {
 				batch.Record(i, &record)
-				failed = each(&record)
+				failed = each(&record, h.Transactional())
 				offsets, left.records = offsets-1, left.records-1
 			}
 		}

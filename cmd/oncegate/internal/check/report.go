@@ -41,6 +41,16 @@ type Sample struct {
 	Lack      string   `json:"lack"`      // the most common reason why a record has no id; may be empty
 	Names     []string `json:"names"`     // if no record has an id: the parts that they have
 	Error     string   `json:"error"`     // why some were not read; may be empty
+
+	InTransactions int `json:"in_transactions"` // a rule does not apply to them
+	// Repeats have an earlier one's id, within the window. Different and Retimed are among them.
+	Repeats   int      `json:"repeats"`
+	Different int      `json:"different"` // they differ from it in more than times and traces
+	Retimed   int      `json:"retimed"`   // they differ only in times and traces
+	DifferIn  []string `json:"differ_in"` // the parts in which Different differ, or else Retimed
+
+	otherContent int // repeats with another record key or value
+	otherHeaders int // those of Different that differ only in headers
 }
 
 // Fault is something that is wrong, or that may be intended.
@@ -177,6 +187,9 @@ func (r *RuleReport) print(w *tabwriter.Writer) {
 		}
 		if s.Conflicts > 0 {
 			lines = append(lines, fmt.Sprintf("%d with the id of an earlier one, but other content", s.Conflicts))
+		}
+		if s.InTransactions > 0 {
+			lines = append(lines, fmt.Sprintf("%d in transactions, where the rule does nothing", s.InTransactions))
 		}
 		if s.Error != "" {
 			lines = append(lines, s.Error)

@@ -9,20 +9,20 @@ import (
 	"testing"
 )
 
-// fields returns the paths of all fields in the JSON form of a type.
-func fields(t reflect.Type, path string) (all []string) {
+// jsonFields returns the paths of all fields in the JSON form of a type.
+func jsonFields(t reflect.Type, path string) (all []string) {
 	switch t.Kind() {
 	case reflect.Pointer:
-		return fields(t.Elem(), path)
+		return jsonFields(t.Elem(), path)
 	case reflect.Slice:
-		return fields(t.Elem(), path+"[]")
+		return jsonFields(t.Elem(), path+"[]")
 	case reflect.Struct:
 		for i := range t.NumField() {
 			if !t.Field(i).IsExported() { // it is not printed
 				continue
 			}
 			name := strings.TrimPrefix(path+"."+t.Field(i).Tag.Get("json"), ".")
-			all = append(append(all, name), fields(t.Field(i).Type, name)...)
+			all = append(append(all, name), jsonFields(t.Field(i).Type, name)...)
 		}
 	}
 	return all
@@ -39,7 +39,7 @@ func TestFieldsAreDocumented(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|").FindAllStringSubmatch(table, -1) {
 		documented = append(documented, m[1])
 	}
-	if want := fields(reflect.TypeFor[Report](), ""); !slices.Equal(documented, want) {
+	if want := jsonFields(reflect.TypeFor[Report](), ""); !slices.Equal(documented, want) {
 		t.Errorf("docs/commands.md has the fields\n%q, want\n%q", documented, want)
 	}
 }

@@ -1,16 +1,16 @@
-package suggest
+package fields
 
 import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
@@ -38,21 +38,23 @@ func list(parts []identity.Candidate) listing {
 	return l
 }
 
-func (s *Sample) restOf(e *audit.Entry, parts []identity.Candidate, listed listing) (sum uint64) {
+func (t *Table) restOf(e *identity.Record, parts []identity.Candidate, listed listing) (sum uint64) {
 	if listed["record-key"] == 0 {
 		sum = digest(e.Key)
 	}
-	for _, h := range e.Headers {
-		if listed["header:"+h.Key] == 0 && !s.deliveries.Has(h.Key) && !isTrace(wordsOf(h.Key), identity.KindHeader) {
-			sum += digest([]byte(h.Key), h.Value)
+	for i, h := range e.Headers {
+		name := string(h.Name)
+		// Of several headers with one name, only the last is a candidate.
+		isCandidate := listed["header:"+name] != 0 && !slices.ContainsFunc(e.Headers[i+1:], func(later identity.Header) bool { return string(later.Name) == name })
+		if !isCandidate && !t.Deliveries.Has(name) && !namesTrace(Words(name), identity.KindHeader) {
+			sum += digest(h.Name, h.Value)
 		}
 	}
 	format := identity.KindContent
 	if len(parts) > 0 {
 		format = parts[len(parts)-1].Kind
 	}
-	record := e.Record()
-	value := identity.Payload(format, &record)
+	value := identity.Payload(format, e)
 	switch format {
 	case identity.KindJSON:
 		return sum + restOfJSON(value, parts)

@@ -1,4 +1,4 @@
-package suggest
+package fields
 
 import (
 	"encoding/binary"
@@ -87,4 +87,18 @@ func avroScalarOf(v []byte) (valueType, []byte) {
 		return typeNumber, nil
 	}
 	return typeOther, nil
+}
+
+// Values returns what Reader.Read has returned for an identity of one part, as the record has it: two
+// values for cloudevents, else one. A field that is no string or whole number stays encoded.
+func Values(kind identity.Kind, id []byte) [][]byte {
+	if v := id[4:]; kind == identity.KindCloudEvents && v[0] == tagText {
+		end := 5 + int(binary.BigEndian.Uint32(v[1:]))
+		// The event's id follows its source, in the form of a JSON field.
+		return append([][]byte{v[5:end]}, Values(identity.KindJSON, id[end:])...)
+	}
+	if _, text := scalarOf(&identity.Candidate{Kind: kind, Value: id}); text != nil {
+		return [][]byte{text}
+	}
+	return [][]byte{id[4:]}
 }

@@ -1,26 +1,28 @@
-package suggest
+package fields
 
 import (
 	"bytes"
+	"math"
 	"regexp"
 	"strconv"
 	"unicode"
 	"unicode/utf8"
 )
 
-// shape is what a value looks like.
-type shape uint8
+// Shape is what a value looks like.
+type Shape uint8
 
+// The shapes.
 const (
-	shapeOther    shape = iota
-	shapeRandom         // such as a UUID: two messages don't get the same by chance
-	shapeCode           // letters and digits, such as A-1041
-	shapeInteger        // also as a string
-	shapeWord           // without digits
-	shapeTime           // with the time of day
-	shapeFraction       // a number that may have one
-	shapeText           // a sentence, an address or a date
-	shapeMessage        // a Protobuf field that holds others
+	Other    Shape = iota
+	Random         // such as a UUID: two messages don't get the same by chance
+	Code           // letters and digits, such as A-1041
+	Integer        // also as a string
+	Word           // without digits
+	Time           // with the time of day
+	Fraction       // a number that may have one
+	Prose          // a sentence, an address or a date
+	Message        // a Protobuf field that holds others
 	shapeCount
 )
 
@@ -29,22 +31,23 @@ var (
 	date      = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 )
 
-func shapeOf(is valueType, text []byte) shape {
+// shapeOf returns the shape of a value. recordTime is the timestamp of its record, in milliseconds.
+func shapeOf(is valueType, text []byte, recordTime int64) Shape {
 	switch {
 	case is == typeOther:
-		return shapeOther
+		return Other
 	case is == typeNumber && text == nil:
-		return shapeFraction
+		return Fraction
 	case is != typeText || len(text) <= 24 && len(bytes.Trim(text, "-.0123456789")) == 0:
 		n, err := strconv.ParseFloat(string(text), 64)
 		switch {
 		case err != nil:
-		case isEpoch(n):
-			return shapeTime
+		case isEpoch(n, recordTime):
+			return Time
 		case is == typeNumber || bytes.IndexByte(text, '.') >= 0:
-			return shapeFraction
+			return Fraction
 		default:
-			return shapeInteger
+			return Integer
 		}
 	}
 	return shapeOfText(text)
@@ -61,33 +64,35 @@ func numberIn(text []byte) (n float64, ok bool) {
 }
 
 // isEpoch reports whether a number is a time from 2010 to 2040, in seconds, milliseconds or
-// microseconds. Nanoseconds look like Snowflake ids, so only their name tells.
-func isEpoch(n float64) bool {
+// microseconds. Nanoseconds look like Snowflake ids, so they must be within a day of the
+// record's timestamp.
+func isEpoch(n float64, recordTime int64) bool {
 	for unit := 1.0; unit <= 1e6; unit *= 1e3 {
 		if 1.26e9*unit <= n && n <= 2.2e9*unit {
 			return true
 		}
 	}
-	return false
+	const day = 24 * 3600 * 1000
+	return recordTime > day && math.Abs(n/1e6-float64(recordTime)) < day
 }
 
-func shapeOfText(text []byte) shape {
+func shapeOfText(text []byte) Shape {
 	switch {
 	case !utf8.Valid(text) || bytes.ContainsFunc(text, func(c rune) bool { return unicode.IsControl(c) && !unicode.IsSpace(c) }):
 		if len(text) == 16 && bytes.Count(text, []byte{0}) < 4 { // a UUID as bytes
-			return shapeRandom
+			return Random
 		}
-		return shapeCode
+		return Code
 	case len(text) >= 13 && clockTime.Match(text):
-		return shapeTime
+		return Time
 	case bytes.ContainsAny(text, " \t\r\n@") || bytes.Contains(text, []byte("://")) || len(text) == 10 && date.Match(text):
-		return shapeText
+		return Prose
 	case looksRandom(text):
-		return shapeRandom
+		return Random
 	case bytes.ContainsAny(text, "0123456789"):
-		return shapeCode
+		return Code
 	}
-	return shapeWord
+	return Word
 }
 
 // looksRandom reports whether a text is long, and changes often between digits, small letters and
@@ -115,23 +120,23 @@ func looksRandom(text []byte) bool {
 	return length >= 16 && digits > 0 && changes >= 6
 }
 
-// shape returns the shape of nearly all values of a column.
-func (c *column) shape() shape {
+// Shape returns the shape of nearly all values of a column.
+func (c *Column) Shape() Shape {
 	for is, n := range c.shapes {
-		if n*10 >= c.rows*9 {
-			return shape(is)
+		if n*10 >= c.Rows*9 {
+			return Shape(is)
 		}
 	}
 	// Some random values look like a code or a word by chance, and some codes like a number.
-	random, code := c.shapes[shapeRandom], c.shapes[shapeCode]
+	random, code := c.shapes[Random], c.shapes[Code]
 	switch {
-	case (random+code+c.shapes[shapeInteger]+c.shapes[shapeWord])*10 < c.rows*9:
-		return shapeOther
-	case random*2 > c.rows:
-		return shapeRandom
+	case (random+code+c.shapes[Integer]+c.shapes[Word])*10 < c.Rows*9:
+		return Other
+	case random*2 > c.Rows:
+		return Random
 	}
-	return shapeCode
+	return Code
 }
 
-// counts reports whether a column's numbers mostly rise with the offsets.
-func (c *column) counts() bool { return c.numbers > 0 && c.rises*10 >= c.numbers*7 }
+// Counts reports whether a column's numbers mostly rise with the offsets.
+func (c *Column) Counts() bool { return c.Numbers > 0 && c.rises*10 >= c.Numbers*7 }

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
+)
+
+// checkSays runs oncegate check, and reports whether it has this exit code and prints this text.
+func checkSays(t *testing.T, flags string, code int, text string) bool {
+	var out strings.Builder
+	return run(t.Context(), strings.Fields("check "+flags), &out, &out) == code && strings.Contains(out.String(), text)
+}
+
+// idleOncegate starts an Oncegate that does not ask its only broker again by itself.
+func idleOncegate(t *testing.T, settings ...string) *kfake.Cluster {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "UPSTREAM_REFRESH=1h", "STATUS_PAGE=off")...)
+	ctx, terminate := context.WithCancel(t.Context())
+	served := make(chan error, 1)
+	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+	t.Cleanup(func() { terminate(); <-served })
+	wait.Until(t, "it is ready", func() bool { return checkSays(t, "", 0, "ready\n") })
+	return broker
+}
+
+func TestCheckSaysThatTheBrokerIsGone(t *testing.T) {
+	broker := idleOncegate(t)
+	wait.Until(t, "the strict check succeeds", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
+	broker.Close()
+	wait.Until(t, "check says why, and keeps its exit code", func() bool { return checkSays(t, "", 0, "no broker can be reached") })
+	wait.Until(t, "the strict check fails", func() bool { return checkSays(t, "--strict", 1, "not ready:\n- broker 0 can't be reached") })
+}
+
+func TestCheckSaysThatTheStoreIsDown(t *testing.T) {
+	store := redis.Start(t)
+	idleOncegate(t, "IDEMPOTENCY_KEYS=t json:id enforce", "IDEMPOTENCY_STORE=redis://"+store.Addr)
+	wait.Until(t, "the strict check succeeds", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
+	store.Kill()
+	const down = "IDEMPOTENCY_STORE can't be used, so nothing can be produced"
+	wait.Until(t, "check says why, and keeps its exit code", func() bool { return checkSays(t, "", 0, down) })
+	if !checkSays(t, "--strict", 1, down) {
+		t.Error("the strict check does not fail")
+	}
+	store.Restart(t)
+	wait.Until(t, "the strict check succeeds again", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
+}
+
+// After an upgrade without a restart, the new binary asks the old process.
+func TestCheckOfAnEarlierRelease(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ready") })
+	old := httptest.NewServer(mux)
+	defer old.Close()
+	t.Setenv("ADMIN_ADDRESS", old.Listener.Addr().String())
+	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "kafka --strict", 2, "takes no other argument") {
+		t.Error("only the strict check must fail")
+	}
+}

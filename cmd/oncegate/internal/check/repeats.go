@@ -1,0 +1,63 @@
+package check
+
+import (
+	"fmt"
+
+	"github.com/oncegate/oncegate/internal/audit/fields"
+)
+
+// judgeRepeats says what a rule would do to those of a topic's newest records that differ from an earlier
+// one with the same id.
+func (c *checker) judgeRepeats(rule *Rule, s *Sample) {
+	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
+	same := "have the " + asText(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
+	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
+
+	// conflict=reject refuses another record key or value, but leaves out a record with other headers.
+	different, retimed := s.Different, s.Retimed
+	if rule.RejectConflicts && s.otherContent > 0 {
+		add := c.Note
+		if rule.Enforce && 2*s.otherContent > s.WithID {
+			add = c.Problem
+		}
+		add("conflict=reject refuses "+count(s.otherContent)+": they "+same, "unless their producers should get an error, correct the rule; "+findID)
+		different, retimed = s.otherHeaders, 0
+	}
+	accept := "add conflict=drop"
+	switch {
+	case rule.RejectConflicts:
+		accept = "add dead-letter=TOPIC"
+	case rule.Identity.HasContent():
+		accept = "add dead-letter=TOPIC; if not, add the header to the identity"
+	}
+	switch text := "enforce would leave out " + count(different) + ": they " + same; {
+	case different > 0 && rule.DeadLetter != "":
+		c.Note(text, "if they are messages of their own, correct the rule; until then, they go to "+rule.DeadLetter)
+	case different > 0 && rule.DropConflicts:
+		c.Note(text, "conflict=drop says that they are repeats; if they are messages of their own, they are lost")
+	case different > 0 && rule.Enforce:
+		c.Problem(text, "correct the rule, or keep such records with dead-letter=TOPIC; "+findID+". If they are repeats, "+accept)
+	case different > 0:
+		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
+	case retimed > 0 && s.otherContent > 0 && rule.DeadLetter == "" && !rule.DropConflicts:
+		c.Note("enforce would leave out "+count(retimed)+": they "+same,
+			"if these are repeats with a new time, all is well; if each time is an event of its own, add that field to the identity")
+	}
+}
+
+// judgeTransactions names the topics that are written in transactions, where no rule applies.
+func (c *checker) judgeTransactions(samples []Sample) {
+	var all, some []string
+	for _, s := range samples {
+		switch s.InTransactions {
+		case 0:
+		case s.Records:
+			all = append(all, s.Topic)
+		default:
+			some = append(some, s.Topic)
+		}
+	}
+	const do = "a repeat in a transaction is stored; let the producer write without transactions, or exclude the topic from the rule"
+	about(all, c.Note, "the newest records of %s were all written in transactions, so the rule does nothing there", do)
+	about(some, c.Note, "some of the newest records of %s were written in transactions, where the rule does nothing", do)
+}

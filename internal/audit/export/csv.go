@@ -1,0 +1,62 @@
+package export
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+func columns(withContent bool) string {
+	const usual = "topic,by,id,record_key,time,partition,offset,first_time,first_partition,first_offset"
+	if withContent {
+		return usual + ",value,headers\n"
+	}
+	return usual + "\n"
+}
+
+func writeRow(out io.Writer, l *line) error {
+	first := ""
+	if l.FirstOffset != nil {
+		first = strconv.FormatInt(*l.FirstOffset, 10)
+	}
+	row := fmt.Sprintf("%s,%s,%s,%s,%s,%d,%d,%s,%d,%s", cell(&l.Topic), l.By, cell(l.ID), cell(l.RecordKey),
+		plain(l.Time), l.Partition, l.Offset, plain(l.FirstTime), l.FirstPartition, first)
+	if l.content != nil {
+		var headers strings.Builder
+		if err := encode(&headers, l.Headers); err != nil {
+			return err
+		}
+		row += "," + cell(l.Value) + "," + cell(new(strings.TrimSpace(headers.String())))
+	}
+	_, err := fmt.Fprintln(out, row)
+	return err
+}
+
+func plain(text *string) string {
+	if text == nil {
+		return ""
+	}
+	return *text
+}
+
+var (
+	// A spreadsheet runs the first kind of text, and rewrites the second: 007 as 7, or 1-2 as a date.
+	formula  = regexp.MustCompile(`^[\s\pZ'=+\-@＝＋－＠]`)
+	value    = regexp.MustCompile(`(?i)^([\d\s.,:/%()+\-\p{Sc}]+(e[+-]?\d+|[ap]m)?|true|false|[\d\s./-]*(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\d\s.,/-]*)$`)
+	harmless = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`) // a number that is shown as it is
+)
+
+// cell returns a user's text as a cell that stays text in a spreadsheet. It always has quotes, which
+// encoding/csv can't do: some programs also cut at semicolons and tabs.
+func cell(text *string) string {
+	if text == nil {
+		return ""
+	}
+	s := *text
+	if formula.MatchString(s) || value.MatchString(s) && !harmless.MatchString(s) {
+		s = "'" + s
+	}
+	return `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
+}

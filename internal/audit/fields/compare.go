@@ -1,0 +1,101 @@
+package fields
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+// Degree says how much two records differ.
+type Degree uint8
+
+// The degrees, from the least.
+const (
+	Equal   Degree = iota // in record key, value and headers, byte for byte
+	InTimes               // they differ only in times and traces
+	InMore
+)
+
+// Differences gathers the parts in which pairs of records differ, each with its highest degree.
+type Differences map[string]Degree
+
+// Compare returns how much two rows differ, and adds the parts to found.
+func (t *Table) Compare(a, b *Row, found Differences) Degree {
+	if a.Content == b.Content && a.headers == b.headers {
+		return Equal
+	}
+	most, inContent := InTimes, false
+	for x, y := a.cells, b.cells; len(x) > 0 || len(y) > 0; {
+		var differing Cell
+		inBoth := len(x) > 0 && len(y) > 0 && x[0].column() == y[0].column()
+		switch {
+		case inBoth && x[0] == y[0]:
+			x, y = x[1:], y[1:]
+			continue
+		case inBoth:
+			differing, x, y = x[0], x[1:], y[1:]
+		case len(y) == 0 || len(x) > 0 && x[0] < y[0]:
+			differing, x = x[0], x[1:]
+		default:
+			differing, y = y[0], y[1:]
+		}
+		c := t.Columns[differing.column()]
+		inContent = inContent || c.Kind != identity.KindHeader
+		if c.IsContainer() {
+			continue
+		}
+		degree := InMore
+		if c.IsTrace() || inBoth && t.IsTime(c) { // a time that only one has, such as deleted_at, is news
+			degree = InTimes
+		}
+		most = max(most, degree)
+		if !t.IsRare(c) {
+			found[c.Part] = max(found[c.Part], degree)
+		}
+	}
+	if a.rest != b.rest || a.Content != b.Content && !inContent {
+		return InMore
+	}
+	return most
+}
+
+// IsRare reports whether few records have a column. Its name may be content, such as a key of a map.
+func (t *Table) IsRare(c *Column) bool {
+	const oneIn = 20
+	return c.Rows < 2 || c.Rows*oneIn < len(t.Rows)
+}
+
+// Parts returns the parts with this degree or a higher one, sorted. It never returns nil.
+func (d Differences) Parts(least Degree) []string {
+	parts := slices.AppendSeq([]string{}, maps.Keys(d))
+	slices.Sort(parts)
+	return slices.DeleteFunc(parts, func(part string) bool { return d[part] < least })
+}
+
+// Some names the first few parts in which records differ, for a sentence.
+func Some(parts []string) string {
+	const most = 5
+	var names []string
+	for _, p := range parts[:min(len(parts), most)] {
+		names = append(names, Short(p))
+	}
+	switch {
+	case len(parts) == 0:
+		return "a part that can't be named"
+	case len(parts) > most:
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(parts)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// Short returns a part for a line of text. Its characters can all be printed, but it may be long.
+func Short(part string) string {
+	const half = 40
+	if all := []rune(part); len(all) > 2*half+3 {
+		return string(all[:half]) + "..." + string(all[len(all)-half:])
+	}
+	return part
+}

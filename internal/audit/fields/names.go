@@ -1,0 +1,73 @@
+package fields
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/oncegate/oncegate/internal/identity"
+)
+
+var (
+	traceHeaders = strings.Fields("trace traceparent tracestate traceid span spanid parentspanid b3 baggage datadog newrelic elasticapmtraceparent sw8")
+	traceEnds    = strings.Fields("traceparent tracestate traceid spanid tracecontext")
+	timeEnds     = strings.Fields("ts timestamp at nanos datetime")
+)
+
+// Words cuts a name into words in lower case: at signs, and before capitals.
+func Words(name string) []string {
+	var b strings.Builder
+	last := ' '
+	for _, c := range name {
+		switch {
+		case !unicode.IsLetter(c) && !unicode.IsDigit(c):
+			c = ' '
+		case unicode.IsUpper(c) && unicode.IsLower(last):
+			b.WriteByte(' ')
+		}
+		b.WriteRune(unicode.ToLower(c))
+		last = c
+	}
+	return strings.Fields(b.String())
+}
+
+// namesTrace reports whether a name is that of a trace. In a value, the same words can mean other things.
+func namesTrace(name []string, kind identity.Kind) bool {
+	if kind == identity.KindHeader {
+		return slices.ContainsFunc(name, func(word string) bool { return slices.Contains(traceHeaders, word) })
+	}
+	whole := strings.Join(name, "")
+	return slices.ContainsFunc(traceEnds, func(end string) bool { return strings.HasSuffix(whole, end) })
+}
+
+func (c *Column) readName() {
+	_, name, _ := strings.Cut(c.Part, ":")
+	words := append([]string{"", ""}, Words(name)...)
+	last, before := words[len(words)-1], words[len(words)-2]
+	c.namesTrace = namesTrace(words, c.Kind)
+	c.namesTime = slices.Contains(timeEnds, last) || before == "ts" || before == "timestamp" || before == "time" && last == "ns"
+	c.namesID = c.Kind == identity.KindRecordKey || last == "id" || last == "key" || last == "number"
+}
+
+// IsTrace reports whether a column belongs to a trace.
+func (c *Column) IsTrace() bool { return c.namesTrace }
+
+// IsContainer reports whether other columns have all that this one has.
+func (c *Column) IsContainer() bool { return c.shapes[Message] == c.Rows }
+
+// IsTime reports whether a column holds times. An id is none, even if its numbers look like times.
+func (t *Table) IsTime(c *Column) bool {
+	if c.namesID {
+		return false
+	}
+	if c.namesTime || c.Shape() == Time {
+		return true
+	}
+	// The nanoseconds of a google.protobuf.Timestamp follow its seconds.
+	message, isSecond := strings.CutSuffix(c.Part, ".2")
+	if c.Kind != identity.KindProtobuf || !isSecond || c.Shape() != Integer || c.Most >= 1e9 {
+		return false
+	}
+	seconds := t.byPart[message+".1"]
+	return seconds != nil && seconds.Shape() == Time
+}

@@ -1,0 +1,177 @@
+// Package fields compares records field by field. A [Table] has a row for each record, and a column
+// for each header and field. It keeps names and digests, but no content.
+package fields
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/match"
+)
+
+// Table is what is known of some records. The zero value is empty.
+type Table struct {
+	Deliveries match.Deliveries // these headers are no columns, but part of each row's Scope
+
+	Rows    []Row
+	Columns []*Column
+	Memory  int64 // about so many bytes are in use
+
+	byPart map[string]*Column
+}
+
+// Row is a record.
+type Row struct {
+	Content uint64 // a digest of record key and value
+	// Scope tells records that are never repeats of each other: deliveries, and tombstones.
+	Scope     uint64
+	Tombstone bool
+
+	cells   []Cell // sorted
+	rest    uint64 // a digest of all that no cell has
+	headers uint64 // a digest of all of them, in any order
+}
+
+// Cell is a column's number in 16 bits, and then the digest of its value.
+type Cell uint64
+
+func (c Cell) column() int { return int(c >> 48) }
+
+// Get returns the row's cell in a column.
+func (r *Row) Get(c *Column) (Cell, bool) {
+	i, _ := slices.BinarySearch(r.cells, Cell(c.Number)<<48)
+	if i < len(r.cells) && r.cells[i].column() == c.Number {
+		return r.cells[i], true
+	}
+	return 0, false
+}
+
+// Column is a part that some records have, such as json:order.id.
+type Column struct {
+	Number int
+	Part   string
+	Kind   identity.Kind
+	Rows   int // that have it
+	Keys   int // values that are the record key
+	// Of whole numbers, and of those in codes such as A-1041:
+	Numbers     int
+	Least, Most float64
+
+	last   float64
+	rises  int
+	shapes [shapeCount]int
+
+	namesTrace, namesTime, namesID bool
+}
+
+const (
+	mostColumns = 1 << 16
+	// About so many bytes of memory go into a row and a column, without cells and name. A row's
+	// include what the table's user keeps for it.
+	rowBytes    = 256
+	columnBytes = 256
+)
+
+// Column returns the column of a part, or nil.
+func (t *Table) Column(part string) *Column { return t.byPart[part] }
+
+// Add appends a row. parts are the record's candidates.
+func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
+	listed := list(parts)
+	r := Row{
+		Content: digest(record.Key, record.Value), Scope: t.scopeOf(record), Tombstone: record.Value == nil,
+		cells: make([]Cell, 0, len(parts)), rest: t.restOf(record, parts, listed),
+	}
+	for _, h := range record.Headers {
+		r.headers += digest(h.Name, h.Value)
+	}
+	for i := range parts {
+		p := &parts[i]
+		if p.Kind == identity.KindHeader && t.Deliveries.Has(strings.TrimPrefix(p.Part, "header:")) {
+			continue
+		}
+		c := t.columnFor(p)
+		if c == nil {
+			r.rest += digest([]byte(p.Part), p.Value)
+			continue
+		}
+		c.see(p, listed[p.Part] == parent, record)
+		r.cells = append(r.cells, Cell(c.Number)<<48|Cell(xxhash.Sum64(p.Value)>>16))
+	}
+	slices.Sort(r.cells)
+	t.Rows = append(t.Rows, r)
+	t.Memory += rowBytes + 8*int64(cap(r.cells))
+}
+
+// columnFor finds or makes the column of a part. It returns nil if there are too many.
+func (t *Table) columnFor(p *identity.Candidate) *Column {
+	c := t.byPart[p.Part]
+	if c != nil || len(t.Columns) == mostColumns {
+		return c
+	}
+	if t.byPart == nil {
+		t.byPart = make(map[string]*Column)
+	}
+	c = &Column{Number: len(t.Columns), Part: p.Part, Kind: p.Kind}
+	c.readName()
+	t.Columns = append(t.Columns, c)
+	t.byPart[p.Part] = c
+	t.Memory += columnBytes + int64(len(p.Part))
+	return c
+}
+
+func (c *Column) see(p *identity.Candidate, hasFields bool, record *identity.Record) {
+	of, text := scalarOf(p)
+	is := shapeOf(of, text, record.Timestamp)
+	if hasFields {
+		is = Message
+	}
+	c.Rows++
+	c.shapes[is]++
+	if len(text) > 0 && bytes.Equal(text, record.Key) {
+		c.Keys++
+	}
+	if is != Integer && is != Code {
+		return
+	}
+	n, ok := numberIn(text)
+	if !ok {
+		return
+	}
+	c.Numbers++
+	if c.Numbers == 1 {
+		c.Least, c.Most = n, n
+	} else if n > c.last {
+		c.rises++
+	}
+	c.Least, c.Most, c.last = min(c.Least, n), max(c.Most, n), n
+}
+
+// scopeOf returns a digest of what a rule adds to every id.
+func (t *Table) scopeOf(r *identity.Record) uint64 {
+	var fields [][]byte
+	if r.Value == nil {
+		fields = append(fields, append([]byte{}, r.Key...))
+	}
+	marks := slices.DeleteFunc(slices.Clone(r.Headers), func(h identity.Header) bool { return !t.Deliveries.Has(string(h.Name)) })
+	slices.SortStableFunc(marks, func(a, b identity.Header) int { return bytes.Compare(a.Name, b.Name) })
+	for _, h := range marks {
+		fields = append(fields, h.Name, append([]byte{}, h.Value...))
+	}
+	return digest(fields...)
+}
+
+// digest returns a digest of a list. Null differs from empty.
+func digest(fields ...[]byte) (sum uint64) {
+	for _, f := range fields {
+		sum = (sum + 1) * 0x9e3779b97f4a7c15
+		if f != nil {
+			sum ^= xxhash.Sum64(f)
+		}
+	}
+	return sum
+}
