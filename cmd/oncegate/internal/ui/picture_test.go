@@ -21,7 +21,7 @@ const mostBytes = 200 << 10
 func (b *tab) picture(scheme, name string) {
 	b.t.Helper()
 	b.scheme(scheme)
-	b.do(chromedp.EmulateViewport(1280, 880, chromedp.EmulateScale(2)))
+	b.do(chromedp.EmulateViewport(1280, 1120, chromedp.EmulateScale(2)))
 	text, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 	if err != nil {
 		b.t.Fatal(err)

@@ -111,7 +111,7 @@ func TestRules(t *testing.T) {
 	b.until("the last records are listed", `(all => all.length === 20 && /<b>shop[^]*orders[^]*Repeats partition 0, offset 7\.[^]*orders json:id/.test(all[0].innerText)
 		&& all[1].innerText.includes('Conflicts with partition 0, offset 0. Stored: only observed.'))(document.querySelectorAll('#left li'))`)
 	b.until("it says what to do", `/audit --suggest[^]*\+content/.test(document.getElementById('weak').innerText)`)
-	b.until("a notice weakens a promise", `rows().some(r => /^shop[^]*Each id stored once\s+its messages have ids/.test(r)) && rows().some(r => /^web[^]*see the notices/.test(r))`+helpers)
+	b.until("a notice weakens a promise", `rows().some(r => /orders[^]*Each id stored once\s+its messages have ids/.test(r)) && rows().some(r => /clicks[^]*see the notices/.test(r))`+helpers)
 	b.until("no content is shown", `!document.body.innerText.includes('secret')`)
 
 	for _, scheme := range []string{"dark", "light"} {
