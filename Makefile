@@ -70,7 +70,7 @@ FAULT_TESTS := TestMatrix TestRedirect TestKilledWithFramesInFlight TestKeysAtEa
 # `make long`: tests that take long, and find what others rarely miss. CI does not run them.
 LONG_TESTS := TestWithoutIdempotence TestKafkaWithoutIdempotence TestClientsOwnLogins TestKeysOfClientsOwnLogins TestFrozenBroker TestScenarios TestTroubles \
 	TestLeadersKeepMoving TestPlainProducersSurviveKills TestKilledAtEveryMoment TestKeysOutliveKills TestProduceAndConsume TestRestart \
-	TestBrokerKilledWhileProducing TestOncegateEndsWhileProducing TestOldestKafka TestHalfOpenConnections TestModelCheckOfLateAnswers
+	TestDeadLettersOutliveKills TestBrokerKilledWhileProducing TestOncegateEndsWhileProducing TestOldestKafka TestHalfOpenConnections TestModelCheckOfLateAnswers
 
 space := $() $()
 # $(call named,TESTS) is a pattern for exactly these tests.

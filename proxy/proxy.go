@@ -20,7 +20,9 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
+	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/budget"
@@ -147,6 +149,7 @@ func Start(cfg Config) (*Proxy, error) {
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
 	p.common = &step.Common{Dialer: cfg.Dialer, Cluster: cfg.Cluster, Kafka: p.kafka, GiveUp: cfg.GiveUp, Clock: p.clock, Log: p.log, Stats: &p.stats}
+	p.common.DeadLetters = deadletter.NewWriter(deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}, &counts.Of(&p.stats).DeadLetters, p.log)
 	var err error
 	if p.idle, err = cold.New(cfg.CacheBytes); err != nil {
 		return nil, err
@@ -248,6 +251,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 		p.idle.Close()
 		p.keys.Close()
 		p.common.Leaders.Close()
+		p.common.DeadLetters.Close()
 		close(done)
 	}()
 	select {

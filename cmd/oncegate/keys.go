@@ -37,6 +37,9 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 		if r.OnCompacted {
 			rules[i].Parts += records.EnforceCompacted
 		}
+		if r.DeadLetter != "" {
+			rules[i].Parts += records.DeadLetter + r.DeadLetter
+		}
 	}
 	return rules
 }

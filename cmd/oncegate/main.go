@@ -17,6 +17,7 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate check      check a running Oncegate, or Kafka before you start one
   oncegate demo       lose acknowledgements on purpose and show what is stored
   oncegate audit      find duplicates, gaps and reordering in a topic
+  oncegate restore    put back the messages that a wrong rule has left out
   oncegate inject     run the Kubernetes webhook that adds the sidecar to pods
   oncegate redirect   send an application's connections to Kafka through Oncegate
   oncegate protocol   print what Oncegate does with each kind of Kafka request
@@ -35,8 +36,8 @@ The page at http://127.0.0.1:9191/ then shows what is protected. The main variab
   STATE_DIR                  a directory, to recognise retries after a restart too
   IDEMPOTENCY_KEYS           rules for ids, such as 'payments json:id observe'
 
-'oncegate demo -h' lists the flags of demo. audit, check, config, inject and redirect
-have flags too.
+'oncegate demo -h' lists the flags of demo. audit, check, config, inject, redirect and
+restore have flags too.
 `
 
 func main() {
@@ -71,6 +72,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return runDemo(ctx, args[1:], stdout, stderr)
 	case "audit":
 		return runAudit(ctx, args[1:], stdout, stderr)
+	case "restore":
+		return runRestore(ctx, args[1:], stdout, stderr)
 	case "inject":
 		return runInject(ctx, args[1:], stdout, stderr)
 	case "redirect":

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
@@ -124,9 +125,12 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
 	warnOfPod(&health.Warnings, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, &health.Warnings, log)
+	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
+	letters.follow(cfg.IdempotencyKeys)
 	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
 		warnOfOwnIDs(cfg, rules, &health.Warnings, log)
+		letters.follow(rules)
 	}})
 	if noted == nil && bool(cfg.Stamp) {
 		log.Info("to recognise retries after a restart of Oncegate too, set STATE_DIR")

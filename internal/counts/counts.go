@@ -16,7 +16,12 @@ type Messages struct {
 	Unsure     atomic.Uint64 // nothing shows that Kafka alone would have stored them twice
 
 	Hit [len(Exceptions)]atomic.Uint64 // by Exception
+
+	DeadLetters Letters
 }
+
+// Letters counts the messages for dead-letter topics.
+type Letters struct{ Written, Failed atomic.Uint64 }
 
 // Stopped returns how many duplicates Kafka alone would have stored.
 func (m *Messages) Stopped() uint64 { return m.ByID.Load() + m.Retried.Load() + m.SentAgain.Load() }

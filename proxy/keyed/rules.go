@@ -25,7 +25,8 @@ type Rule struct {
 	// are separated by commas, with * for any characters.
 	Deliveries string
 	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id. With any
-	// By, it ends with " compacted=enforce" if the rule has that option.
+	// By, it ends with " compacted=enforce" if the rule has that option, and after that with
+	// " dead-letter=TOPIC" if it has that one.
 	Parts string
 	// Window is how long the rule's keys count. 0 stands for Config.Window.
 	Window time.Duration
@@ -40,7 +41,8 @@ type Rule struct {
 // Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
-	id.Parts, id.OnCompacted = strings.CutSuffix(r.Parts, records.EnforceCompacted)
+	parts, _ := records.CutDeadLetter(r.Parts)
+	id.Parts, id.OnCompacted = strings.CutSuffix(parts, records.EnforceCompacted)
 	return id
 }
 

@@ -22,7 +22,8 @@ func (r *Rule) EndsOnTime() bool { return r.By == records.ByContent || r.Window 
 // id returns the keys.Terms.ID of the rule. It is noted in STATE_DIR.
 func (r *Rule) id() uint64 {
 	h := fnv.New64a()
-	fmt.Fprintf(h, "%q %d %q %q %t", r.Topics, r.By, r.Header, r.Parts, r.Observe)
+	parts, _ := records.CutDeadLetter(r.Parts)
+	fmt.Fprintf(h, "%q %d %q %q %t", r.Topics, r.By, r.Header, parts, r.Observe)
 	return h.Sum64()
 }
 

@@ -12,6 +12,7 @@
 //	go run ./test/bench producers    memory by producer-partitions
 //	go run ./test/bench keys         topics with and without idempotency keys
 //	go run ./test/bench keycost      what keys cost real clients, near and far; see -rows and -profiles
+//	go run ./test/bench deadletters  what dead-letter= costs, without repeats and with a tenth
 //	go run ./test/bench waits        how long real clients wait for a distant Kafka, beside twins
 //	go run ./test/bench cold         how long the first messages to 100 and 1,000 partitions wait
 //	go run ./test/bench ids          an id in a header, and in a JSON value of 1 KB
@@ -146,6 +147,7 @@ var workloads = map[string]func(*bench) error{
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
 	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "ids": (*bench).runIDs,
 	"compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, waits: (*bench).runWaits, cold: (*bench).runCold,
+	deadLetters: (*bench).runDeadLetters,
 }
 
 func runBench(what string, args []string) (err error) {
@@ -157,7 +159,7 @@ func runBench(what string, args []string) (err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	rounds, duration := 7, 700*time.Millisecond
 	switch what {
-	case keyCost:
+	case keyCost, deadLetters:
 		rounds, duration = 5, 3*time.Second // a backlog needs time to show
 	case waits:
 		rounds, duration = 1, time.Minute

@@ -31,6 +31,9 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	if p.Resent && p.HasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, step.ErrCopyRefused
 	}
+	if s.keying.KeepReplaced(p, r, &s.asked) != nil {
+		return nil, step.ErrCopyRefused
+	}
 	if !p.Resent {
 		s.stamping.InOrder()
 	}

@@ -199,6 +199,15 @@ var proxyMetrics = []metric{
 		values: one(func(r *reading) uint64 { return r.stats.KeysChanged.Load() }),
 	},
 	{
+		name: "dead_letters_total", kind: counter, labels: []string{"result"},
+		help: "Messages for the topic that a rule names with dead-letter=. written: Kafka has stored them there; failed: it has not, so their client got a retriable error.",
+		values: func(r *reading, say say) {
+			letters := &counts.Of(r.stats).DeadLetters
+			say(float64(letters.Written.Load()), "written")
+			say(float64(letters.Failed.Load()), "failed")
+		},
+	},
+	{
 		name: "keys_rules", kind: gauge,
 		help:   "A number made from the rules in IDEMPOTENCY_KEYS and from IDEMPOTENCY_WINDOW; 0 without rules. Oncegates with equal settings have equal numbers.",
 		values: one(func(r *reading) int { return int(r.keys.Rules) }),

@@ -19,6 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/redis"
@@ -273,6 +274,17 @@ func manyProducers(r *rig) {
 	r.want("oncegate_cache_evictions_total", 1)
 }
 
+// deadLetters sends a repeat before and after its dead-letter topic is created.
+func deadLetters(r *rig) {
+	c := r.dial("repeater")
+	r.produce(c, batch(-1, -1, "a"))
+	r.produce(c, batch(-1, -1, "a"))
+	r.want(`oncegate_dead_letters_total{result="failed"}`, 1)
+	audited.CreateTopic(r.t, audited.Client(r.t, r.broker), "left-out", 1, nil)
+	r.produce(c, batch(-1, -1, "a"))
+	r.want(`oncegate_dead_letters_total{result="written"}`, 1)
+}
+
 // Each metric changes in the situation that it is for.
 func TestEveryMetricMoves(t *testing.T) {
 	t.Parallel()
@@ -301,6 +313,9 @@ func TestEveryMetricMoves(t *testing.T) {
 			nowhere := upstream.Config{Brokers: []string{"127.0.0.1:1"}, DialTimeout: time.Second, Log: zap.NewNop()}
 			c.Cluster = upstream.NewCluster(nowhere, upstream.NewDialer(nowhere))
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000, Rebuild: true}
+		}},
+		{"dead letters", deadLetters, func(c *proxy.Config) {
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent, Parts: records.DeadLetter + "left-out"}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},

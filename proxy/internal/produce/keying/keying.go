@@ -42,6 +42,7 @@ type Config struct {
 	answered                           stats.Counted // see noteSequences
 	sent                               ownlogin.Sent
 	moves                              handover.Board
+	rivals                             rivals
 }
 
 // Step is the step of one connection.
@@ -66,6 +67,7 @@ type Step struct {
 	claimFailed    bool                 // see waitsForStore
 	endsTombstones bool                 // see Groups.EndsTombstones
 	askedFor       []string             // the topics whose ids were asked for since the request came
+	held           []heldBatch          // see releaseHeld
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -86,7 +88,7 @@ func (s *Step) Decide(p *step.Request) error {
 		return nil
 	}
 	var all []*keyed.Batch
-	s.askedFor = s.askedFor[:0]
+	s.askedFor, s.held = s.askedFor[:0], nil
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		if part.Problem != wire.BatchOK || part.Batch.Control() || p.Batches[i].Fate != step.Untracked {
@@ -148,20 +150,34 @@ func (s *Step) Decide(p *step.Request) error {
 	var shorter step.Replacements
 	for _, kb := range all {
 		rest, err := s.storeBatch(p, kb)
-		if err != nil || p.Batches[kb.Index].Answer.ErrorCode != wire.None {
-			k.GiveUp(kb)
+		if err == errHeld {
+			continue
 		}
-		if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
+		if err := s.conclude(p, kb, err); err != nil {
 			return err
 		}
-		if p.Batches[kb.Index].Fate != step.Keyed {
-			p.Stamps[kb.Index].Leave()
-		}
-		s.ids.NoteOwnAnswer(p, kb.Index)
 		shorter.Add(kb.Index, rest)
+	}
+	if err := s.releaseHeld(p, &shorter); err != nil {
+		return err
 	}
 	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).EndsTombstones)
 	return s.view.Replace(p, shorter)
+}
+
+// conclude ends the decision on a batch, which has failed if err is set.
+func (s *Step) conclude(p *step.Request, kb *keyed.Batch, err error) error {
+	if err != nil || p.Batches[kb.Index].Answer.ErrorCode != wire.None {
+		s.cfg.Keys.GiveUp(kb)
+	}
+	if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
+		return err
+	}
+	if p.Batches[kb.Index].Fate != step.Keyed {
+		p.Stamps[kb.Index].Leave()
+	}
+	s.ids.NoteOwnAnswer(p, kb.Index)
+	return nil
 }
 
 // RecordBytes is the memory that a record with a key takes while it is in flight.
@@ -260,6 +276,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	written := 0 // records that went into new slots, and were read back
 	g := gate{s: s, p: p}
 	var detour ownlogin.Detour
+	var dead letters
 	noKeys := keyless{rows: kb.Rows}
 	for sure := false; ; {
 		if !kb.Looked {
@@ -329,25 +346,20 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		s.noteLoan(kb)
 		v := &kb.Verdict
 		leaveSlot(kb, st)
-		if v.Claim == nil {
-			k.Stored(kb)
-			counting{s}.countAnswered(kb)
-			s.countLeftOut(kb, max(0, len(kb.Records)-written))
-			b.Written = written > 0
-			a := step.Failure(wire.None)
-			a.BaseOffset = v.Offset(part.Index, step.UnknownOffset)
-			b.AnswerLocally(a)
-			s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
-			return nil, nil
-		}
 		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
-		if v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
-			return s.sendKeyed(p, kb)
+		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
+			if err := dead.hold(s, p, kb, written); err != nil {
+				return nil, err
+			}
+			return s.carryOut(p, kb, written)
 		}
 		if overtakes(kb) { // a duplicate is better than a wrong last value
 			s.cfg.Stats.KeysUnchecked.Add(uint64(kb.Abandon(k)))
 			kb.Looked = kb.Continues()
 			continue
+		}
+		if err := dead.beforeTurn(s, p, kb); err != nil {
+			return nil, err
 		}
 		switch refusal, err := s.fillSlot(kb, &detour, deadline); {
 		case err != nil:
@@ -364,12 +376,30 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			return nil, sarama.KError(refusal.ErrorCode)
 		}
 		counting{s}.countTurn(kb)
+		dead.afterTurn(s, kb)
 		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine || attemptsOn(s, kb.Index).Doubts(v.Claim.Slot) {
 			written += len(v.Write)
 		}
 		noKeys.reset(k, kb)
 		kb.Looked = k.Store != nil && !detour.Stale && kb.Continues()
 	}
+}
+
+// carryOut answers a batch, or makes it a part of the request, as its final verdict says. written is how many of its
+// records earlier turns have put into new slots.
+func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []byte, err error) {
+	if kb.Verdict.Claim != nil {
+		return s.sendKeyed(p, kb)
+	}
+	s.cfg.Keys.Stored(kb)
+	counting{s}.countAnswered(kb)
+	s.countLeftOut(kb, max(0, len(kb.Records)-written))
+	b, a := &p.Batches[kb.Index], step.Failure(wire.None)
+	b.Written = written > 0
+	a.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
+	b.AnswerLocally(a)
+	s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
+	return nil, nil
 }
 
 // leaveSlot gives a batch's new slot up, unless the client's request will go into it: now, or after this turn.

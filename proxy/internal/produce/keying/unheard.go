@@ -291,6 +291,7 @@ func (s *Step) writeUnheard(p *step.Request, of func(i int) *unheard) error {
 		return err
 	}
 	answered := time.Now()
+	_ = s.KeepReplaced(p, nil, s.view) // it reports its failure, and no client waits for a success
 	ctx, cancel := context.WithTimeout(s.client.Ctx, unheardTimeout*time.Millisecond)
 	defer cancel()
 	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
@@ -36,6 +37,8 @@ type Common struct {
 	Departed roster.Departed
 	Clients  Clients
 	Draining atomic.Bool // the proxy is being shut down
+
+	DeadLetters *deadletter.Writer
 }
 
 // Clients finds the clients that are connected, or whose end is not noted yet, by their links.

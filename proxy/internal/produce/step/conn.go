@@ -59,7 +59,8 @@ func (e *ProtocolError) Error() string { return e.Fault }
 
 // ErrCopyRefused ends a connection without an answer, so that the client sends again. That is needed
 // if the broker refuses a batch of which an earlier copy may be stored, if it may have refused an
-// earlier copy unheard, or if it may have forgotten one.
+// earlier copy unheard, or if it may have forgotten one. It is also needed if dead letters can't be
+// written after the broker's success.
 var ErrCopyRefused = errors.New("the broker refused a batch that may be stored")
 
 // OnOwnStack runs f in a new goroutine, and waits for it. It is for rare work that needs a deep

@@ -1,0 +1,205 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/deadletter/restore"
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+const restoreUsage = `oncegate restore puts back the messages that a wrong rule has left out. It reads them from
+the topic that the rule names with dead-letter=, and writes them to their own partitions.
+
+  oncegate restore --dead-letter left-out --topic orders --by json:event_id --dry-run
+  oncegate restore --dead-letter left-out --topic orders --by json:event_id
+
+--by is the identity of the repaired rule. A message is put back only if the topic has none
+with its id, so you can run the command again. Name Kafka's brokers, not an Oncegate. TLS and
+the login have the same settings as in the proxy.
+
+Exit code 0: done; 1: done, but some are older than their record key's value in a compacted
+topic, and were not put back; 2: it could not run, or did not finish.
+
+`
+
+// The exit codes of oncegate restore.
+const (
+	restoreDone     = 0
+	restoreOutdated = 1
+	restoreFailed   = 2
+)
+
+type restoreFlags struct {
+	cluster           clusterFlags
+	deadLetter, topic string
+	by                *identity.Identity
+	all, dryRun       bool
+}
+
+// runRestore puts messages from a dead-letter topic back.
+func runRestore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	f, err := parseRestoreFlags(args, stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return restoreDone
+	}
+	if err != nil {
+		fmt.Fprintf(stderr, "oncegate restore: %v\n'oncegate restore -h' lists the flags\n", err)
+		return restoreFailed
+	}
+	result, err := f.restore(ctx, stderr)
+	if err != nil {
+		fmt.Fprintf(stderr, "oncegate restore: %v\n", err)
+		if result.Restored > 0 && !f.dryRun {
+			fmt.Fprintf(stderr, "at least %d messages were put back before that\n", result.Restored)
+		}
+		return restoreFailed
+	}
+	f.print(stdout, result)
+	if result.Outdated > 0 {
+		return restoreOutdated
+	}
+	return restoreDone
+}
+
+func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
+	f := new(restoreFlags)
+	set := flag.NewFlagSet("oncegate restore", flag.ContinueOnError)
+	set.SetOutput(io.Discard) // errors are returned
+	f.cluster.addTo(set, "")
+	set.StringVar(&f.deadLetter, "dead-letter", "", "the `topic` that the rule names with dead-letter=")
+	set.StringVar(&f.topic, "topic", "", "the `topic` whose messages are put back")
+	set.Func("by", "the `identity` that really makes a message unique, as in a rule, such as header:NAME or json:PATH", func(text string) (err error) {
+		f.by, err = identity.Parse(input.Trim(text))
+		return err
+	})
+	set.BoolVar(&f.all, "all", false, "instead of --by: put back every dead letter of the topic, also repeats and outdated values")
+	set.BoolVar(&f.dryRun, "dry-run", false, "only count; write nothing")
+	if err := input.ParseFlags(set, args); err != nil {
+		if errors.Is(err, flag.ErrHelp) {
+			fmt.Fprint(stderr, restoreUsage)
+			set.SetOutput(stderr)
+			set.PrintDefaults()
+		}
+		return nil, err
+	}
+	f.deadLetter, f.topic = input.Trim(f.deadLetter), input.Trim(f.topic)
+	switch {
+	case set.NArg() > 0:
+		return nil, noMore(set)
+	case f.deadLetter == "":
+		return nil, errors.New("--dead-letter is missing")
+	case f.topic == "":
+		return nil, errors.New("--topic is missing")
+	case f.topic == f.deadLetter:
+		return nil, errors.New("--topic and --dead-letter name the same topic")
+	case f.by == nil && !f.all:
+		return nil, errors.New("--by is missing: the identity of the repaired rule; if the messages have no id, use --all")
+	case f.by != nil && f.all:
+		return nil, errors.New("--by and --all exclude each other")
+	}
+	return f, nil
+}
+
+func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none restore.Result, err error) {
+	up, err := f.connection(stderr)
+	if err != nil {
+		return none, err
+	}
+	job := restore.Job{Send: func([]deadletter.Message) error { return nil }}
+	if job.By, err = f.identity(); err != nil {
+		return none, err
+	}
+	if job.By != nil && job.By.Registry != nil {
+		defer job.By.Registry.Close()
+	}
+	client, err := connect(ctx, up)
+	if err != nil {
+		return none, err
+	}
+	defer client.Close()
+	if job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{}); err != nil {
+		return none, err
+	}
+	if job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{}); err != nil {
+		return none, err
+	}
+	if job.Topic.Cleanup == "" && !f.all {
+		return none, fmt.Errorf("Kafka does not tell whether %s is compacted, so a message might replace a newer value: give the user DESCRIBE_CONFIGS on the topic", f.topic)
+	}
+	if !f.dryRun {
+		to, err := deadletter.Kafka{Brokers: up.Brokers, Dialer: upstream.NewDialer(up)}.Producer(ctx, f.topic)
+		if err != nil {
+			return none, err
+		}
+		defer to.Close()
+		job.Send = to.Send
+	}
+	result, err := job.Run(ctx)
+	if errors.Is(err, restore.ErrNoIDs) {
+		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or use --all", f.by, err)
+	}
+	return result, err
+}
+
+// connection reads the settings for connections to brokers. Faults in other settings don't matter.
+func (f *restoreFlags) connection(stderr io.Writer) (upstream.Config, error) {
+	cfg, warnings, err := config.Load(slices.DeleteFunc(f.cluster.environ(), func(variable string) bool { return !isForConnections(variable) }))
+	for _, w := range warnings {
+		fmt.Fprintln(stderr, "oncegate restore:", w)
+	}
+	up := upstreamConfig(&cfg, zap.NewNop())
+	if err != nil {
+		return up, err
+	}
+	return up, up.Check()
+}
+
+// identity returns how ids are read, nil with --all.
+func (f *restoreFlags) identity() (id *records.Identity, err error) {
+	if f.by == nil {
+		return nil, nil
+	}
+	id = &records.Identity{By: records.ByParts, Parts: f.by.String(), Topic: f.topic}
+	if err := id.Deliveries.UnmarshalText([]byte(input.Unquote(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
+		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
+	}
+	if !f.by.NeedsRegistry() {
+		return id, nil
+	}
+	id.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+	if err == nil && id.Registry == nil {
+		err = fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", f.by)
+	}
+	return id, err
+}
+
+func (f *restoreFlags) print(stdout io.Writer, r restore.Result) {
+	verb := "put back"
+	if f.dryRun {
+		verb = "would be put back"
+	}
+	fmt.Fprintf(stdout, "%s into %s: %d\n", verb, f.topic, r.Restored)
+	line := func(text string, n int) {
+		if n > 0 {
+			fmt.Fprintf(stdout, "%s: %d\n", text, n)
+		}
+	}
+	line("of these without an id, which another run would put back again", r.WithoutID)
+	line("skipped, since their id is stored", r.Known)
+	line("skipped, since the topic is compacted and their record key has a later message", r.Outdated)
+	line("other messages in "+f.deadLetter, r.Foreign)
+}

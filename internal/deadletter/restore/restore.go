@@ -1,0 +1,171 @@
+// Package restore puts messages from a dead-letter topic back into their own topic.
+//
+// The dead letters include true repeats, and copies of messages that are stored. Only an id can tell these from
+// the messages that a wrong rule has left out. So the topic is searched for the letters' ids first.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/records"
+)
+
+// Job says what is put back.
+type Job struct {
+	Letters, Topic *audit.Topic
+	// By says what makes a message unique. If it is nil, every letter of the topic is put back.
+	By *records.Identity
+	// Send writes messages to the topic, in their order.
+	Send func([]deadletter.Message) error
+}
+
+// Result counts the messages of the dead-letter topic.
+type Result struct {
+	Restored  int // put back
+	WithoutID int // those of them that have no id
+	Known     int // the topic has their id, or an earlier letter has
+	Outdated  int // the topic is compacted, and has a later message with their record key
+	Foreign   int // they belong to other topics, or Oncegate has not written them
+}
+
+// sendBytes is about how much is written at once.
+const sendBytes = 4 << 20
+
+// Run does the job. After an error, the result says how far it has come.
+func (j *Job) Run(ctx context.Context) (Result, error) {
+	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent())
+	if j.By != nil {
+		if err := j.survey(ctx, c); err != nil {
+			return Result{}, err
+		}
+	}
+	var done, now Result
+	var due []deadletter.Message
+	size := 0
+	flush := func() error {
+		if err := j.Send(due); err != nil {
+			return fmt.Errorf("writing to %s: %w", j.Topic.Name, err)
+		}
+		done, due, size = now, due[:0], 0
+		return nil
+	}
+	foreign, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		switch c.choose(m) {
+		case known:
+			now.Known++
+			return nil
+		case outdated:
+			now.Outdated++
+			return nil
+		}
+		now.Restored++
+		if j.By != nil && !m.hasID() {
+			now.WithoutID++
+		}
+		due = append(due, deadletter.Message{Record: l.Record, Partition: l.Partition})
+		size += due[len(due)-1].Size()
+		if size < sendBytes {
+			return nil
+		}
+		return flush()
+	})
+	now.Foreign = foreign
+	if err == nil {
+		err = flush()
+	}
+	return done, err
+}
+
+// survey tells c which of the letters' ids and record keys the topic has.
+func (j *Job) survey(ctx context.Context, c *chooser) error {
+	letters, withID := 0, 0
+	_, err := j.eachLetter(ctx, func(_ *deadletter.Letter, m message) error {
+		c.expect(m)
+		letters++
+		if m.hasID() {
+			withID++
+		}
+		return nil
+	})
+	switch {
+	case err != nil, letters == 0:
+		return err
+	case withID == 0:
+		return ErrNoIDs
+	}
+	for b, err := range j.Topic.Batches(ctx) {
+		if err != nil {
+			return err
+		}
+		if b.Aborted || b.Open {
+			continue
+		}
+		all := make([]identity.Record, len(b.Entries))
+		for i := range all {
+			all[i] = b.Entries[i].Record()
+		}
+		read, err := j.read(ctx, all)
+		if err != nil {
+			return err
+		}
+		for i, m := range read {
+			m.timestamp = b.Entries[i].Timestamp
+			c.stored(m)
+		}
+	}
+	return ctx.Err()
+}
+
+// ErrNoIDs says that the identity fits none of the letters. Nothing is put back then.
+var ErrNoIDs = errors.New("none of the dead letters has such an id")
+
+// eachLetter calls f for the topic's letters, in their order. It returns the number of other messages.
+func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message) error) (foreign int, err error) {
+	for b, err := range j.Letters.Batches(ctx) {
+		if err != nil {
+			return foreign, err
+		}
+		var letters []deadletter.Letter
+		var all []identity.Record
+		for i := range b.Entries {
+			l, ok := deadletter.Unwrap(b.Entries[i].Record())
+			if !ok || l.Topic != j.Topic.Name || b.Aborted || b.Open {
+				foreign++
+				continue
+			}
+			if l.Partition < 0 || int(l.Partition) >= len(j.Topic.Ranges) {
+				return foreign, fmt.Errorf("the dead letter at %v belongs to partition %d, which %s does not have", b.Entries[i].Place(), l.Partition, l.Topic)
+			}
+			letters, all = append(letters, l), append(all, l.Record)
+		}
+		read, err := j.read(ctx, all)
+		for i := 0; err == nil && i < len(read); i++ {
+			err = f(&letters[i], read[i])
+		}
+		if err != nil {
+			return foreign, err
+		}
+	}
+	return foreign, ctx.Err()
+}
+
+// read returns what the chooser needs of some records. Ids are read as a rule reads them.
+func (j *Job) read(ctx context.Context, all []identity.Record) ([]message, error) {
+	read := make([]message, len(all))
+	if j.By == nil {
+		return read, nil
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, j.By)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range all {
+		read[i] = message{id: got.Records[i].Key, recordKey: string(r.Key), timestamp: r.Timestamp}
+	}
+	return read, nil
+}

@@ -1,0 +1,34 @@
+package keystore
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// Joined reports for each slot whether another batch than its owner may have filled it; see backend.Joined.
+//
+//go:noinline
+func (s *Store) Joined(ctx context.Context, slots []keys.Slot) []bool {
+	return s.hidden.(*backend).Joined(ctx, slots)
+}
+
+// Joined reports for each slot whether others than its owner count as its writers. Where the store gives no
+// answer, they may.
+func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
+	answers := make([]*redis.StringCmd, len(slots))
+	answered := s.down.Load() == nil && s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		for i, slot := range slots {
+			answers[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
+			pipe.Process(ctx, answers[i])
+		}
+	}) == nil
+	joined := make([]bool, len(slots))
+	for i, a := range answers {
+		joined[i] = !answered || a.Err() != redis.Nil && a.Val() != strconv.Itoa(int(keys.OnlyOwner))
+	}
+	return joined
+}

@@ -1,0 +1,249 @@
+package keying
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// With dead-letter=, no record with an id gets a success unless it is surely stored, or in the dead-letter topic.
+// It is surely stored only if its batch has claimed the id itself, and no rival has written into that slot
+// (rivals.go). So a record that goes into the slot of another batch is a dead letter, too: the broker would
+// acknowledge it even if the other batch is there.
+//
+// The letters of a verdict are written before it is carried out. So neither a broker nor a receipt can answer the
+// retry of a batch whose letters are missing. The final verdicts of a request wait together, and the requests that
+// arrive meanwhile are joined.
+
+var lettersNotWritten = notices.Notice{
+	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
+	Remedy: "see the log for the reason, or run 'oncegate check kafka'",
+}
+
+// deadLetterOf returns the dead-letter topic of a batch's rule, "" if it has none.
+func deadLetterOf(kb *keyed.Batch) string {
+	_, topic := records.CutDeadLetter(kb.Rule.Parts)
+	return topic
+}
+
+// letters follows one batch through its turns.
+type letters struct {
+	safe []bool // for each record: it is surely stored, or its letter is written; nil if none is
+	own  bool   // the batch has claimed the slot of its last verdict itself
+}
+
+// heldBatch is a batch whose final verdict waits for its letters.
+type heldBatch struct {
+	kb       *keyed.Batch
+	written  int // see storeBatch
+	delivery *deadletter.Delivery
+}
+
+// errHeld says that the decision on a batch goes on in releaseHeld.
+var errHeld = errors.New("the batch waits for its dead letters")
+
+// hold begins to write the letters for a batch's final verdict. It returns nil if there are none, and errHeld
+// if they are under way.
+func (l *letters) hold(s *Step, p *step.Request, kb *keyed.Batch, written int) error {
+	d, err := l.post(s, p, kb)
+	if d == nil {
+		return err
+	}
+	s.held = append(s.held, heldBatch{kb, written, d})
+	return errHeld
+}
+
+// beforeTurn writes the letters for a verdict whose records are written beside the request.
+func (l *letters) beforeTurn(s *Step, p *step.Request, kb *keyed.Batch) error {
+	d, err := l.post(s, p, kb)
+	if d == nil {
+		return err
+	}
+	return s.awaitLetters(p, kb, d, time.Now())
+}
+
+// afterTurn notes which records a turn has surely stored.
+func (l *letters) afterTurn(s *Step, kb *keyed.Batch) {
+	if !l.own {
+		return
+	}
+	stored, rivalled := s.cfg.Keys.StoredOf(kb), s.rivalled([]*keyed.Batch{kb}, true)[0]
+	for _, i := range kb.Verdict.Write {
+		if stored != nil && stored[i] && !rivalled(kb.Records[i].Key) {
+			l.setSafe(kb, i)
+		}
+	}
+}
+
+func (l *letters) setSafe(kb *keyed.Batch, i int) {
+	if l.safe == nil {
+		l.safe = make([]bool, len(kb.Records))
+	}
+	l.safe[i] = true
+}
+
+// note looks at whose slot a new verdict names. It must be called before anything is written there.
+func (l *letters) note(s *Step, kb *keyed.Batch) {
+	c, shared := kb.Verdict.Claim, s.cfg.Keys.Store != nil
+	l.own = false
+	if c == nil {
+		return
+	}
+	l.own = c == kb.Made || shared && (c.Slot == kb.Mine || slices.Contains(kb.Unused, c.Slot))
+	if !l.own && !shared {
+		s.cfg.rivals.add(kb, s.hasInFlight(func(other *keyed.Batch) bool { return other.Made == c }))
+	}
+}
+
+// post begins to write the letters for a verdict. It returns nil if there are none, or after an error.
+func (l *letters) post(s *Step, p *step.Request, kb *keyed.Batch) (*deadletter.Delivery, error) {
+	if deadLetterOf(kb) == "" {
+		return nil, nil
+	}
+	l.note(s, kb)
+	due := l.due(kb)
+	if len(due) == 0 {
+		return nil, nil
+	}
+	if kb.Verdict.Claim != nil { // from now on others may fill the slot, so it is not free if the batch fails
+		p.Stamps[kb.Index].Keyed = kb
+	}
+	if err := s.ask.MayWrite(kb.Index); err != nil { // the letters are written with Oncegate's rights
+		s.withdraw(kb)
+		return nil, err
+	}
+	for _, r := range due {
+		l.setSafe(kb, r.Index)
+	}
+	s.conn.Flush()
+	ctx, cancel := context.WithTimeout(s.client.Ctx, s.patience(p))
+	defer cancel()
+	return s.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, s.view.RecordsOf(kb.Index), due)), nil
+}
+
+// due returns the records of a verdict that need a letter, in their order.
+func (l *letters) due(kb *keyed.Batch) (due []keys.Repeat) {
+	v := &kb.Verdict
+	for r := range v.Repeats() {
+		due = append(due, r)
+	}
+	if v.Claim != nil && !l.own {
+		claimed := make(map[keys.Key]keys.Place)
+		for _, r := range v.Claim.Records() {
+			claimed[r.Key] = r.At(v.Claim.Slot.Partition, step.UnknownOffset)
+		}
+		for _, i := range v.Write {
+			first := claimed[kb.Records[i].Key]
+			due = append(due, keys.Repeat{Index: i, Original: first, Conflicts: kb.Records[i].Differs(first)})
+		}
+		slices.SortFunc(due, func(a, b keys.Repeat) int { return a.Index - b.Index })
+	}
+	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || lacksID(kb, r.Index) })
+}
+
+// lacksID reports whether record i has no id. It may have a key all the same, which only its own retry shares.
+func lacksID(kb *keyed.Batch, i int) bool {
+	_, lacks := slices.BinarySearchFunc(kb.Lacking, i, func(l records.Lacking, i int) int { return l.Record - i })
+	return lacks
+}
+
+// lettersOf yields the letters for some records of raw.
+func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadletter.Letter, error] {
+	return func(yield func(*deadletter.Letter, error) bool) {
+		decoded, err := records.Decode(raw)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer decoded.Release()
+		l := deadletter.Letter{Topic: kb.Topic, Partition: kb.Producer.Partition, Rule: kb.Rule.Name().String()}
+		for _, r := range due {
+			if !decoded.Record(r.Index, &l.Record) {
+				err = errors.New("a message's headers are damaged, or too many")
+			}
+			l.FirstPartition, l.FirstOffset, l.Differs = r.Original.Partition, r.Original.Offset, r.Conflicts
+			if !yield(&l, err) {
+				return
+			}
+		}
+	}
+}
+
+// patience returns how long a request may wait for its letters.
+func (s *Step) patience(p *step.Request) time.Duration {
+	if p.WithoutAcks {
+		return unheardTimeout * time.Millisecond
+	}
+	return s.cfg.GiveUp
+}
+
+// awaitLetters waits for the letters of a verdict. If they fail, it withdraws the verdict.
+func (s *Step) awaitLetters(p *step.Request, kb *keyed.Batch, d *deadletter.Delivery, since time.Time) error {
+	err := s.awaitDelivery(kb, d, since.Add(s.patience(p)))
+	if err != nil {
+		s.withdraw(kb)
+	}
+	return err
+}
+
+// awaitDelivery is for either of the session's goroutines.
+func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time.Time) (err error) {
+	ctx, cancel := context.WithDeadline(s.client.Ctx, until)
+	defer cancel()
+	select {
+	case <-d.Done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-d.Done:
+		err = d.Err
+	default:
+		err = ctx.Err()
+	}
+	if err == nil || s.client.Ctx.Err() != nil {
+		return err
+	}
+	n := lettersNotWritten
+	n.Topic, n.Detail = kb.Topic, deadLetterOf(kb)
+	s.client.Notice(n)
+	return fmt.Errorf("the dead letters are not written: %v", err) // its code is not about the client's topic
+}
+
+// withdraw takes back a verdict for which nothing was written. In a shared store, Keys.GiveUp does that.
+func (s *Step) withdraw(kb *keyed.Batch) {
+	if k := s.cfg.Keys; k.Store == nil && kb.Verdict.Claim != nil {
+		k.Refused(kb)
+	}
+	kb.Verdict = keys.Verdict{} // so that no attempt with acks=0 takes its repeats for done
+}
+
+// releaseHeld waits for the letters of the request's batches, and then carries out their verdicts.
+func (s *Step) releaseHeld(p *step.Request, shorter *step.Replacements) error {
+	if len(s.held) == 0 {
+		return nil
+	}
+	since := time.Now()
+	for _, h := range s.held {
+		var rest []byte
+		err := s.awaitLetters(p, h.kb, h.delivery, since)
+		if err == nil {
+			rest, err = s.carryOut(p, h.kb, h.written)
+		}
+		if err := s.conclude(p, h.kb, err); err != nil {
+			return err
+		}
+		shorter.Add(h.kb.Index, rest)
+	}
+	s.held = nil
+	return nil
+}

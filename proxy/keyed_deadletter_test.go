@@ -1,0 +1,294 @@
+package proxy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/audited"
+	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
+)
+
+const deadTopic = "left-out"
+
+func withDeadLetters(c *Config) { c.Keys.Rules[0].Parts += records.DeadLetter + deadTopic }
+
+// lettersRig is a rig whose rule has a dead-letter topic.
+type lettersRig struct {
+	*rig
+	t *testing.T
+	// refuses makes the broker refuse dead letters. writes counts the requests with them.
+	refuses *atomic.Bool
+	writes  *atomic.Int32
+}
+
+// withEachStore runs a test with keys in memory, and with a shared store. other is another Oncegate with the same
+// keys: the same one, if they are in memory.
+func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *rig)) {
+	for _, name := range []string{"memory", "shared"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store := byHeader
+			if name == "shared" {
+				store = sharing(t, redis.Start(t))
+			}
+			r := lettersRig{newRig(t, store, withDeadLetters), t, new(atomic.Bool), new(atomic.Int32)}
+			audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 2, nil)
+			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				r.broker.KeepControl()
+				if !hasLetters(req) {
+					return nil, nil, false
+				}
+				r.writes.Add(1)
+				return refusal(req, kerr.TopicAuthorizationFailed.Code), nil, r.refuses.Load()
+			})
+			other := r.rig
+			if name == "shared" {
+				other = newRigBefore(t, r.broker, r.broker.ListenAddrs(), store, withDeadLetters)
+			}
+			test(t, r, other)
+		})
+	}
+}
+
+func hasLetters(req kmsg.Request) bool {
+	return req.(*kmsg.ProduceRequest).Topics[0].Topic == deadTopic
+}
+
+// messages returns a batch with a record for each letter in values, and each word in ids.
+func messages(partition int32, values, ids string) testBatch {
+	b := plain(partition, values, recent)
+	b.ids = ids
+	return b
+}
+
+func (r lettersRig) entries(topic string) []audit.Entry {
+	r.t.Helper()
+	return audited.ReadAll(r.t, audited.Open(r.t, audited.Client(r.t, r.broker), topic, audit.Selection{}))
+}
+
+// values returns the values in a topic, sorted.
+func (r lettersRig) values(topic string) string {
+	r.t.Helper()
+	var all []string
+	for _, e := range r.entries(topic) {
+		all = append(all, string(e.Value))
+	}
+	slices.Sort(all)
+	return strings.Join(all, "")
+}
+
+// keeps fails unless each value is in one of the two topics.
+func (r lettersRig) keeps(values string) {
+	r.t.Helper()
+	stored, dead := r.values(testTopic), r.values(deadTopic)
+	for _, v := range values {
+		if !strings.ContainsRune(stored+dead, v) {
+			r.t.Errorf("%c is lost: the topic has %q, the dead-letter topic %q", v, stored, dead)
+		}
+	}
+}
+
+func TestDeadLettersOfEachKindOfRepeat(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+		c := r.dial(t)
+		send := func(b testBatch) { expect(t, b.values, c.produce(produceRequest(9, 1, b))[0].code, 0) }
+		send(messages(0, "ab", "1 2"))
+		expect(t, "writes without a repeat", r.writes.Load(), 0)
+		send(messages(1, "CD", "2 1"))    // all are known
+		send(messages(1, "eFg", "3 1 -")) // one is
+		send(messages(1, "hI", "4 4"))    // within a batch
+		idempotent := messages(1, "Jk", "1 -")
+		idempotent.pid, idempotent.epoch, idempotent.first = c.producerID(), 0, 0
+		send(idempotent)
+		expect(t, "topic", r.values(testTopic), "abeghk")
+		var told []string
+		for _, e := range r.entries(deadTopic) {
+			l, _ := deadletter.Unwrap(e.Record())
+			told = append(told, fmt.Sprintf("%s id %s first %d/%d %t", l.Value, l.Headers[0].Value, l.FirstPartition, l.FirstOffset, l.Differs))
+			expect(t, "origin", []any{l.Topic, l.Partition, l.Rule, l.Timestamp, e.Timestamp, len(l.Headers)}, []any{testTopic, 1, "orders header:id", recent, recent, 1})
+		}
+		expect(t, "letters", told, []string{"C id 2 first 0/1 true", "D id 1 first 0/0 true", "F id 1 first 0/0 true", "I id 4 first 1/-1 true", "J id 1 first 0/0 true"})
+	})
+}
+
+// Requests that wait are joined, with and without acks.
+func TestDeadLettersOfJoinedRequests(t *testing.T) {
+	t.Parallel()
+	for _, acks := range []int16{0, 1} {
+		t.Run(fmt.Sprint("acks=", acks), func(t *testing.T) {
+			withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+				const values = "abcdefghijklmnopqrstuvwxyz"
+				var all []*kmsg.ProduceRequest
+				for i, v := range values {
+					all = append(all, produceRequest(9, acks, messages(0, string(v), fmt.Sprint(i%5))))
+				}
+				for _, got := range r.dial(t).burst(append(all, produceRequest(9, 1, messages(0, "!", "last")))...) {
+					expect(t, "code", got[0].code, 0)
+				}
+				expect(t, "topic", r.values(testTopic), "!abcde")
+				expect(t, "dead letters", r.values(deadTopic), values[5:])
+			})
+		})
+	}
+}
+
+// The batches of a request don't wait for their letters one after the other.
+func TestDeadLettersOfARequestWaitTogether(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+		c := r.dial(t)
+		c.produce(produceRequest(9, 1, messages(0, "aB", "1 1")))
+		wait.Until(t, "the letters of four partitions share a write", func() bool {
+			before := r.writes.Load()
+			c.produce(produceRequest(9, 1, messages(0, "C", "1"), messages(1, "D", "1"), messages(2, "E", "1"), messages(3, "F", "1")))
+			return r.writes.Load() == before+1
+		})
+	})
+}
+
+// Nothing of a batch is stored or acknowledged while its letters can't be written. Later batches of an idempotent
+// producer fail, too: their success would count for the earlier one.
+func TestDeadLettersFail(t *testing.T) {
+	t.Parallel()
+	for _, failing := range []testBatch{messages(0, "B", "1"), messages(0, "Bc", "1 2")} {
+		for _, idempotent := range []bool{false, true} {
+			t.Run(fmt.Sprint(failing.values, idempotent), func(t *testing.T) {
+				withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+					c := r.dial(t)
+					all := []testBatch{messages(0, "a", "1"), failing, messages(0, "d", "3")}
+					if idempotent {
+						pid, next := c.producerID(), int32(0)
+						for i := range all {
+							all[i].pid, all[i].epoch, all[i].first = pid, 0, next
+							next += int32(len(all[i].values))
+						}
+					}
+					send := func(i int) int16 { return c.produce(produceRequest(9, -1, all[i]))[0].code }
+					r.refuses.Store(true)
+					expect(t, "without a repeat", send(0), 0)
+					expect(t, "with one", send(1), wire.RequestTimedOut)
+					if idempotent && send(2) == 0 {
+						t.Error("the next batch has got a success")
+					}
+					expect(t, "topic", r.values(testTopic), "a")
+					r.logged(t, "can't write to a dead-letter topic")
+					r.refuses.Store(false)
+					expect(t, "retry", send(1), 0)
+					expect(t, "next", send(2), 0)
+					expect(t, "topic", r.values(testTopic), "a"+failing.values[1:]+"d")
+					r.keeps("B")
+				})
+			})
+		}
+	}
+}
+
+// A client with acks=0 would not send the batch again. So its repeats are stored.
+func TestDeadLettersFailWithoutAcks(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+		r.refuses.Store(true)
+		r.dial(t).burst(produceRequest(9, 1, messages(0, "a", "1")))
+		r.dial(t).burst(produceRequest(9, 0, messages(0, "Bc", "1 2")), produceRequest(9, 1, messages(1, "d", "3")))
+		expect(t, "topic", r.values(testTopic), "Bacd")
+	})
+}
+
+// The first batch is stored, but nobody knows that. The broker acknowledges another message in its slot.
+func TestDeadLetterOfAMessageInAnOldSlot(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	for _, store := range []func(*Config){byHeader, sharing(t, server)} {
+		for partition := range int32(2) {
+			lying, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, store, withDeadLetters)
+			r := lettersRig{rig: lying, t: t}
+			audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 1, nil)
+			l.once()
+			expect(t, "first", r.dial(t).produce(produceRequest(9, 1, messages(0, "a", "1")))[0].code, 7)
+			expect(t, "second", r.insist(t, messages(partition, "B", "1")).code, 0)
+			expect(t, "topics", []string{r.values(testTopic), r.values(deadTopic)}, []string{"a", "B"})
+		}
+	}
+}
+
+// Another message with the same id fills the slot first. The broker acknowledges both.
+func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
+	t.Parallel()
+	for _, fails := range []bool{false, true} {
+		t.Run(fmt.Sprint("fails=", fails), func(t *testing.T) {
+			withEachStore(t, func(t *testing.T, r lettersRig, other *rig) {
+				underWay, goOn := make(chan struct{}), make(chan struct{})
+				var requests atomic.Int32
+				r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+					if requests.Add(1) == 1 {
+						close(underWay)
+						fake.Hold(r.broker, goOn)
+					}
+					return nil, nil, false
+				})
+				c, late := r.dial(t), produceRequest(9, 1, messages(0, "a", "1"))
+				id := c.send(late)
+				<-underWay
+				expect(t, "the rival", other.insist(t, messages(0, "B", "1")).code, 0)
+				r.refuses.Store(fails)
+				close(goOn)
+				if fails {
+					c.mustBeClosed()
+					return
+				}
+				expect(t, "the owner", answersOf(c.receive(late, id))[0].code, 0)
+				expect(t, "topic", r.values(testTopic), "B")
+				r.keeps("a")
+			})
+		})
+	}
+}
+
+// A rival has filled a producer's first slot, and Oncegate was killed before it answered the producer.
+func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
+	t.Parallel()
+	r := lettersRig{rig: newRig(t, byHeader, withDeadLetters), t: t}
+	audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 1, nil)
+	direct, b := r.direct(t), messages(0, "B", "1")
+	b.pid, b.epoch, b.first = direct.producerID(), 0, 0
+	expect(t, "the rival", direct.produce(produceRequest(9, -1, b))[0].code, 0)
+	b.values = "a"
+	expect(t, "the retry", r.insist(t, b).code, 0)
+	r.keeps("aB")
+}
+
+// The rival is in the same request.
+func TestDeadLettersOfOneIDInTwoPartitions(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+		got := r.dial(t).produce(produceRequest(9, 1, messages(0, "a", "1"), messages(1, "B", "1")))
+		expect(t, "codes", []int16{got[0].code, got[1].code}, []int16{0, 0})
+		r.keeps("aB")
+	})
+}
+
+// Oncegate could write the letters, but the client may not write at all.
+func TestDeadLettersNeedTheClientsRight(t *testing.T) {
+	t.Parallel()
+	r := newLoginsRig(t, withDeadLetters)
+	expect(t, "code", r.write("reader", messages(0, "aB", "1 1")).code, wire.TopicAuthorizationFailed)
+	expect(t, "without a repeat", r.write("both", messages(0, "a", "1")).code, 0)
+	expect(t, "without a user of Oncegate's", r.write("both", messages(0, "B", "1")).code, wire.RequestTimedOut)
+	logged := r.logs.FilterMessageSnippet("can't write to a dead-letter topic").All()
+	if len(logged) != 1 || !strings.Contains(fmt.Sprint(logged[0].ContextMap()), "set UPSTREAM_SASL_MECHANISM") {
+		t.Errorf("the log has %v", logged)
+	}
+}
