@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -110,6 +111,16 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 		r.dial(t).write(plain(0, "abc", 7))
 		return r
 	})
+	for stored, as := range map[bool]string{true: "id", false: "unsure"} {
+		check("a retry of pending ids in another partition: "+as, want{as: 2, "unknown_offset": 2}, func(t *testing.T) *rig {
+			r, l := newLyingRig(t, withCode(7), byContent)
+			r.failNext(l, 7, stored)
+			c := r.dial(t)
+			expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 7)
+			c.write(plain(1, "ab", recent))
+			return r
+		})
+	}
 	for stored, as := range map[bool]string{true: "retry", false: "unsure"} {
 		for _, again := range []string{"ab", "abc"} {
 			check("a retry after an error: "+as+" "+again, want{as: 2}, func(t *testing.T) *rig {
@@ -218,4 +229,21 @@ func TestEqualMessagesAreNoException(t *testing.T) {
 	r.dialAs(t, r.addr, "other").write(withRecordKey(plain(0, "a", 7)))
 	expect(t, "counted", r.counted(), map[string]uint64{"retry": 1})
 	expect(t, "notices", r.Notices(), []Notice{})
+}
+
+// A producer whose batches all fail, or are all repeats, is the one that a user looks for on the page.
+func TestProducersThatStoreNothingAreListed(t *testing.T) {
+	t.Parallel()
+	listed := func(r *rig, name string) bool {
+		all, _ := r.ProducerStates()
+		return slices.ContainsFunc(all, func(p ProducerState) bool { return p.ClientID == name && p.Topic == testTopic })
+	}
+	r := newRig(t)
+	r.failNext(nil, 19, false)
+	r.dialAs(t, r.addr, "refused").produce(produceRequest(9, 1, plain(0, "a", 7)))
+	expect(t, "the refused one is listed", listed(r, "refused"), true)
+	r = newKeyedRig(t)
+	r.dial(t).write(plain(0, "a", recent))
+	r.dialAs(t, r.addr, "repeating").write(plain(0, "a", recent))
+	expect(t, "the repeating one is listed", listed(r, "repeating"), true)
 }

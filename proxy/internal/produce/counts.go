@@ -4,6 +4,8 @@ import (
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
@@ -16,6 +18,9 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 		return
 	}
 	s.countLeftOut(b)
+	if b.Tracked.Link == 0 {
+		s.list(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, b.LeftOut < b.Messages)
+	}
 	switch offset := b.Answer.BaseOffset; {
 	case b.Tracked.Link != 0:
 		s.client.Counts().Idempotent.Add(uint64(b.Messages))
@@ -33,6 +38,9 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.
 	if p.AcksRaised && (told.ErrorCode == wire.NotEnoughReplicas || told.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
 		s.client.Hit(counts.TooFewReplicas, told.Topic, told.TopicID, b.Messages)
 	}
+	if code != wire.None && sent.stamped {
+		s.list(sent.to, sent.hasIDs)
+	}
 	if code != wire.None || b.Fate == step.Untracked {
 		return
 	}
@@ -43,6 +51,15 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.
 	if !sent.once || b.Retry {
 		s.countSentTwice(p, i, sent, told)
 	}
+}
+
+// list puts the client on the status page for a batch that has stored nothing, so that no lane tells of it.
+func (s *Pipeline) list(at topics.Partition, hasIDs bool) {
+	line := roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}
+	if hasIDs {
+		line.How = roster.ByKey
+	}
+	s.cfg.Departed.Note(line, roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
 }
 
 // countLeftOut counts the retries that receipts have answered.

@@ -16,6 +16,7 @@ import (
 type sentAs struct {
 	to         topics.Partition // zero if Oncegate does not follow the batch
 	stamped    bool             // with a producer id of Oncegate's
+	hasIDs     bool             // its slot was chosen by its ids
 	idempotent bool             // stamped, although its client has a producer id
 	once       bool             // as far as Oncegate knows, the broker has not seen its sequences before
 	written    []int            // the indexes of the records that were sent; nil for all, or if no record is blamed
@@ -32,7 +33,7 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 	case step.Keyed:
 		kb := p.Stamps[i].Keyed
 		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.Mine
-		sent.idempotent = kb.Producer.ID >= 0
+		sent.hasIDs, sent.idempotent = true, kb.Producer.ID >= 0
 		if told.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
 			sent.written = slices.Clone(kb.Verdict.Write)
 		}

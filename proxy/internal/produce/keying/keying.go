@@ -64,6 +64,7 @@ type Step struct {
 	flush          func() // sends what is gathered for the broker
 	replaceValues  func(i int)
 	unheardOf      func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
+	foundFull      bool                 // see countRefilled
 	claimFailed    bool                 // see waitsForStore
 	endsTombstones bool                 // see Groups.EndsTombstones
 	askedFor       []string             // the topics whose ids were asked for since the request came

@@ -72,6 +72,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.
 		return nil, err
 	}
 	res := resolve.Run(ctx, job)
+	s.foundFull = counting{s}.wasFull(kb, &res)
 	switch {
 	case res.Outcome == resolver.Stored:
 		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)

@@ -105,9 +105,7 @@ func (s counting) countTurn(kb *keyed.Batch) {
 		kb.Counted[i] = true
 		t.stored(i, kb.Lacking)
 	}
-	if kb.Verdict.Claim.Slot != kb.Mine { // their first attempt may have filled the slot
-		s.client.Counts().Unsure.Add(t.Stored)
-	}
+	s.countRefilled(kb, t.Stored)
 	s.add(&t)
 }
 
