@@ -91,6 +91,8 @@ func TestProperties(t *testing.T) {
 		{name: "Strimzi with a CA and an audience", text: tokenLogin + `oauth.client.id=c oauth.client.secret=hush oauth.token.endpoint.uri="https://idp/t" oauth.audience=kafka ` +
 			`oauth.ssl.truststore.location="DATA/trust.p12" oauth.ssl.truststore.password=hush2 oauth.ssl.truststore.type=PKCS12 oauth.ssl.endpoint.identification.algorithm=HTTPS;`,
 			same: isClient + "SASL_AUDIENCE=kafka | SASL_OAUTH_CA_FILE=DATA/trust.p12 | SASL_OAUTH_CA_PASSWORD=hush2"},
+		{name: "Strimzi with its defaults written out", text: tokenLogin + `oauth.client.id=c oauth.client.secret=hush oauth.token.endpoint.uri="https://idp/t" ` +
+			`oauth.client.credentials.grant.type=client_credentials oauth.include.accept.header=true;`, same: isClient},
 		{name: "Java with the endpoint's CA", text: tokenLogin + `clientId=c clientSecret=hush ssl.truststore.location="DATA/trust.jks";` + "\nsasl.oauthbearer.token.endpoint.url=https://idp/t",
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/trust.jks"},
 		{name: "librdkafka with the endpoint's CA", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/root.pem",

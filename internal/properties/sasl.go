@@ -31,7 +31,7 @@ var (
 		`kerberos\.(kinit\.cmd|min\.time\.before\.relogin|ticket\.renew\..*|principal\.to\.local\.rules)|` +
 		`oauthbearer\.((scope|sub)\.claim\.name|header\.urlencode|jwks\..*|expected\..*|clock\.skew\.seconds))$`)
 	harmlessOption = regexp.MustCompile(`^(debug|storeKey|doNotPrompt|refreshKrb5Config|renewTGT|renewTicket|client|isInitiator|awsDebugCreds|awsMaxRetries|awsMaxBackOffTimeMs|awsStsRegion|awsRoleSessionName|` +
-		`oauth\.(username\.claim|max\.token\.expiry\.seconds|access\.token\.is\.jwt|(connect|read)\.timeout\.seconds|http\.retr.*))$`)
+		`oauth\.(username\.claim|max\.token\.expiry\.seconds|access\.token\.is\.jwt|(connect|read)\.timeout\.seconds|http\.retr.*|include\.accept\.header))$`)
 )
 
 // login translates the properties of SASL.
@@ -156,7 +156,7 @@ func (l *login) credential(setting, name string) {
 
 // token translates OAUTHBEARER. The options with oauth. are Strimzi's.
 func (l *login) token() (replaced bool) {
-	const p = "sasl.oauthbearer."
+	const p, strimziGrant = "sasl.oauthbearer.", "oauth.client.credentials.grant.type"
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(l.options)) {
 		if extension, ok := strings.CutPrefix(strings.Replace(name, "oauth.sasl.extension.", "extension_", 1), "extension_"); ok {
@@ -171,6 +171,9 @@ func (l *login) token() (replaced bool) {
 	l.take(p + "method") // oidc, or there is no endpoint
 	if grant, from := l.take(p + "grant.type"); grant != "" && grant != "client_credentials" {
 		l.refuse("%s must be client_credentials: for other grants, set UPSTREAM_SASL_TOKEN_COMMAND", from)
+	}
+	if l.options[strimziGrant] == "client_credentials" { // any other is refused as an unused option
+		l.option(strimziGrant)
 	}
 	endpoint, from := l.either(l.option("oauth.token.endpoint.uri"), p+"token.endpoint.url")
 	file := l.option("oauth.access.token.location")
