@@ -209,6 +209,7 @@ func TestDebeziumChanges(t *testing.T) {
 	plain := s.add(t, "plain", changeEvents, "delete", changeEvents.program(t))
 	schemas := s.add(t, "schemas", withSchemas, "delete", withSchemas.program(t))
 	flat := s.add(t, "flat", flatForm, "compact", flatForm.program(t))
+	events := s.add(t, "events", asEvents, "delete", asEvents.program(t))
 	byDefault := s.add(t, "default", changeEvents, "delete", replace(t, changeEvents.program(t), "tombstones.on.delete=false", ""))
 
 	s.interruptSnapshot(t)
@@ -218,6 +219,7 @@ func TestDebeziumChanges(t *testing.T) {
 		stream, snapshot, clicks := s.judge(t, plain)
 		s.checkHistory(t, plain[gated].items, nil)
 		stopped(t, "Debezium's change events", stream[alone], stream[gated])
+		checkAdvice(t, s.cluster, plain[alone].items.name, changeEvents)
 		report(t, "… a snapshot that begins again", snapshot[alone], snapshot[gated])
 		report(t, "… a table without a primary key", clicks[alone], clicks[gated])
 	})
@@ -235,6 +237,12 @@ func TestDebeziumChanges(t *testing.T) {
 			}
 		}
 		stopped(t, "… in the flat form", stream[alone], stream[gated])
+	})
+	t.Run("as CloudEvents", func(t *testing.T) {
+		stream, _, _ := s.judge(t, events)
+		s.checkHistory(t, events[gated].items, nil)
+		stopped(t, "… as CloudEvents", stream[alone], stream[gated])
+		checkAdvice(t, s.cluster, events[alone].items.name, asEvents)
 	})
 	// These tombstones have no id, so they are stored again. They must not undo a row that has come back.
 	t.Run("with default tombstones", func(t *testing.T) {

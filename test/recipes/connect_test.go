@@ -9,18 +9,26 @@ import (
 	"github.com/oncegate/oncegate/test/kafka"
 )
 
-// connect is a standalone worker of Kafka Connect, with Debezium's connectors for PostgreSQL. It
+// connect is a standalone worker of Kafka Connect, with the connectors of one folder. It
 // saves its offsets only when it stops in order. So after a kill, it repeats all of its last life.
 type connect struct {
-	db         *postgres
+	db         *postgres // for Debezium
 	dir, jars  string
 	properties []string // the files of the worker and of its connectors
 }
 
+// newConnect returns a worker for Debezium.
 func newConnect(t *testing.T, c *kafka.Cluster, db *postgres) *connect {
 	t.Helper()
-	w := &connect{db: db, dir: t.TempDir(), jars: installed(t, "debezium") + "/jars/*"}
+	w := newWorker(t, c, "debezium")
+	w.db = db
 	db.sql(t, "create publication dbz_publication for all tables")
+	return w
+}
+
+func newWorker(t *testing.T, c *kafka.Cluster, folder string) *connect {
+	t.Helper()
+	w := &connect{dir: t.TempDir(), jars: installed(t, folder) + "/jars/*"}
 	w.write(t, "worker", fmt.Sprintf(`bootstrap.servers=%s
 listeners=http://127.0.0.1:%d
 plugin.discovery=service_load
@@ -34,7 +42,7 @@ task.shutdown.graceful.timeout.ms=%[4]d
 	return w
 }
 
-// add adds a connector that sends to one side. Of two lines with the same name, the later counts.
+// add adds a connector for PostgreSQL that sends to one side. Of two lines with the same name, the later counts.
 func (w *connect) add(t *testing.T, name string, to side, settings string) {
 	t.Helper()
 	// A connector that makes its slot itself would wait for the snapshots of the others.

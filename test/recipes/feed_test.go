@@ -38,7 +38,7 @@ func payload(t *testing.T, text []byte, into any) {
 	}
 }
 
-// decode reads a change from Debezium's envelope, or from its flat form.
+// decode reads a change from Debezium's envelope, its flat form, or a CloudEvent.
 func decode(t *testing.T, r *kgo.Record) change {
 	t.Helper()
 	var key struct{ ID int }
@@ -47,7 +47,17 @@ func decode(t *testing.T, r *kgo.Record) change {
 		After     struct{ State string }
 		Source    struct{ LSN json.Number }
 	}
+	var event struct {
+		Op   string      `json:"iodebeziumop"`
+		LSN  json.Number `json:"iodebeziumlsn"`
+		Data json.RawMessage
+	}
 	payload(t, r.Key, &key)
+	payload(t, r.Value, &event)
+	if event.Op != "" {
+		payload(t, event.Data, &v)
+		return change{event.Op, key.ID, v.After.State, event.LSN.String()}
+	}
 	payload(t, r.Value, &v)
 	if op := header(r, "__op"); op != "" {
 		return change{op, key.ID, v.State, header(r, "__source_lsn")}

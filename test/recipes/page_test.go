@@ -18,6 +18,10 @@ const (
 	changeEvents recipe = "Debezium's change events"
 	withSchemas  recipe = "With schemas"
 	flatForm     recipe = "The flat form"
+	asEvents     recipe = "As CloudEvents"
+	filebeat     recipe = "Filebeat"
+	watermill    recipe = "Watermill"
+	mirrorMaker  recipe = "MirrorMaker 2"
 	rsyslog      recipe = "rsyslog"
 	spring       recipe = "Spring Kafka with retry topics"
 	cloudEvents  recipe = "CloudEvents"
@@ -91,7 +95,7 @@ func report(t *testing.T, label string, alone, gated tally) {
 
 func TestPageHasEveryRule(t *testing.T) {
 	t.Parallel()
-	all := []recipe{outbox, changeEvents, withSchemas, flatForm, rsyslog, spring, cloudEvents, avro, protobuf}
+	all := []recipe{outbox, changeEvents, withSchemas, flatForm, asEvents, rsyslog, filebeat, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf}
 	for _, r := range all {
 		if line := r.settings(t)[0]; !strings.HasPrefix(line, "IDEMPOTENCY_KEYS=") {
 			t.Errorf("%s begins with %q, which is no rule", r, line)

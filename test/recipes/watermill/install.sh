@@ -1,0 +1,4 @@
+#!/bin/sh
+# Builds the application.
+set -eu
+go build -o shop .
