@@ -21,7 +21,7 @@ const module = "github.com/oncegate/oncegate/"
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
 	"cmd/oncegate":                    "audit certs check config credentials deadletter demo export identity inject journal keyed keystore match oauth peer proxy records redirect restore scan suggest telemetry upstream",
-	"cmd/oncegate/internal/check":     "fields identity journal logs match ports records sizing upstream",
+	"cmd/oncegate/internal/check":     "deadletter fields identity journal logs match ports records sizing upstream",
 	"cmd/oncegate/internal/demo":      "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":    "certs config limit",
 	"cmd/oncegate/internal/limit":     "",

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -122,4 +123,34 @@ func TestCheckNamesTopicsWithTransactions(t *testing.T) {
 			t.Errorf("%s: the promise has no limit: %s", p.Kind, p.Text)
 		}
 	}
+}
+
+func TestCheckSaysWhyDeadLettersCannotWork(t *testing.T) {
+	expect := func(rule string, ready bool, says string) {
+		t.Helper()
+		checkWith(t, "IDEMPOTENCY_KEYS=orders json:id "+rule)
+		if r := checkJSON(t); r.Ready != ready || !strings.Contains(faultsOf(r), says) || says == "" && faultsOf(r) != "[] []" {
+			t.Errorf("%s: want ready=%t and %q:\n%s", rule, ready, says, &r)
+		}
+	}
+	k, _ := embedded(t)
+	admin := kadm.NewClient(auditProducer(t, k.ListenAddrs()[0]))
+	for topic, settings := range map[string]map[string]*string{
+		"compacted": {"cleanup.policy": new("compact")}, "small": {"max.message.bytes": new("1000")}, "kept": {"max.message.bytes": new("9000000")},
+	} {
+		if _, err := admin.CreateTopic(t.Context(), 1, 1, settings, topic); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect("enforce dead-letter=kept", true, "")
+	expect("enforce dead-letter=small", true, "don't fit into the dead-letter topic small")
+	expect("enforce dead-letter=compacted", false, "the dead-letter topic compacted is compacted")
+	expect("observe dead-letter=compacted", true, "the dead-letter topic compacted is compacted")
+	checkWith(t, "IDEMPOTENCY_KEYS=orders json:id enforce dead-letter=missing")
+	if r := checkJSON(t); !strings.Contains(faultsOf(r), "the dead-letter topic missing does not exist") {
+		t.Errorf("%s", &r)
+	}
+
+	embedded(t, kfake.EnableSASL())
+	expect("enforce dead-letter=payments", false, "no user of its own to write dead letters with")
 }

@@ -88,6 +88,7 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 	} else {
 		plan.Stamp = c.judgeClientLogins(first)
 	}
+	c.judgeDeadLetters(ctx, first.addr)
 	r.Producers = promises(*r.Cluster, plan.Stamp, plan.enforces(), c.emulates())
 }
 
