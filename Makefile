@@ -81,7 +81,7 @@ LISTED = $(CLUSTER_TESTS) $(FAULT_TESTS) $(LONG_TESTS)
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower. It slows bcrypt down as much.
-CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering ./internal/resolver
+CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering ./internal/recent ./internal/replay ./internal/resolver
 # Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
 DECODERS := ./internal/wire ./internal/records ./internal/config
 CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser

@@ -31,7 +31,7 @@ var allowed = map[string]string{
 	"dedup":                           "",
 	"dedup/cold":                      "dedup",
 	"dedup/emulate":                   "",
-	"dedup/keys":                      "",
+	"dedup/keys":                      "replay",
 	"dedup/stamp":                     "",
 	"internal/audit":                  "identity",
 	"internal/audit/export":           "audit fields identity scan",
@@ -61,7 +61,9 @@ var allowed = map[string]string{
 	"internal/peer":                   "",
 	"internal/ports":                  "",
 	"internal/properties":             "",
-	"internal/records":                "identity keys match stamp",
+	"internal/records":                "identity keys match replay stamp",
+	"internal/replay":                 "",
+	"internal/recent":                 "",
 	"internal/resolver":               "",
 	"internal/retries":                "counts stamp",
 	"internal/secrets":                "",
@@ -80,7 +82,7 @@ var allowed = map[string]string{
 	"proxy/internal/produce/ask":      "backoff endpoint logs notices step topics upstream",
 	"proxy/internal/produce/attempts": "keyed keys logs records step",
 	"proxy/internal/produce/handover": "notices step",
-	"proxy/internal/produce/keying":   "ask attempts deadletter dedup frame grouping handover identity keyed keys logs notices outcome ownids ownlogin records resolve resolver roster stamp stats step topics upstream windows",
+	"proxy/internal/produce/keying":   "ask attempts deadletter dedup frame grouping handover identity keyed keys logs notices outcome ownids ownlogin records replay resolve resolver roster stamp stats step topics upstream windows",
 	"proxy/internal/produce/ownids":   "ask dedup lanes roster step topics upstream",
 	"proxy/internal/produce/ownlogin": "ask backoff keyed keys logs notices records resolver step upstream",
 	"proxy/internal/produce/stamping": "ask counts frame grouping journal logs notices outcome ownids peer records retries stamp stats step topics upstream writers",
@@ -93,7 +95,7 @@ var allowed = map[string]string{
 	"proxy/internal/roster":           "dedup",
 	"proxy/internal/shortage":         "keyed notices sizing",
 	"proxy/internal/stopwatch":        "clock stats step",
-	"proxy/keyed":                     "identity journal keys keystore match outcome records stats topics upstream",
+	"proxy/keyed":                     "identity journal keys keystore match outcome records replay stats topics upstream",
 	"proxy/lanes":                     "dedup numbering stamp topics",
 	"proxy/outcome":                   "frame journal logs records resolve resolver retries stamp upstream",
 	"proxy/stats":                     "counts",
@@ -107,9 +109,9 @@ var allowed = map[string]string{
 	"upstream/internal/standin":       "emulate logs records",
 }
 
-const everywhere = "input meaning wire"
+const everywhere = "input meaning recent wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/grouping", "internal/meaning", "internal/numbering", "internal/resolver"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/grouping", "internal/meaning", "internal/numbering", "internal/recent", "internal/replay", "internal/resolver"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {
@@ -224,8 +226,9 @@ func TestCoresArePure(t *testing.T) {
 func checkPure(t *testing.T, folder string) {
 	for path, f := range files(t, folder) {
 		for _, i := range f.Imports {
-			if i.Path.Value != `"slices"` && i.Path.Value != `"cmp"` && i.Path.Value != strconv.Quote(module+"internal/meaning") {
-				t.Errorf("%s imports %s; a core needs nothing but slices, cmp and meaning", path, i.Path.Value)
+			name, _ := strconv.Unquote(i.Path.Value)
+			if name != "slices" && name != "cmp" && !slices.Contains(cores, strings.TrimPrefix(name, module)) {
+				t.Errorf("%s imports %s; a core needs nothing but slices, cmp and other cores", path, name)
 			}
 		}
 		ast.Inspect(f, func(n ast.Node) bool {

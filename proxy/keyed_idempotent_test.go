@@ -177,7 +177,7 @@ func TestProducerOutOfStepIsNamed(t *testing.T) {
 	}
 	expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
 	r.logged(t, "a retry of its messages without a key can be stored twice")
-	r.saidOnce(t, "if enforce is taken back", "STATE_DIR")
+	r.saidOnce(t, "if Oncegate is restarted without enforce", "STATE_DIR")
 }
 
 // A producer's records have old timestamps, as in a backfill. To find its batches, Oncegate reads only

@@ -7,12 +7,10 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -138,10 +136,7 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 			{"compact", "k=other k=new#1", "new"},
 			{"delete", "k=other k=new#1", "other"},
 		} {
-			broker := fake.Start(t)
-			r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, store)
-			_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &c.policy}, testTopic)
-			expect(t, "creating the topic", err, nil)
+			r := newTopicRig(t, c.policy, store)
 			now := time.Now().UnixMilli()
 			for _, words := range []string{"k=old k=new#1", c.second} {
 				expect(t, "code", r.dial(t).produce(rowsAt(now, words))[0].code, 0)

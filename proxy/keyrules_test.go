@@ -9,8 +9,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
-// The rules change while producers write. Those with a producer id keep to the rule under which
-// they began. So the broker never refuses their sequences, and it knows their retries.
+// The rules change while producers write. The new rule decides from the next batch on. The retries of
+// idempotent producers are still recognised, and the broker never refuses their sequences.
 func TestKeyRulesChange(t *testing.T) {
 	t.Parallel()
 	none, content := []keyed.Rule{}, []keyed.Rule{{Topics: testTopic, By: records.ByContent}}
@@ -46,26 +46,32 @@ func TestKeyRulesChange(t *testing.T) {
 
 	r.SetKeyRules(content)
 	retry(early, earlyBatch, "a", 0)
-	send(early, earlyBatch, "a", 2)
+	send(early, earlyBatch, "e", 2)
+	send(early, earlyBatch, "e", 2) // it has the new rule
+	retry(early, earlyBatch, "e", 2)
 	send(plainly, plainBatch, "b", 3)
 	send(plainly, plainBatch, "b", 3)
 	late, lateBatch := begin(true)
 	send(late, lateBatch, "b", 3)
 	send(late, lateBatch, "c", 4)
 
-	r.SetKeyRules(none)
-	retry(late, lateBatch, "c", 4)
-	send(late, lateBatch, "c", 4) // it keeps its rule
-	send(late, lateBatch, "d", 5)
-	send(early, earlyBatch, "c", 6)
-	send(plainly, plainBatch, "c", 7)
-	another, anotherBatch := begin(true)
-	send(another, anotherBatch, "c", 8)
+	for _, rules := range [][]keyed.Rule{none, {{Topics: testTopic, By: records.ByContent, Observe: true}}, {{Topics: testTopic, Header: "id"}}} {
+		r.SetKeyRules(content)
+		send(late, lateBatch, "c", 4)
+		r.SetKeyRules(rules)
+		retry(late, lateBatch, "c", 4)
+		send(late, lateBatch, "c", stored)
+		retry(late, lateBatch, "c", stored-1)
+		send(early, earlyBatch, "c", stored)
+		send(plainly, plainBatch, "c", stored)
+		another, anotherBatch := begin(true)
+		send(another, anotherBatch, "c", stored)
+	}
 }
 
 // An idempotent client began without a rule. A batch of it fails with an error after which Oncegate
-// forgets the client's batches. The client must not follow the new rule all the same: the batch
-// behind would be stored without the one that failed.
+// forgets the client's batches. The next one must not get the new rule: it would be stored without
+// the one that failed.
 func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []keyed.Rule{} })
@@ -73,17 +79,21 @@ func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	b := plain(0, "a", recent)
 	b.pid, b.epoch, b.first = c.producerID(), 0, 0
 	expect(t, "without a rule", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 0}})
-	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
-	b.first, b.values = 1, "b"
-	expect(t, "after the change", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 1}})
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 3), nil, true })
-	b.first, b.values = 2, "c"
+	b.first, b.values = 1, "b"
 	expect(t, "the one that fails", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 3, -1}})
-	b.first, b.values = 3, "d"
+	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
+	b.first, b.values = 2, "c"
 	if got := c.produce(produceRequest(9, -1, b)); got[0].code == 0 {
-		t.Errorf("the one behind: got %v, want an error", got)
+		t.Errorf("the next one: got %v, want an error", got)
 	}
-	expect(t, "log end", r.direct(t).end(0), 2)
+	expect(t, "log end", r.direct(t).end(0), 1)
+	b.first, b.values = 1, "b"
+	c.produce(produceRequest(9, -1, b)) // it may be held back once, since this broker does not name its producers
+	for i, value := range []string{"b", "c", "d", "d"} {
+		b.first, b.values = int32(1+i), value
+		expect(t, "then "+value, c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, min(int64(1+i), 3)}})
+	}
 }
 
 // Observe sees a key whose message is refused. Enforce must not take it for stored.

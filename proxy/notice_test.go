@@ -15,7 +15,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -126,18 +125,6 @@ func TestBatchTooLargeForARuleIsNamed(t *testing.T) {
 		}
 		r.saidOnce(t, "too large to read", "32 MiB")
 	}
-}
-
-func TestAProducerFromBeforeTheRuleIsNamed(t *testing.T) {
-	t.Parallel()
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []keyed.Rule{} })
-	c, b := r.dial(t), plain(0, "a", recent)
-	b.pid, b.epoch = c.producerID(), 0
-	for b.first = 0; b.first < 3; b.first++ {
-		expect(t, "answer", c.produce(produceRequest(9, -1, b))[0].code, 0)
-		r.SetKeyRules([]keyed.Rule{{Topics: "*", Header: "id"}})
-	}
-	r.saidOnce(t, "began to write before the rule", "restart")
 }
 
 // Old brokers can't tell the ids of topics, and some services tell zeros. Clients can write all the same.

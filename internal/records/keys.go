@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // Identity says what makes the records of a topic unique.
@@ -35,6 +36,9 @@ type Identity struct {
 	// can't tell which of several equal records it holds. So Sequences recognises such records only
 	// in a batch with the same bounds, as a broker does.
 	Shared bool
+	// Compacted says that the topic is compacted, so that a repeat may have to be stored again; see package replay.
+	Compacted bool
+	OnAgain   func(replay.Cause) // is told why that happens; it may be nil
 }
 
 // EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.
@@ -48,6 +52,7 @@ const (
 	ByKey               // key and value, if the key is not empty
 	ByContent           // key and value
 	ByParts             // any other identity
+	ByNothing           // no record has an id
 )
 
 // Keyed is what ReadKeys finds in a batch.

@@ -113,6 +113,8 @@ func (s *source) read(ctx context.Context, b *Batch, r *record, header []byte) (
 			what, s.lack, err = s.reader.Read(ctx, s.parts, &s.record)
 		}
 		return what, s.lack.Why == identity.Found, err
+	case ByNothing:
+		return nil, false, nil
 	case ByHeader:
 		what, found = header, len(header) > 0
 	default:

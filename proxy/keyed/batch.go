@@ -3,6 +3,7 @@ package keyed
 import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // Batch is a batch of a topic whose records have keys.
@@ -40,7 +41,8 @@ type Batch struct {
 	Epoch       int16
 	First, Last int32
 
-	passed keys.Passed
+	passed *replay.Passed // nil if it has no Rows
+	end    int64          // see replay.Memory.Stored
 }
 
 // Continues reports whether the batch's next turn needs no new claim in the shared store. If slots

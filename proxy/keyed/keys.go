@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
@@ -50,18 +51,18 @@ type Keys struct {
 	started    int64         // in milliseconds
 	waiting    chan struct{} // has an entry for each batch that waits for the registry
 
-	mu         sync.Mutex
-	unread     map[string]bool // the topics whose keys are not known yet; nil if these may be all
-	log        *journal.Keys   // nil if keys are only in memory
-	table      *keys.Table
-	known      *keys.Memory
-	order      *keys.Order
-	began      map[keys.Producer]*Rule    // the rule under which each producer in order began
-	without    map[keys.Producer]struct{} // producers that began before there was a rule
-	swept      time.Time                  // when table was last swept
-	seen       *keys.Memory               // keys of topics that are only observed; nil if there were none
-	values     *keys.Window               // see OtherValues; nil before it is needed
-	tombstones *keys.Tombstones           // nil before it is needed
+	mu      sync.Mutex
+	unread  map[string]bool // the topics whose keys are not known yet; nil if these may be all
+	log     *journal.Keys   // nil if keys are only in memory
+	table   *keys.Table
+	known   *keys.Memory
+	order   *keys.Order
+	began   map[keys.Producer]*Rule    // the rule under which each producer in order began
+	without map[keys.Producer]struct{} // producers that began before there was a rule
+	swept   time.Time                  // when table was last swept
+	seen    *keys.Memory               // keys of topics that are only observed; nil if there were none
+	values  *keys.Window               // see OtherValues; nil before it is needed
+	replays *replay.Memory
 	// compacted says which topics are compacted, by their ids.
 	compacted map[[16]byte]bool
 	vain      map[keys.Slot]int          // failed searches, if the store is shared
@@ -87,6 +88,7 @@ func New(cfg Config) (k *Keys, err error) {
 		Config: cfg, table: keys.NewTableIn(known), known: known, started: now, waiting: make(chan struct{}, mostWaiting), vain: make(map[keys.Slot]int),
 		order: keys.NewOrder(), began: make(map[keys.Producer]*Rule), without: make(map[keys.Producer]struct{}), ends: make(map[topics.Partition]int64), compacted: make(map[[16]byte]bool),
 	}
+	k.replays = replay.NewMemory(minMarks, uint64(time.Now().UnixNano()))
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	k.share(known, false, now)
 	if cfg.Store != nil {
@@ -222,6 +224,7 @@ func (k *Keys) settle(kb *Batch, mine bool, f func()) {
 
 // Acknowledged records that the batch is stored which was written for a verdict.
 func (k *Keys) Acknowledged(kb *Batch, offset int64) {
+	kb.wrote(offset, len(kb.Verdict.Write))
 	k.settle(kb, true, func() {
 		kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset)
 		kb.Verdict.Claim.LiesAt(offset)
@@ -237,11 +240,13 @@ func (k *Keys) Taken(kb *Batch) {
 
 // Found records what the log holds in the slot of the batch's claim.
 func (k *Keys) Found(kb *Batch, marks []uint64, offset int64) {
+	kb.wrote(offset, len(marks))
 	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, marks, offset) })
 }
 
 // Holds is Found for a caller that has the records of the slot.
 func (k *Keys) Holds(kb *Batch, logged []keys.Record, offset int64) {
+	kb.wrote(offset, len(logged))
 	k.settle(kb, false, func() { kb.Table.Holds(kb.Verdict.Claim, logged, offset) })
 }
 

@@ -48,9 +48,9 @@ func (k *Keys) Forget(kb *Batch) {
 
 // Stored records that everything up to the end of a client's batch is stored.
 func (k *Keys) Stored(kb *Batch) {
-	if kb.EndsTombstones() {
+	if kb.passed != nil {
 		k.mu.Lock()
-		k.tombstones.Stored(kb.passed)
+		k.replays.Stored(kb.passed, kb.end)
 		k.mu.Unlock()
 	}
 	if kb.Producer.ID >= 0 {

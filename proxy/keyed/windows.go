@@ -138,18 +138,31 @@ func (k *Keys) RuleStats() (all []RuleStats) {
 	defer k.mu.Unlock()
 	rules := k.Rules().all
 	for i := range rules {
-		rule, s := &rules[i], k.known.Shares()[i]
-		if rule.Observe && k.seen != nil {
-			s = k.seen.Shares()[i]
+		rule, s := &rules[i], k.shareOf(i)
+		is := RuleStats{Rule: rule, Window: k.WindowOf(rule), Whole: k.realWindow(i, now), Keys: s.Len(), Dropped: s.Dropped()}
+		if k.Store != nil && !rule.Observe {
+			is.Keys = -1
 		}
-		is, since := RuleStats{Rule: rule, Window: k.WindowOf(rule), Keys: s.Len(), Dropped: s.Dropped()}, s.Whole()
-		if rule.Observe {
-			since = max(since, k.started)
-		} else if k.Store != nil {
-			is.Keys, since = -1, max(since, cmp.Or(k.Store.Stats().Since, now))
-		}
-		is.Whole = min(time.Duration(max(0, now-since))*time.Millisecond, is.Window)
 		all = append(all, is)
 	}
 	return all
+}
+
+// shareOf returns the share that rule i uses.
+func (k *Keys) shareOf(i int) *keys.Share {
+	if k.Rules().all[i].Observe && k.seen != nil {
+		return k.seen.Shares()[i]
+	}
+	return k.known.Shares()[i]
+}
+
+// realWindow returns how far back all keys of rule i are known, at most for its window.
+func (k *Keys) realWindow(i int, now int64) time.Duration {
+	rule, since := &k.Rules().all[i], k.shareOf(i).Whole()
+	if rule.Observe {
+		since = max(since, k.started)
+	} else if k.Store != nil {
+		since = max(since, cmp.Or(k.Store.Stats().Since, now))
+	}
+	return min(time.Duration(max(0, now-since))*time.Millisecond, k.WindowOf(rule))
 }

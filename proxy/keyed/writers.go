@@ -39,8 +39,13 @@ func (k *Keys) Refused(kb *Batch) {
 	k.leave(kb, kb.Verdict.Claim.Slot)
 }
 
-// GiveUp records that the batch writes nothing more.
+// GiveUp records that the batch writes nothing more, and that its client gets no success for it.
 func (k *Keys) GiveUp(kb *Batch) {
+	if kb.passed != nil {
+		k.mu.Lock()
+		k.replays.Failed(kb.passed)
+		k.mu.Unlock()
+	}
 	for _, slot := range kb.Unused {
 		k.leave(kb, slot)
 	}

@@ -47,7 +47,7 @@ func (w *Table) shard(k *dedup.Key) *shard {
 	return &w.shards[h>>(64-6)]
 }
 
-// Submit returns the core's verdict on a batch. It must come before all other calls for the batch.
+// Submit returns the core's verdict on a batch. It must come before Stored, Failed and Lost.
 func (w *Table) Submit(b *Batch, now uint32) dedup.Verdict {
 	b.shard = w.shard(&b.Key)
 	b.shard.mu.Lock()
@@ -72,16 +72,18 @@ func (w *Table) Lost(b *Batch) {
 
 // MayBeStored is dedup.Table.MayBeStored under the lock.
 func (w *Table) MayBeStored(b *Batch) (from int64, ok bool) {
-	b.shard.mu.Lock()
-	defer b.shard.mu.Unlock()
-	return b.shard.table.MayBeStored(&b.Batch)
+	s := w.shard(&b.Key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.table.MayBeStored(&b.Batch)
 }
 
 // IsFirst is dedup.Table.IsFirst under the lock.
 func (w *Table) IsFirst(b *Batch) bool {
-	b.shard.mu.Lock()
-	defer b.shard.mu.Unlock()
-	return b.shard.table.IsFirst(&b.Batch)
+	s := w.shard(&b.Key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.table.IsFirst(&b.Batch)
 }
 
 // tell reports an event to the core, and wakes the connections that may go on. It does so under

@@ -85,6 +85,7 @@ func (b *book) acknowledged(batch []*message, offset int64) {
 		at := int(offset) + i
 		switch {
 		case len(b.w.found) > 0: // the run is about to stop
+		case m.of.plan.replaysAt > 0 && b.copies[m.content] > 0: // one copy pays for all its successes
 		case b.successes[m.content] > b.copies[m.content]:
 			b.w.violate("early: %v is acknowledged, but the log has no copy for this success", m)
 		case offset >= 0 && !isRetry && (at >= len(log) || log[at] != m.content):
@@ -95,7 +96,7 @@ func (b *book) acknowledged(batch []*message, offset int64) {
 
 // complete reports whether the log has as many copies as there are messages. With acks=0, they can be on
 // their way long after the client has sent them.
-func (b *book) complete() bool { return len(b.at) >= len(b.named) }
+func (b *book) complete() bool { return len(b.at) >= len(b.named) || b.w.plan.hasReplay() }
 
 // finding is an invariant that is broken for some messages or keys.
 type finding struct {
@@ -117,6 +118,10 @@ func (f *finding) report(w *world, format string) {
 
 // verify checks the log after the run.
 func (b *book) verify() {
+	if b.w.plan.hasReplay() {
+		b.verifyReplay()
+		return
+	}
 	var lost, old, order, twice finding
 	for _, key := range slices.Sorted(maps.Keys(b.rows)) {
 		row := b.rows[key]

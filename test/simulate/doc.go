@@ -67,6 +67,9 @@
 //   - old: each record key ends with the application's last value, with the same exceptions.
 //   - twice: a message is stored once. allowedDuplicates has the exceptions.
 //
+// In some plans the rule changes while idempotent producers write, and the old one would lose all later messages.
+// In others Oncegate loses its ids, and programs send a compacted topic's messages again (rules_test.go).
+//
 // A twin runs the same plan with Kafka alone (direct_test.go), and the runs are compared (twin_test.go):
 //
 //   - slow: without faults, messages wait at most two round trips to Kafka and two to the store longer,

@@ -139,6 +139,13 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 	if p.by == records.ByHeader {
 		cfg.Rules[0].Header = idHeader
 	}
+	if change := w.plan.change; change.at > 0 {
+		cfg.Rules = change.from.rules()
+		w.at(change.at, func() {
+			w.tracef("the rule changes from %s to %s", change.from, change.to)
+			g.proxy.SetKeyRules(change.to.rules())
+		})
+	}
 	if g.dir != "" {
 		cfg.Journal = journal.Config{Dir: filepath.Join(g.dir, "keys"), Log: log}
 	}

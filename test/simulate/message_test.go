@@ -47,6 +47,10 @@ func (m *message) hasID() bool {
 func (s *stream) makeMessages() {
 	r := rand.New(rand.NewPCG(s.w.plan.seed, uint64(100+s.plan.id)))
 	const begin = 20 * time.Millisecond // the proxy is ready by then
+	if s.plan.replaysAt > 0 {
+		s.replay()
+		return
+	}
 	if s.plan.cold {
 		for _, p := range s.parts {
 			s.makeMessage(r, p, begin)
@@ -83,13 +87,18 @@ func (s *stream) drawKey(r *rand.Rand, p *streamPart) string {
 }
 
 func (s *stream) add(p *streamPart, key, value string, withID bool, at time.Duration) {
-	w := s.w
 	m := &message{of: s, part: p, place: len(p.messages), key: key, content: key + "=" + value, made: at, due: at + s.plan.linger}
 	if withID {
 		m.content = fmt.Sprintf("%s.%d.%d#%s", s.name, p.index, m.place, m.content)
 	}
-	m.time = w.started.Add(at).UnixMilli()
-	if earlier := w.book.rows[key]; len(earlier) > 0 {
+	s.plant(m)
+}
+
+// plant gives a message its timestamp, and makes the application hand it to the producer in time.
+func (s *stream) plant(m *message) {
+	w, p := s.w, m.part
+	m.time = w.started.Add(m.made).UnixMilli()
+	if earlier := w.book.rows[m.key]; len(earlier) > 0 {
 		m.time = max(m.time, earlier[len(earlier)-1].time+1)
 	}
 	p.messages = append(p.messages, m)

@@ -22,6 +22,7 @@ type plan struct {
 	// A plan has either clients or streams.
 	streams []streamPlan
 	setting setting
+	change  ruleChange
 }
 
 type clientPlan struct {

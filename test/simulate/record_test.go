@@ -51,7 +51,7 @@ func contentOf(r *kmsg.Record) string {
 		content = string(r.Key) + "=" + content
 	}
 	for _, h := range slices.Backward(r.Headers) {
-		if h.Key != padHeader {
+		if h.Key != padHeader && h.Key != wrongHeader {
 			content = string(h.Value) + "#" + content
 		}
 	}

@@ -38,6 +38,7 @@ type streamPart struct {
 	queue    []*message // those that are made, and neither in flight nor done
 	leader   int32      // or noLeader
 	inFlight int        // batches
+	retried  *message   // the newest one that has failed
 }
 
 const (
@@ -130,8 +131,9 @@ func (s *stream) canSend(p *streamPart) bool {
 	if len(p.queue) == 0 || p.leader == noLeader || s.w.now() < p.queue[0].due {
 		return false
 	}
-	// A broker knows five batches of a producer. So these are also the most from a failed one on.
-	return !s.plan.idempotent || p.inFlight < s.plan.inFlight
+	// A broker knows five batches of a producer. So new ones wait until the retries are answered.
+	waitsForRetry := len(p.queue[0].tries) == 0 && p.retried != nil && p.retried.done == 0
+	return !s.plan.idempotent || p.inFlight < s.plan.inFlight && !waitsForRetry
 }
 
 // produce sends the next batch of a partition, and reports whether it could.
@@ -200,6 +202,9 @@ func (s *stream) encode(batch []*message) []byte {
 		if s.plan.padding > 0 {
 			r.Headers = append(r.Headers, padding(m.content, s.plan.padding))
 		}
+		if s.w.plan.change.from == wrongRule {
+			r.Headers = append(r.Headers, m.wrongID())
+		}
 		all = append(all, r)
 		header.MaxTimestamp = max(header.MaxTimestamp, m.time)
 	}
@@ -213,6 +218,9 @@ func (s *stream) retry(batch []*message) {
 	due := s.w.now() + min(retryBackoff<<min(len(batch[0].tries)-1, 4), maxRetryBackoff)
 	for _, m := range batch {
 		m.due = due
+	}
+	if p.retried == nil || p.retried.place < batch[0].place {
+		p.retried = batch[0]
 	}
 	p.queue = append(p.queue, batch...)
 	slices.SortFunc(p.queue, func(a, b *message) int { return a.place - b.place })

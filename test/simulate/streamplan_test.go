@@ -27,6 +27,8 @@ type streamPlan struct {
 	cold  bool          // instead, it makes one message for each partition, all at once
 	keys  int           // record keys in each partition; 0: each row is new
 
+	replaysAt time.Duration // from then on, it sends the first stream's messages again instead
+
 	padding int // further bytes in each record
 
 	tombstones   int  // percentage of the messages; most are followed by a value for the same key
@@ -56,7 +58,10 @@ type streamKind struct {
 	draw func(seed uint64) plan
 }
 
-var streamKinds = []streamKind{{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}, {"emulate", drawEmulated}}
+var streamKinds = []streamKind{
+	{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}, {"emulate", drawEmulated},
+	{"rules", drawRuleChange}, {"replays", drawReplay},
+}
 
 // streamsOver returns a plan with one Oncegate and three brokers, to which streams can be added.
 func streamsOver(place keyPlace, partitions int, s setting) plan {
@@ -244,7 +249,8 @@ func (c streamPlan) String() string {
 		clause{c.wide, "one request for all partitions"},
 		clause{c.compressed > 0, fmt.Sprintf("%d%% of the batches with lz4", c.compressed)},
 		clause{c.cold, "one message for each partition"},
-		clause{!c.cold, fmt.Sprintf("%d messages a second for %v", c.rate, c.lasts)},
+		clause{c.rate > 0, fmt.Sprintf("%d messages a second for %v", c.rate, c.lasts)},
+		clause{c.replaysAt > 0, fmt.Sprintf("it sends those of stream 0 again from %v on", c.replaysAt)},
 		clause{c.padding > 0, fmt.Sprintf("%d bytes each", c.padding)},
 		clause{c.keys > 0, fmt.Sprintf("%d record keys", c.keys)},
 		clause{c.tombstones > 0, fmt.Sprintf("%d%% tombstones", c.tombstones)},

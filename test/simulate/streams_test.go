@@ -101,7 +101,7 @@ func TestKafkaAlone(t *testing.T) {
 				}
 			})
 			t.Logf("%d seeds, %d faults, %d duplicates, %d messages overtaken, up to %d requests in flight", runs, faults, duplicates, overtaken, deepest)
-			if runs >= 30 && len(kind.draw(1).faults) > 0 && duplicates == 0 {
+			if p := kind.draw(1); runs >= 30 && len(p.faults) > 0 && duplicates == 0 && p.change.at == 0 {
 				t.Error("the faults caused no duplicates, so the plans show nothing")
 			}
 		})

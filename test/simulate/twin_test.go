@@ -14,7 +14,7 @@ func judge(t *testing.T, p plan, o options) *world {
 		return w
 	}
 	switch {
-	case o.noTwin:
+	case o.noTwin, p.change.at > 0:
 	case p.streams[0].cold:
 		w.compareCold(t, o)
 	case o.direct && o.flaw == noFlaw: // it would be its own twin

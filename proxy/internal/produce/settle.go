@@ -119,6 +119,7 @@ func (s *Pipeline) settleBatch(p *step.Request, i int, told *wire.ProduceRespons
 		m := s.keying.Settle(p, i, told)
 		s.stamping.SettleKeyed(p, i, m)
 	case step.Tracked:
+		defer s.ids.Answered() // a batch that gets a new rule waits for it
 		return s.tracking.Settle(p, i, told)
 	}
 	return nil

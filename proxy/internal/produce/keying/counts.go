@@ -13,6 +13,9 @@ import (
 // countLeftOut counts the records of a batch that are left out.
 func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
 	s.cfg.Stats.KeysLeftOut.Add(uint64(n))
+	if n > 0 {
+		s.noticeUntoldPolicy(kb)
+	}
 	if n > 0 && len(kb.Counters) > 0 {
 		written := writtenOf(kb)
 		for _, c := range kb.Counters {

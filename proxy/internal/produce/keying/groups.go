@@ -24,7 +24,7 @@ func (s *Step) Groups() Groups { return Groups{s} }
 
 // Rule reports whether a batch's topic has an enforced rule, and whether the batch can't be joined for want of a right.
 func (g Groups) Rule(part *wire.ProducePartition) (enforced, keptApart bool) {
-	if g.step.cfg.Keys == nil || !g.step.keyRule(part.Topic, part.TopicID).Enforced() {
+	if g.step.cfg.Keys == nil || g.step.chooseRule(part, g.step.keyRule(part.Topic, part.TopicID)).rule == nil {
 		return false, false
 	}
 	return true, g.step.login.KeepsApart(part)
@@ -156,6 +156,7 @@ func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 	default:
 		return false
 	}
+	k.GiveUp(kb)
 	p.Stamps[kb.Index].Leave()
 	p.PutOff(kb.Index, grouping.Smaller)
 	return true

@@ -7,14 +7,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -37,9 +33,10 @@ type Config struct {
 
 	changed, values, repeats, rejected notices.Once
 	registry                           registryTrouble
-	compacted                          sync.Map      // see isCompacted; by topic id
+	policies                           sync.Map      // see isCompacted; by topic id
 	withoutIDs                         recentMarks   // values with a record key
 	answered                           stats.Counted // see noteSequences
+	history                            ruleHistory
 	sent                               ownlogin.Sent
 	moves                              handover.Board
 	rivals                             rivals
@@ -85,53 +82,16 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, br
 // retry can be written into the same slot later, whoever sends it. loans.go has an exception.
 func (s *Step) Decide(p *step.Request) error {
 	k := s.cfg.Keys
-	if k == nil {
-		return nil
-	}
 	var all []*keyed.Batch
 	s.askedFor, s.held = s.askedFor[:0], nil
 	for i := range s.view.Partitions {
-		part := &s.view.Partitions[i]
-		if part.Problem != wire.BatchOK || part.Batch.Control() || p.Batches[i].Fate != step.Untracked {
-			continue // the broker will refuse it, or it is a retry, or it is answered
-		}
-		if code := s.learnName(i); code != wire.None {
-			p.Batches[i].AnswerLocally(step.Failure(code))
-			s.checkOrder(i, &keyed.Batch{}) // the topic may have a rule; then those behind it must fail as well
-			continue
-		}
-		rule := s.ruleAtStart(part, s.keyRule(part.Topic, part.TopicID))
-		if !rule.Enforced() {
-			continue
-		}
-		topic := s.client.Topics.Name(part.Topic, part.TopicID)
-		if part.Batch.Transactional() { // a record of a transaction that is aborted was never stored
-			s.skipKeys(part, keysInTransaction)
-			continue
-		}
-		if k.IsUnread(topic) {
-			p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
-			s.checkOrder(i, &keyed.Batch{Rule: rule})
-			continue
-		}
-		if !p.WithoutAcks && s.ask.HasMoved(part) {
-			p.Batches[i].AnswerLocally(step.Failure(wire.NotLeaderOrFollower))
-			s.checkOrder(i, &keyed.Batch{Rule: rule})
-			continue
-		}
-		p.HaveStamps()
-		kb, err := s.openBatch(p, i, topic, rule)
-		if err := s.decided(p, i, rule, err); err != nil {
+		kb, err := s.takeBatch(p, i)
+		if err != nil {
 			return err
 		}
-		if kb == nil { // the batch may still be recognised as a retry
-			s.Groups().putOffUntaken(p, i)
-			continue
+		if kb != nil {
+			all = append(all, kb)
 		}
-		if !p.Stamps[i].IsFiltered() {
-			s.replaceValues(i)
-		}
-		all = append(all, kb)
 	}
 	if all = s.Groups().apart(p, all); len(all) == 0 {
 		return nil
@@ -177,8 +137,64 @@ func (s *Step) conclude(p *step.Request, kb *keyed.Batch, err error) error {
 	if p.Batches[kb.Index].Fate != step.Keyed {
 		p.Stamps[kb.Index].Leave()
 	}
+	s.noteRule(p, kb.Index, kb.Rule)
 	s.ids.NoteOwnAnswer(p, kb.Index)
 	return nil
+}
+
+// takeBatch returns batch i with its keys, if it needs a slot. Otherwise the batch is answered, put off, or left to
+// the other steps.
+func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
+	part, b := &s.view.Partitions[i], &p.Batches[i]
+	if part.Problem != wire.BatchOK || part.Batch.Control() || b.Fate != step.Untracked {
+		return nil, nil // the broker will refuse it, or it is a retry, or it is answered
+	}
+	if code := s.learnName(i); code != wire.None {
+		s.refuse(p, i, nil, code) // the topic may have a rule
+		return nil, nil
+	}
+	c, err := s.ruleFor(p, i)
+	if err != nil {
+		return nil, err
+	}
+	if c.rule == nil {
+		s.noteRule(p, i, nil)
+		return nil, nil
+	}
+	topic := s.client.Topics.Name(part.Topic, part.TopicID)
+	switch {
+	case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
+		s.skipKeys(part, keysInTransaction)
+		return nil, nil
+	case s.cfg.Keys.IsUnread(topic):
+		s.refuse(p, i, c.rule, wire.NotEnoughReplicas)
+		return nil, nil
+	case !p.WithoutAcks && s.ask.HasMoved(part):
+		s.refuse(p, i, c.rule, wire.NotLeaderOrFollower)
+		return nil, nil
+	}
+	p.HaveStamps()
+	kb, err := s.openBatch(p, i, topic, c.rule)
+	if kb == nil && err == nil && c.numbered && p.Group == nil && b.Fate == step.Untracked { // the new rule can't be used
+		kb, err = s.openBatch(p, i, topic, withoutIDs)
+	}
+	if err := s.decided(p, i, c.rule, err); err != nil {
+		return nil, err
+	}
+	switch {
+	case kb == nil && b.Fate == step.Untracked: // it may still be recognised as a retry
+		s.Groups().putOffUntaken(p, i)
+		s.noteRule(p, i, c.rule)
+	case kb != nil && !p.Stamps[i].IsFiltered():
+		s.replaceValues(i)
+	}
+	return kb, nil
+}
+
+// refuse gives batch i an error. The later batches of its producer must fail as well.
+func (s *Step) refuse(p *step.Request, i int, rule *keyed.Rule, code int16) {
+	p.Batches[i].AnswerLocally(step.Failure(code))
+	s.checkOrder(i, &keyed.Batch{Rule: rule})
 }
 
 // RecordBytes is the memory that a record with a key takes while it is in flight.
@@ -190,14 +206,16 @@ func (s *Step) Memory() (need int64) {
 	if s.cfg.Keys == nil {
 		return 0
 	}
-	mayHaveKeys, of := false, -1
+	var rule *keyed.Rule
+	unnamed, of := false, -1
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		if part.TopicIndex != of {
-			unnamed := len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
-			mayHaveKeys, of = unnamed || s.keyRule(part.Topic, part.TopicID).Enforced(), part.TopicIndex
+			unnamed = len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
+			rule, of = s.keyRule(part.Topic, part.TopicID), part.TopicIndex
 		}
-		if n := part.Batch.RecordCount; mayHaveKeys && part.Problem == wire.BatchOK && n <= records.MaxRecords {
+		n := part.Batch.RecordCount
+		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (unnamed || s.chooseRule(part, rule).rule != nil) {
 			need += int64(n) * RecordBytes
 		}
 	}
@@ -267,182 +285,4 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 	}
 	kb.Borrows, kb.Link = s.borrows(kb), uint64(s.client.Link)
 	return kb, nil
-}
-
-// storeBatch decides on a batch. If only some of its records have to be written, it returns a
-// batch of them. If it leaves the batch as it is, others decide on it.
-func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
-	k, part, b, st, topic := s.cfg.Keys, &s.view.Partitions[kb.Index], &p.Batches[kb.Index], &p.Stamps[kb.Index], kb.Topic
-	deadline := time.Now().Add(s.cfg.GiveUp)
-	written := 0 // records that went into new slots, and were read back
-	g := gate{s: s, p: p}
-	var detour ownlogin.Detour
-	var dead letters
-	noKeys := keyless{rows: kb.Rows}
-	for sure := false; ; {
-		if !kb.Looked {
-			err := s.look(p, kb)
-			if err == ask.ErrUnstampable {
-				s.skipKeys(part, keysNeedProducerIDs)
-				k.Forget(kb) // the broker checks the client's own sequences
-				return nil, nil
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		passTombstones(s, kb)
-		if k.Store != nil && noKeys.indexes == nil {
-			noKeys.note(kb)
-		}
-		if kb.Borrows && len(kb.Parts) > 1 {
-			kb.Joined = s.view.RecordsOf(kb.Index)
-		}
-		if !sure && !k.SubmitUnknown(kb, s.isForgotten) {
-			// A batch of nothing but known records never reaches a broker. So nobody else would
-			// notice that the topic was deleted and created again, or that the user may not write.
-			if err := verify(s, kb); err != nil {
-				return nil, err
-			}
-			switch now := s.client.Topics.ID([]byte(topic), [16]byte{}); {
-			case now == kb.TopicID:
-				sure = true
-			case part.TopicID == kb.TopicID: // the client means the old topic, and the broker will tell it
-				st.Leave()
-				return nil, nil
-			default:
-				st.Leave()
-				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
-					return nil, err
-				}
-				kb, noKeys = attemptsOn(s, kb.Index).Resume(k, kb), keyless{rows: kb.Rows}
-				continue
-			}
-		}
-		if sure {
-			kb.Verdict = k.Submit(kb, s.isForgotten)
-		}
-		if s.Groups().takesBack(p, kb) {
-			return nil, nil
-		}
-		switch kb.Lacks {
-		case keys.LacksState:
-			if err := s.recall(kb, deadline); err != nil {
-				return nil, err
-			}
-			continue
-		case keys.LacksSlot:
-			kb.Borrows, kb.Looked = false, false
-			continue
-		}
-		if kb.Verdict.Refusal != nil {
-			if again, err := g.checkRivals(kb, deadline); err != nil {
-				return nil, err
-			} else if again {
-				continue
-			}
-			g.rejectConflicts(kb)
-			return nil, nil
-		}
-		s.noteLoan(kb)
-		v := &kb.Verdict
-		leaveSlot(kb, st)
-		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
-		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
-			if err := dead.hold(s, p, kb, written); err != nil {
-				return nil, err
-			}
-			return s.carryOut(p, kb, written)
-		}
-		if overtakes(kb) { // a duplicate is better than a wrong last value
-			s.cfg.Stats.KeysUnchecked.Add(uint64(kb.Abandon(k)))
-			kb.Looked = kb.Continues()
-			continue
-		}
-		if err := dead.beforeTurn(s, p, kb); err != nil {
-			return nil, err
-		}
-		switch refusal, err := s.fillSlot(kb, &detour, deadline); {
-		case err != nil:
-			return nil, err
-		case refusal == nil:
-		case v.Claim.Slot.Partition == part.Index:
-			b.AnswerLocally(*refusal)
-			return nil, nil
-		case meaning.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
-			refusal.LogStartOffset = step.UnknownOffset // it is that of another partition
-			b.AnswerLocally(*refusal)
-			return nil, nil
-		default:
-			return nil, sarama.KError(refusal.ErrorCode)
-		}
-		counting{s}.countTurn(kb)
-		dead.afterTurn(s, kb)
-		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine || attemptsOn(s, kb.Index).Doubts(v.Claim.Slot) {
-			written += len(v.Write)
-		}
-		noKeys.reset(k, kb)
-		kb.Looked = k.Store != nil && !detour.Stale && kb.Continues()
-	}
-}
-
-// carryOut answers a batch, or makes it a part of the request, as its final verdict says. written is how many of its
-// records earlier turns have put into new slots.
-func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []byte, err error) {
-	if kb.Verdict.Claim != nil {
-		return s.sendKeyed(p, kb)
-	}
-	s.cfg.Keys.Stored(kb)
-	counting{s}.countAnswered(kb)
-	s.countLeftOut(kb, max(0, len(kb.Records)-written))
-	b, a := &p.Batches[kb.Index], step.Failure(wire.None)
-	b.Written = written > 0
-	a.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
-	b.AnswerLocally(a)
-	s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
-	return nil, nil
-}
-
-// leaveSlot gives a batch's new slot up, unless the client's request will go into it: now, or after this turn.
-func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
-	v := &kb.Verdict
-	switch {
-	case v.Claim == nil:
-		st.Leave()
-	case v.Claim.Slot == kb.Mine && !v.Last:
-		st.Keyed = kb // so that the slot is not used again
-		st.Leave()
-	case v.Claim.Slot != kb.Mine && (v.Last || !kb.Claimed):
-		st.Leave()
-	}
-}
-
-// sendKeyed puts the records that have to be written into the slot of their claim, and makes
-// them a part of the client's request.
-func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
-	v, st := &kb.Verdict, &p.Stamps[kb.Index]
-	st.Keyed = kb
-	some := s.view.RecordsOf(kb.Index)
-	if left := len(kb.Records) - len(v.Write); left > 0 {
-		if some, err = kb.ToWrite(some); err != nil {
-			return nil, err
-		}
-		rest = some
-		s.countLeftOut(kb, left)
-		partly := uint64(1)
-		if kb.Parts != nil {
-			_, partly = knownParts(kb)
-		}
-		for range partly {
-			s.cfg.Stats.PartlyLeftOut.Add(1)
-			s.cfg.Stats.Clients.Retried(s.client.Name())
-		}
-	}
-	slot := v.Claim.Slot
-	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
-	st.Seal(some, int32(len(v.Write)))
-	kb.Uses(slot)
-	s.login.Sending(kb)
-	p.Batches[kb.Index].Fate = step.Keyed
-	return rest, nil
 }

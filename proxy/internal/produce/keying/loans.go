@@ -25,7 +25,7 @@ var (
 		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or use current timestamps",
 	}
 	keysBindProducer = notices.Notice{
-		What:   "a repeat of an idempotent producer was left out; if enforce is taken back, Kafka refuses its batches until the producer is restarted",
+		What:   "a repeat of an idempotent producer was left out; if Oncegate is restarted without enforce, Kafka refuses its batches until the producer is restarted",
 		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or restart the producers together with Oncegate",
 	}
 	keysNotRecalled = notices.Notice{

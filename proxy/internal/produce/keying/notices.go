@@ -40,10 +40,6 @@ var (
 		What:   "a topic's rule is not applied to a client that wants no answer (acks=0)",
 		Remedy: "set acks=all in the client",
 	}
-	keysBeforeTheRule = notices.Notice{
-		What:   "a topic's rule is not applied to an idempotent producer that began to write before the rule was enforced",
-		Remedy: "restart the producer",
-	}
 	keysUnreadable = notices.Notice{
 		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
 		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",

@@ -51,7 +51,7 @@ func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
 func (s *Step) readStamp(i int, kb *keyed.Batch) {
 	part := &s.view.Partitions[i]
 	h := &part.Batch
-	kb.Producer = keys.Producer{Topic: s.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: h.ProducerID}
+	kb.Producer = s.producerOf(part)
 	kb.Epoch, kb.First, kb.Last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 
@@ -67,12 +67,19 @@ func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
 
 // hasInFlight reports whether a batch that matches awaits its answer in this session.
 func (s *Step) hasInFlight(matches func(*keyed.Batch) bool) bool {
+	return s.hasQueued(func(p *step.Request, i int) bool {
+		return p.Batches[i].Fate == step.Keyed && matches(p.Stamps[i].Keyed)
+	})
+}
+
+// hasQueued reports whether a request that awaits its answer has a batch that matches.
+func (s *Step) hasQueued(matches func(p *step.Request, i int) bool) bool {
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	for i := 0; s.conn.Queued(i) != nil; i++ {
-		p := s.conn.Queued(i)
-		for j := range p.Stamps {
-			if kb := p.Stamps[j].Keyed; kb != nil && p.Batches[j].Fate == step.Keyed && matches(kb) {
+	for n := 0; s.conn.Queued(n) != nil; n++ {
+		p := s.conn.Queued(n)
+		for i := range p.Batches {
+			if matches(p, i) {
 				return true
 			}
 		}

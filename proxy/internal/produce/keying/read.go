@@ -83,13 +83,16 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Values = decoded.Values(kb.Identity.Scope)
 	}
 	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
+	if rule == withoutIDs {
+		return kb, nil
+	}
 	if err := s.readRows(kb, &got); err != nil {
 		return nil, err
 	}
 	kb.Counters = decoded.Counters(&kb.Identity)
 	counting{s}.noteLacking(p, kb, got.Lacking)
 	if declared == 0 && part.Batch.ProducerID < 0 {
-		passTombstones(s, kb)
+		kb.PassTombstones(s.cfg.Keys)
 		return nil, nil // it is stamped like others without a producer id
 	}
 	return kb, nil

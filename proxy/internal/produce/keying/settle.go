@@ -32,6 +32,9 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 	if m.Outcome == meaning.Stored && kb.Verdict.Claim.Borrowed() {
 		s.showLoan(kb)
 	}
+	if m.Outcome != meaning.Stored {
+		s.fail(kb)
+	}
 	if m.Outcome == meaning.Refused {
 		k.Refused(kb)
 		if len(kb.Parts) > 1 && m.Cause == meaning.Records { // so that its parts get new slots; an error only leaves it open
@@ -65,4 +68,7 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 }
 
 // Lost records that a batch with keys gets no answer. Its keys stay pending; the connection is locked.
-func (s *Step) Lost(st *step.Stamp) { st.Turn.Spoil() }
+func (s *Step) Lost(st *step.Stamp) {
+	st.Turn.Spoil()
+	s.fail(st.Keyed)
+}

@@ -50,6 +50,9 @@ func (t *tally) repeat(r keys.Repeat) {
 
 // add adds a tally to the counts of its rule, and its last repeats to the list.
 func (s counting) add(t *tally) {
+	if t.rule == withoutIDs {
+		return
+	}
 	counts := s.cfg.Stats.Rules.Of(t.rule.Name())
 	if all := t.LeftOut + t.Repeated; all > 0 {
 		one := stats.Repeat{At: time.Now(), Client: s.client.Name(), Topic: t.topic, Rule: counts.Name, Observed: t.rule.Observe}

@@ -250,6 +250,9 @@ func (s *Step) endAttempt(p *step.Request) {
 	}
 	s.unheardOf = nil
 	for i := range p.Stamps {
+		if p.Batches[i].Fate == step.Keyed {
+			s.fail(p.Stamps[i].Keyed)
+		}
 		if p.Batches[i].Fate != step.Settled {
 			p.Stamps[i].Leave()
 		}

@@ -179,10 +179,14 @@ func (c *Conn) Question(req kmsg.Request) ([]byte, error) {
 func (w *World) usualAnswer(req kmsg.Request) kmsg.Response {
 	switch resp := req.ResponseKind().(type) {
 	case *kmsg.ApiVersionsResponse:
-		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)}, {ApiKey: int16(kmsg.InitProducerID)}}
+		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)}, {ApiKey: int16(kmsg.InitProducerID)}, {ApiKey: int16(kmsg.DescribeConfigs), MaxVersion: 4}}
 		return resp
 	case *kmsg.MetadataResponse:
 		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(Topic), TopicID: w.TopicID}}
+		return resp
+	case *kmsg.DescribeConfigsResponse:
+		policy := kmsg.DescribeConfigsResponseResourceConfig{Name: "cleanup.policy", Value: kmsg.StringPtr("delete")}
+		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: Topic, Configs: []kmsg.DescribeConfigsResponseResourceConfig{policy}}}
 		return resp
 	case *kmsg.DescribeProducersResponse:
 		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{}}}}

@@ -6,7 +6,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
@@ -19,72 +20,101 @@ import (
 // do that, and on a compacted topic any value does. Elsewhere only a value does that comes again: the known ones after
 // it are then part of the same retry. One that is older than this process may have come before.
 func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
+	compacted, err := s.isCompacted(kb)
+	if err != nil {
+		return err
+	}
 	found := got.Keyed
-	if slices.ContainsFunc(found.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) {
-		compacted, err := s.isCompacted(kb)
-		if err != nil {
-			return err
-		}
-		found.Lacking = slices.Clone(found.Lacking)
-		var r identity.Record
-		started := s.cfg.Clock.At(0).UnixMilli()
-		for i := range found.Lacking {
-			l := &found.Lacking[i]
-			got.Batch.Record(l.Record, &r)
-			if !l.Tombstone && r.Key != nil {
-				l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark) || r.Timestamp < started
-			}
+	found.Lacking = slices.Clone(found.Lacking)
+	var r identity.Record
+	started := s.cfg.Clock.At(0).UnixMilli()
+	for i := range found.Lacking {
+		l := &found.Lacking[i]
+		got.Batch.Record(l.Record, &r)
+		if !l.Tombstone && r.Key != nil {
+			l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark) || r.Timestamp < started
 		}
 	}
+	kb.Identity.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
 	kb.ReadRows(s.cfg.Keys, &found, got.Batch)
+	if kb.Rows != nil {
+		kb.Identity.OnAgain = func(cause replay.Cause) {
+			n := storedAgain[cause]
+			n.Topic = kb.Topic
+			s.client.Notice(n)
+		}
+	}
 	return nil
+}
+
+var storedAgain = map[replay.Cause]notices.Notice{
+	replay.AfterTombstone: {
+		What:   "a repeat is stored again, since a message without an id has deleted or replaced the value of its record key in between",
+		Remedy: "put the id into a header that all messages have, tombstones too, and name that header in the rule",
+	},
+	replay.AfterNewValue: {
+		What:   "a repeat on a compacted topic is stored again, since its producer has just sent another value for its record key, which may be an old one whose id Oncegate has forgotten",
+		Remedy: "this ends when Oncegate knows the ids of a whole window; keep them in STATE_DIR or IDEMPOTENCY_STORE, so that a restart does not lose them",
+	},
+	replay.NoRoom: {
+		What:   "a repeat is stored again, since Oncegate has no room to remember which record keys were deleted or written after it",
+		Remedy: "put the id into a header that all messages have, tombstones too; keep the ids in STATE_DIR or IDEMPOTENCY_STORE",
+	},
 }
 
 // recentMarks remembers the newest records without an id by their marks. The zero value is empty.
 type recentMarks struct {
-	mu       sync.Mutex
-	now, old map[uint64]struct{} // old is forgotten when now is full
+	mu    sync.Mutex
+	marks recent.Map[uint64, struct{}]
 }
 
-// maxRecentMarks limits the memory of recentMarks to about 2 MiB.
-const maxRecentMarks = 50_000
+// minRecentMarks limits the memory of recentMarks to about 2 MiB.
+const minRecentMarks = 50_000
 
 // meet adds a mark, and reports whether it was there.
 func (m *recentMarks) meet(mark uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, inNow := m.now[mark]
-	_, inOld := m.old[mark]
-	if m.now == nil || len(m.now) >= maxRecentMarks {
-		m.now, m.old = make(map[uint64]struct{}), m.now
-	}
-	m.now[mark] = struct{}{}
-	return inNow || inOld
+	m.marks.Min = minRecentMarks
+	was := m.marks.Has(mark)
+	m.marks.Put(mark, struct{}{})
+	return was
 }
+
+// policy is what a broker has said of a topic's cleanup.policy.
+type policy struct{ compacted, told bool }
 
 // isCompacted reports whether the broker says that a batch's topic is compacted. It asks once for each topic.
 func (s *Step) isCompacted(kb *keyed.Batch) (bool, error) {
-	if compacted, known := s.cfg.compacted.Load(kb.TopicID); known {
-		return compacted.(bool), nil
+	if kb.Identity.SkipsCompacted() { // readKeys has asked
+		return false, nil
 	}
-	compacted, _, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
+	if known, ok := s.cfg.policies.Load(kb.TopicID); ok {
+		return known.(policy).compacted, nil
+	}
+	compacted, told, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
 	if err != nil && !upstream.IsFinal(err) {
 		return false, err
 	}
-	s.cfg.compacted.Store(kb.TopicID, compacted)
+	s.cfg.policies.Store(kb.TopicID, policy{compacted, told})
 	return compacted, nil
 }
 
-// passTombstones makes a batch write the records again that a tombstone would undo otherwise; see
-// keys.Tombstones.
-func passTombstones(s *Step, kb *keyed.Batch) {
-	if kb.PassTombstones(s.cfg.Keys) > 0 {
+// noticeUntoldPolicy is called when repeats of a batch are left out.
+func (s *Step) noticeUntoldPolicy(kb *keyed.Batch) {
+	if known, ok := s.cfg.policies.Load(kb.TopicID); ok && !known.(policy).told {
 		s.client.Notice(notices.Notice{
-			What:   "a repeat is stored again, since a message without an id has deleted or replaced the value of its record key in between",
-			Remedy: "put the id into a header that all messages have, tombstones too, and name that header in the rule",
+			What:   "can't find out whether a topic with a rule is compacted; if it is, a program that sends old messages again can leave an old value last",
+			Remedy: "if the topic is compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate",
 			Topic:  kb.Topic,
 		})
 	}
+}
+
+// fail records that the client of a batch that was sent gets no success.
+func (s *Step) fail(kb *keyed.Batch) {
+	kb.Unused = nil // to close these slots would take the store, which must not hold up the answers
+	s.cfg.Keys.GiveUp(kb)
 }
 
 // keyless knows the records of a batch that have no key. The core gives them one while they are written in a turn.

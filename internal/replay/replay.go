@@ -1,0 +1,185 @@
+// Package replay finds the repeats that must be stored again, so that a record key ends with the value that was
+// sent last. It is a pure core.
+//
+// A program that replays its history sends old records in their order. Those that Oncegate recognises are left out.
+// But if it stores one of them again, it must also store the later ones of that record key. Two kinds of record
+// may be such an unrecognised repeat:
+//
+//   - A record without an id, such as a tombstone. The repeats after it are stored again, whoever sends them,
+//     until a value with a new id is stored. See tombstones.go.
+//   - On a compacted topic, a value with a new id, while Oncegate may have forgotten ids. The repeats that the
+//     same sender sends after it are stored again. See values.go.
+//
+// Each leaves a mark on its record key. If there is no room for more marks, all repeats of records that lie before
+// the oldest mark are stored again. See marks.go.
+package replay
+
+import "github.com/oncegate/oncegate/internal/recent"
+
+// ID is the digest of a record's id. The zero ID stands for none.
+type ID = [2]uint64
+
+// State is what is known of an id.
+type State uint8
+
+const (
+	New     State = iota
+	Pending       // it was written, and there is no answer yet
+	Stored
+)
+
+// NoOffset stands for an offset that is not known.
+const NoOffset = -1
+
+// Record is a record of a batch.
+type Record struct {
+	Row     uint64 // a digest of its topic and record key; 0 if the record does not matter
+	ID      ID
+	Deletes bool // it has no id of its own, and deletes or replaces the value of its record key
+	State   State
+	From    int64 // unless it is New: its earlier copy does not lie before this offset of the batch's partition
+}
+
+// Batch is a batch that is about to be stored.
+type Batch struct {
+	Records   []Record
+	Partition uint64 // a digest of its topic and partition
+	By        Stamp  // that of its first record
+	// Sender is a digest of its producer id or connection, and of its partition. It is 0 unless the topic is compacted.
+	Sender uint64
+	// Forgetful says that Oncegate may have forgotten ids whose window is not over.
+	Forgetful bool
+}
+
+// Stamp is the place of a record in its client's own sequence. ProducerID is −1 if the client has none.
+type Stamp struct {
+	ProducerID int64
+	Epoch      int16
+	Sequence   int32
+}
+
+// isBefore reports whether one producer has sent a before b. Then a is a retry if it comes later.
+func (a Stamp) isBefore(b Stamp) bool {
+	distance := uint32(b.Sequence-a.Sequence) & (1<<31 - 1) // sequences wrap
+	return a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch && distance > 0 && distance < 1<<30
+}
+
+// isUpTo is isBefore, and also true for the same place.
+func (a Stamp) isUpTo(b Stamp) bool { return a.ProducerID >= 0 && a == b || a.isBefore(b) }
+
+// Cause says why a repeat is stored again.
+type Cause uint8
+
+const (
+	AfterTombstone Cause = iota
+	AfterNewValue
+	NoRoom
+)
+
+// Again is a repeat that must be stored again.
+type Again struct {
+	Index int
+	Cause Cause
+	// Tombstone is the number of the tombstone after which one copy of the record is enough. If it is 0, the
+	// record is stored each time.
+	Tombstone uint64
+}
+
+// Passed is what Pass has found.
+type Passed struct {
+	Again []Again
+	// Ends has the number of each tombstone that a new value of the batch replaces, by Record.Row. It is nil for none.
+	Ends map[uint64]uint64
+
+	batch  Batch
+	number uint64 // that of the first record
+}
+
+// Memory holds the marks of all record keys.
+type Memory struct {
+	count      uint64 // each record that passes has a number
+	tombstones marks[tombstone]
+	values     marks[value]
+	failed     recent.Map[attempt, uint64] // the number that the record had
+}
+
+// NewMemory returns a memory for at least the newest size marks of each kind, and at most twice as many. It numbers
+// the records from start on. No earlier process may have used these numbers.
+func NewMemory(size int, start uint64) *Memory {
+	return &Memory{count: start, tombstones: newMarks[tombstone](size), values: newMarks[value](size), failed: recent.Map[attempt, uint64]{Min: size}}
+}
+
+// Pass is called before a batch is stored. The retry of a stored batch of an idempotent producer must not pass.
+// Stored or Failed has to follow.
+func (m *Memory) Pass(b Batch) *Passed {
+	p := &Passed{batch: b, number: m.count + 1}
+	m.count += uint64(len(b.Records))
+	inBatch := lookAhead{records: b.Records}
+	for i := range b.Records {
+		if b.Records[i].Row == 0 {
+			continue
+		}
+		again, isAgain := m.passTombstones(p, i, &inBatch)
+		if cause, is := m.passValues(p, i, isAgain, &inBatch); is {
+			again, isAgain = Again{Index: i, Cause: cause}, true
+		}
+		if isAgain {
+			p.Again = append(p.Again, again)
+		}
+	}
+	return p
+}
+
+// Stored records that a batch is stored. All that was written for it lies before the offset end. That is 0 if
+// nothing was written, and NoOffset if it is not known.
+func (m *Memory) Stored(p *Passed, end int64) {
+	m.EndTombstones(p.Ends)
+	m.storeValues(p, end)
+	if end > 0 {
+		m.tombstones.reached(p.batch.Partition, p.number, end)
+		m.values.reached(p.batch.Partition, p.number, end)
+	}
+}
+
+func (p *Passed) numberOf(i int) uint64 { return p.number + uint64(i) }
+
+func (p *Passed) stampOf(i int) Stamp {
+	at := p.batch.By
+	at.Sequence += int32(i)
+	return at
+}
+
+// lookAhead knows how the records of a batch relate to each other. It makes its maps when they are needed.
+type lookAhead struct {
+	records    []Record
+	first      map[ID]int
+	lastDelete map[uint64]int
+}
+
+// isKnown reports whether the id of record i is stored, pending, or in an earlier record of the batch.
+func (l *lookAhead) isKnown(i int) bool {
+	r := &l.records[i]
+	if r.ID == (ID{}) || r.State != New {
+		return r.State != New
+	}
+	if l.first == nil {
+		l.first = make(map[ID]int, len(l.records))
+		for n := len(l.records) - 1; n >= 0; n-- {
+			l.first[l.records[n].ID] = n
+		}
+	}
+	return l.first[r.ID] < i
+}
+
+// isDeletedLater reports whether the batch has a tombstone after record i that is written in any case.
+func (l *lookAhead) isDeletedLater(i int) bool {
+	if l.lastDelete == nil {
+		l.lastDelete = make(map[uint64]int)
+		for n, r := range l.records {
+			if r.Deletes && r.ID == (ID{}) {
+				l.lastDelete[r.Row] = n
+			}
+		}
+	}
+	return l.lastDelete[l.records[i].Row] > i
+}

@@ -1,0 +1,199 @@
+package replay
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// world is one partition of a compacted topic, and an Oncegate that knows some ids.
+type world struct {
+	memory    *Memory // nil in the control
+	known     map[uint64]int64
+	log       []message
+	forgetful bool
+}
+
+// message is a value of a row. One with the id 0 is a tombstone.
+type message struct{ row, id uint64 }
+
+func newWorld(size int) *world {
+	w := &world{known: make(map[uint64]int64), forgetful: true}
+	if size > 0 {
+		w.memory = NewMemory(size, 0)
+	}
+	return w
+}
+
+func (w *world) batchOf(sender uint64, all []message) Batch {
+	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, Forgetful: w.forgetful}
+	for _, m := range all {
+		r := Record{Row: m.row, ID: ID{m.id}, Deletes: m.id == 0}
+		if offset, ok := w.known[m.id]; ok {
+			r.State, r.From = Stored, offset
+		}
+		b.Records = append(b.Records, r)
+	}
+	return b
+}
+
+// send stores messages in batches of a size, and returns how many it has written.
+func (w *world) send(sender uint64, size int, all ...message) (written int) {
+	before := len(w.log)
+	for batch := range slices.Chunk(all, size) {
+		p, end := &Passed{}, int64(0)
+		if w.memory != nil {
+			p = w.memory.Pass(w.batchOf(sender, batch))
+		}
+		for i, m := range batch {
+			_, isKnown := w.known[m.id]
+			if isKnown && !slices.ContainsFunc(p.Again, func(a Again) bool { return a.Index == i }) {
+				continue
+			}
+			if !isKnown && m.id != 0 {
+				w.known[m.id] = int64(len(w.log))
+			}
+			w.log = append(w.log, m)
+			end = int64(len(w.log))
+		}
+		if w.memory != nil {
+			w.memory.Stored(p, end)
+		}
+	}
+	return len(w.log) - before
+}
+
+func lastValues(log []message) map[uint64]uint64 {
+	last := make(map[uint64]uint64)
+	for _, m := range log {
+		last[m.row] = m.id
+	}
+	return last
+}
+
+// A program sends a history. Oncegate forgets any of its ids, and the program sends it again from any place on, over
+// the same connection or a new one. Each row must end as in the history, however small the memory is.
+func TestReplayEndsAsItsHistory(t *testing.T) {
+	wrongInControl := 0
+	for seed := range uint64(20_000) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		var history []message
+		for id := range uint64(2 + r.IntN(14)) {
+			m := message{row: 1 + r.Uint64N(5), id: id + 1}
+			if seed%2 == 0 && r.IntN(3) == 0 {
+				m.id = 0
+			}
+			history = append(history, m)
+		}
+		forgotten, from, sender, size := r.Uint64(), r.IntN(len(history)), 1+r.Uint64N(2), 1+r.IntN(6)
+		for _, room := range []int{0, 1, 2, 100} {
+			w := newWorld(room)
+			w.send(1, size, history...)
+			for id := range w.known {
+				if forgotten>>id&1 == 1 {
+					delete(w.known, id)
+				}
+			}
+			w.send(sender, size, history[from:]...)
+			got, want := lastValues(w.log), lastValues(history)
+			for row := range want {
+				switch {
+				case got[row] == want[row]:
+				case room == 0:
+					wrongInControl++
+				default:
+					t.Fatalf("seed %d, room for %d: row %d ends wrong\nhistory %v\nlog %v", seed, room, row, history, w.log)
+				}
+			}
+		}
+	}
+	if wrongInControl == 0 {
+		t.Error("the control never ends with a wrong value")
+	}
+}
+
+func TestRepeatsThatChangeNoLastValueAreLeftOut(t *testing.T) {
+	v1, v2, v3, other := message{1, 1}, message{1, 2}, message{1, 3}, message{2, 4}
+	for name, play := range map[string]func(w *world) int{
+		"a replay over a new connection": func(w *world) int {
+			w.send(1, 1, v1, v2, v3)
+			return w.send(2, 1, v1, v2, v3)
+		},
+		"the last value": func(w *world) int {
+			w.send(1, 1, v1, v2, other)
+			return w.send(1, 1, v2, other, v2)
+		},
+		"a value that another feeder has stored later": func(w *world) int {
+			w.send(1, 1, v1)
+			w.send(2, 1, v1, v2)
+			return w.send(1, 1, v2)
+		},
+		"all ids are known": func(w *world) int {
+			w.forgetful = false
+			w.send(1, 1, v1, v2)
+			return w.send(1, 1, v1)
+		},
+		"a new value since all ids are known": func(w *world) int {
+			w.send(1, 1, v1, v2)
+			w.forgetful = false
+			w.send(1, 1, v3)
+			return w.send(1, 1, v1, v2)
+		},
+	} {
+		if written := play(newWorld(100)); written != 0 {
+			t.Errorf("%s: %d repeats are stored", name, written)
+		}
+	}
+}
+
+// A full memory does not end the protection: only repeats of what lies before its oldest mark are stored again.
+func TestFullMemoryStoresOnlyOldRepeatsAgain(t *testing.T) {
+	w := newWorld(10)
+	for n := range uint64(100) {
+		w.send(1, 1, message{row: 1000 + n}, message{row: 1 + n, id: 1 + n})
+	}
+	if written := w.send(2, 1, message{100, 100}, message{99, 99}); written != 0 {
+		t.Errorf("%d recent repeats are stored", written)
+	}
+	p := w.memory.Pass(w.batchOf(2, []message{{1, 1}}))
+	if len(p.Again) != 1 || p.Again[0].Cause != NoRoom {
+		t.Errorf("an old repeat: %+v", p.Again)
+	}
+}
+
+func TestRetryIsNoReplay(t *testing.T) {
+	batch := []message{{1, 1}, {1, 2}, {1, 3}}
+	for _, state := range []State{Pending, Stored} {
+		for name, change := range map[string]func(m *Memory, first *Passed, retry *Batch){
+			"after an error":        func(m *Memory, first *Passed, _ *Batch) { m.Failed(first) },
+			"over a new connection": func(_ *Memory, _ *Passed, retry *Batch) { retry.Sender++ },
+			"by its sequence":       func(_ *Memory, _ *Passed, retry *Batch) { retry.By.ProducerID = 7 },
+		} {
+			w := newWorld(100)
+			first, retry := w.batchOf(1, batch), w.batchOf(1, batch)
+			first.By.ProducerID = 7
+			for i := range retry.Records {
+				retry.Records[i].State = state
+			}
+			change(w.memory, w.memory.Pass(first), &retry)
+			if again := w.memory.Pass(retry).Again; again != nil {
+				t.Errorf("%s, state %d: stored again: %+v", name, state, again)
+			}
+		}
+	}
+}
+
+// A batch of a replay has an old value that looks new, and the known one after it. It fails, and comes again.
+func TestRetryOfAReplayStoresTheKnownValueAgain(t *testing.T) {
+	for _, sender := range []uint64{2, 3} {
+		w := newWorld(100)
+		w.send(1, 1, message{1, 2})
+		batch := []message{{1, 1}, {1, 2}}
+		w.memory.Failed(w.memory.Pass(w.batchOf(2, batch)))
+		retry := w.batchOf(sender, batch)
+		retry.Records[0].State, retry.Records[0].From = Pending, int64(len(w.log))
+		if again := w.memory.Pass(retry).Again; !slices.ContainsFunc(again, func(a Again) bool { return a.Index == 1 }) {
+			t.Errorf("sender %d: stored again: %+v", sender, again)
+		}
+	}
+}
