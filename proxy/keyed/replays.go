@@ -78,7 +78,7 @@ func (k *Keys) pass(kb *Batch) (causes []replay.Cause) {
 	defer k.mu.Unlock()
 	b := replay.Batch{
 		Records:   make([]replay.Record, len(kb.Rows)),
-		Partition: digest(kb.TopicID, kb.Identity.Partition, 0, 0),
+		Partition: digest(sender{topic: kb.TopicID, partition: kb.Identity.Partition}),
 		By:        replay.Stamp{ProducerID: -1},
 	}
 	for i, row := range kb.Rows {
@@ -97,14 +97,17 @@ func (k *Keys) pass(kb *Batch) (causes []replay.Cause) {
 	}
 	refusal := kb.Table.Refuses(kb.Records)
 	for _, again := range kb.passed.Again {
-		r := &kb.Records[again.Index]
+		r, salt := &kb.Records[again.Index], again.Tombstone
+		if salt == 0 && kb.Producer.ID >= 0 { // its retry gets the same key, and so finds its slot
+			salt = digest(replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.First + int32(again.Index)})
+		}
 		switch {
 		case again.Tombstone == 0 && refusal != nil && slices.Contains(refusal.Records, again.Index):
 			continue // it is no repeat, but a conflict
-		case again.Tombstone == 0 || k.Store != nil: // in a store, another key would need another claim
+		case salt == 0 || k.Store != nil: // in a store, another key would need another claim
 			r.Key, r.Fine = keys.Key{}, keys.Fine{}
 		default:
-			r.Key[1] += again.Tombstone
+			r.Key[1] += salt
 			if _, stored := kb.Table.Place(r.Key); stored || kb.isPending(again.Index) {
 				continue
 			}
@@ -116,26 +119,27 @@ func (k *Keys) pass(kb *Batch) (causes []replay.Cause) {
 
 var digestSeed = maphash.MakeSeed()
 
-// digest returns a number for a partition, or for a sender in it. It is never 0.
-func digest(topic [16]byte, partition int32, producerID int64, link uint64) uint64 {
-	type all struct {
-		topic      [16]byte
-		partition  int32
-		producerID int64
-		link       uint64
-	}
-	return max(1, maphash.Comparable(digestSeed, all{topic, partition, producerID, link}))
+// digest returns a number for a value. It is never 0.
+func digest[T comparable](value T) uint64 { return max(1, maphash.Comparable(digestSeed, value)) }
+
+// sender is a producer id or a connection, as it writes to a partition.
+type sender struct {
+	topic      [16]byte
+	partition  int32
+	producerID int64
+	link       uint64
 }
 
 // sender returns the batch's replay.Batch.Sender. A producer id outlives its connections.
 func (kb *Batch) sender() uint64 {
-	switch {
-	case !kb.Identity.Compacted:
+	if !kb.Identity.Compacted {
 		return 0
-	case kb.Producer.ID >= 0:
-		return digest(kb.TopicID, kb.Producer.Partition, kb.Producer.ID, 0)
 	}
-	return digest(kb.TopicID, kb.Producer.Partition, -1, kb.Link)
+	from := sender{topic: kb.TopicID, partition: kb.Producer.Partition, producerID: kb.Producer.ID}
+	if kb.Producer.ID < 0 {
+		from.link = kb.Link
+	}
+	return digest(from)
 }
 
 // storedBefore returns how many of a batch's first records are the retry of what its idempotent producer has stored.

@@ -133,7 +133,8 @@ func (b *book) verifyReplay() {
 		row := b.rows[key]
 		stored := slices.DeleteFunc(slices.Clone(row), func(m *message) bool { return len(m.offsets) == 0 })
 		last := slices.MaxFunc(stored, func(x, y *message) int { return int(x.lastOffset() - y.lastOffset()) })
-		if newest := row[len(row)-1]; last.of.plan.replaysAt > 0 && last.content != newest.content {
+		newest := row[len(row)-1]
+		if last.of.plan.replaysAt > 0 && last.content != newest.content && !last.isStoredAgain() {
 			old.add(last, newest)
 		}
 		if b.w.dedup && last.of == b.w.streams[len(b.w.streams)-1] {

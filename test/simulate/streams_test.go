@@ -161,6 +161,7 @@ func namedStreams() []regression {
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
 		{"a thousand cold partitions", with(streamsOver(inMemory, 1000, setting{kafka: 5 * ms}), cold, 0)},
+		{"an error for repeats that are stored again under their producer's id", drawReplay(92)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 	}
 }
