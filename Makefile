@@ -266,7 +266,7 @@ vulncheck: ## known vulnerabilities in the binary's code and modules; the databa
 floods: ## 2,000 connections, opened and torn down 20 times
 	$(GO) test ./test/hostile -count=1 -v -run ComeAndGo -connections 2000 -times 20
 
-bench: ## all measurements of docs/performance.md and test/results/bench, 40 minutes; updates their tables and plots (BENCH: flags)
+bench: ## all measurements of docs/performance.md and test/results/bench, 55 minutes; updates their tables and plots (BENCH: flags)
 	$(GO) run ./test/bench all $(BENCH)
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes

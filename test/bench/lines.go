@@ -10,7 +10,7 @@ import (
 )
 
 // reported lists the workloads whose results are in docs.
-var reported = []string{"sizes", "modes", "connections", "partitions", "edges", "retries", "producers", "keys", keyCost, "real"}
+var reported = []string{"sizes", "modes", "connections", "partitions", "edges", "retries", "producers", "keys", keyCost, "real", waits, cold}
 
 // resultsOf returns the path of a workload's result files, without their extension.
 func resultsOf(root, what string) string {

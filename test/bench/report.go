@@ -57,7 +57,10 @@ type blocks map[string]func(io.Writer, map[string]*lines) error
 
 // pages are the documents that show results.
 var pages = map[string]blocks{
-	"performance.md": {"sizing": writeSizing, "none": writeNone, "cost": writeCost, keyCost: writeKeyCost, "keys": writeKeySizes, "runs": writeRuns},
+	"performance.md": {
+		"sizing": writeSizing, "none": writeNone, "cost": writeCost, keyCost: writeKeyCost, "keys": writeKeySizes, "runs": writeRuns,
+		waits: writeWaits, cold: writeCold,
+	},
 	"../test/results/bench/proxies.txt": {
 		"modes": writeModes, "goals": writeGoals, "connections": writeConnections, "producers": writeProducers,
 		"partitions": writePartitions, "edges": writeEdges, "retries": writeRetries,
