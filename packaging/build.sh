@@ -5,8 +5,9 @@ set -eu
 to=$1 version=$2 commit=$3
 
 # The image must stay under 30 MB. So packages that no batch passes through are built without
-# inlining, and functions are aligned to 16 bytes instead of 32. Redis's package has a thousand
-# commands that Oncegate never calls; its protocol is in another one.
+# inlining, and functions are aligned to 8 bytes instead of 32. Redis's package has a thousand
+# commands that Oncegate never calls; its protocol is in another one. HTTP/2 is left out: none of
+# Oncegate's servers speaks it, and registries and token endpoints all answer HTTP/1.1.
 set --
 for cold in \
   ./cmd/... ./internal/audit/... ./internal/certs ./internal/config ./internal/credentials ./internal/faults \
@@ -20,5 +21,5 @@ for cold in \
   google.golang.org/protobuf/internal/... google.golang.org/protobuf/reflect/...; do
   set -- "$@" "-gcflags=$cold=-l"
 done
-CGO_ENABLED=0 go build -trimpath "$@" \
-  -ldflags "-s -w -funcalign=16 -X main.version=$version -X main.commit=$commit" -o "$to" ./cmd/oncegate
+CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 "$@" \
+  -ldflags "-s -w -funcalign=8 -X main.version=$version -X main.commit=$commit" -o "$to" ./cmd/oncegate
