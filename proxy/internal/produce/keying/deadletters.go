@@ -99,7 +99,7 @@ func (l *letters) note(s *Step, kb *keyed.Batch) {
 	if c == nil {
 		return
 	}
-	l.own = c == kb.Made || shared && (c.Slot == kb.Mine || slices.Contains(kb.Unused, c.Slot))
+	l.own = s.ownsSlot(kb)
 	if !l.own && !shared {
 		s.cfg.rivals.add(kb, s.hasInFlight(func(other *keyed.Batch) bool { return other.Made == c }))
 	}

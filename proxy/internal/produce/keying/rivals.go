@@ -61,6 +61,16 @@ func (all *rivals) keysOf(c *keys.Claim) map[keys.Key]bool {
 	return maps.Clone(all.of[weak.Make(c)])
 }
 
+// ownsSlot reports whether a batch has claimed the slot of its verdict itself. In a shared store, it has done that
+// before its verdict. What it has claimed there in an earlier turn counts as another batch's.
+func (s *Step) ownsSlot(kb *keyed.Batch) bool {
+	c := kb.Verdict.Claim
+	if s.cfg.Keys.Store == nil {
+		return c == kb.Made
+	}
+	return c.Slot == kb.Mine
+}
+
 // rivalled returns a function for each of some batches that have written into their own slots. It reports whether
 // the slot may hold a rival's record with a key. resent says that the batches may have been written more than once.
 func (s *Step) rivalled(owners []*keyed.Batch, resent bool) []func(keys.Key) bool {
@@ -107,7 +117,7 @@ func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.Vi
 	var owners []*keyed.Batch
 	for i := range p.Stamps {
 		kb := p.Stamps[i].Keyed
-		if p.Batches[i].Fate == step.Keyed && kb.Verdict.Claim == kb.Made && len(kb.Made.Records()) > 0 && deadLetterOf(kb) != "" {
+		if p.Batches[i].Fate == step.Keyed && deadLetterOf(kb) != "" && s.ownsSlot(kb) && len(kb.Verdict.Claim.Records()) > 0 {
 			owners = append(owners, kb)
 		}
 	}
