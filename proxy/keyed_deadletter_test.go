@@ -257,6 +257,38 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 	}
 }
 
+// The owner first has to fill an old slot. A rival overtakes its last turn.
+func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, other *rig) {
+		underWay, goOn := make(chan struct{}), make(chan struct{})
+		var requests atomic.Int32
+		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			if hasLetters(req) {
+				return nil, nil, false
+			}
+			switch requests.Add(1) {
+			case 1:
+				return refusal(req, wire.RequestTimedOut), nil, true
+			case 3:
+				close(underWay)
+				fake.Hold(r.broker, goOn)
+			}
+			return nil, nil, false
+		})
+		expect(t, "the old slot", r.dial(t).produce(produceRequest(9, 1, messages(0, "x", "1")))[0].code, wire.RequestTimedOut)
+		c, late := r.dial(t), produceRequest(9, 1, messages(0, "xa", "1 2"))
+		id := c.send(late)
+		<-underWay
+		expect(t, "the rival", other.insist(t, messages(0, "B", "2")).code, 0)
+		close(goOn)
+		expect(t, "the owner", answersOf(c.receive(late, id))[0].code, 0)
+		expect(t, "topic", r.values(testTopic), "Bx")
+		r.keeps("a")
+	})
+}
+
 // A rival has filled a producer's first slot, and Oncegate was killed before it answered the producer.
 func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	t.Parallel()
