@@ -45,7 +45,7 @@ var allowed = map[string]string{
 	"internal/counts":                 "",
 	"internal/credentials":            "certs",
 	"internal/deadletter":             "counts identity",
-	"internal/deadletter/restore":     "audit deadletter identity records",
+	"internal/deadletter/restore":     "audit deadletter identity keys records",
 	"internal/faults":                 "peer",
 	"internal/frame":                  "",
 	"internal/grouping":               "",

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/redis"
 )
 
 // newTopicRig returns a rig with a rule by header, whose topic has a cleanup.policy.
@@ -42,10 +43,23 @@ func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
 				expect(t, fmt.Sprint("values after ", c), r.values(t), c.values)
 			}
 			if c.policy == "compact" {
-				r.saidOnce(t, "a repeat on a compacted topic is stored again", "STATE_DIR")
+				r.saidOnce(t, "a repeat on a compacted topic is stored again", "a whole window")
 			}
 		}
 	})
+}
+
+// A shared store has been whole for long. But the rule was not enforced before this Oncegate started.
+func TestReplayAfterAStartWithAnOldStore(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	server.Do(t, "set", "oncegate:since", 1)
+	r := newTopicRig(t, "compact", sharing(t, server))
+	expect(t, "directly", r.direct(t).produce(rows("k=1#a"))[0].code, 0)
+	for _, batch := range []string{"k=2#b", "k=1#a k=2#b"} {
+		expect(t, batch, r.dial(t).produce(rows(batch))[0].code, 0)
+	}
+	expect(t, "values", r.values(t), "1212")
 }
 
 // A batch with two values of a row gets an error. Its retry over the same connection is no replay.

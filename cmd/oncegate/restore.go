@@ -31,8 +31,8 @@ the topic that the rule names with dead-letter=, and writes them to their own pa
 with its id, so you can run the command again. Name Kafka's brokers, not an Oncegate. TLS and
 the login have the same settings as in the proxy.
 
-Exit code 0: done; 1: done, but some are older than their record key's value in a compacted
-topic, and were not put back; 2: it could not run, or did not finish.
+Exit code 0: done; 1: done, but some may be older than their record key's value in a
+compacted topic, and were not put back; 2: it could not run, or did not finish.
 
 `
 
@@ -200,6 +200,6 @@ func (f *restoreFlags) print(stdout io.Writer, r restore.Result) {
 	}
 	line("of these without an id, which another run would put back again", r.WithoutID)
 	line("skipped, since their id is stored", r.Known)
-	line("skipped, since the topic is compacted and their record key has a later message", r.Outdated)
+	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
 	line("other messages in "+f.deadLetter, r.Foreign)
 }

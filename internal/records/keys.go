@@ -38,7 +38,7 @@ type Identity struct {
 	Shared bool
 	// Compacted says that the topic is compacted, so that a repeat may have to be stored again; see package replay.
 	Compacted bool
-	OnAgain   func(replay.Cause) // is told why that happens; it may be nil
+	Reporter  replay.Reporter // is told why that happens; it may be nil
 }
 
 // EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.

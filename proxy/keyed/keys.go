@@ -44,12 +44,13 @@ type Keys struct {
 	// Errands is for programs that were written for an earlier release. The proxy does not use it.
 	Errands upstream.Errands
 
-	rules      atomic.Pointer[Rules]
-	changed    atomic.Bool   // SetRules was called
-	deletes    sync.Map      // has the id of each topic to which a tombstone without an id has come
-	rebuilding atomic.Bool   // keys are being read from the topics
-	started    int64         // in milliseconds
-	waiting    chan struct{} // has an entry for each batch that waits for the registry
+	rules       atomic.Pointer[Rules]
+	changed     atomic.Bool   // SetRules was called
+	deletes     sync.Map      // has the id of each topic to which a tombstone without an id has come
+	rebuilding  atomic.Bool   // keys are being read from the topics
+	storeDownAt atomic.Int64  // when the shared store was last seen down, in milliseconds
+	started     int64         // in milliseconds
+	waiting     chan struct{} // has an entry for each batch that waits for the registry
 
 	mu      sync.Mutex
 	unread  map[string]bool // the topics whose keys are not known yet; nil if these may be all
@@ -162,6 +163,9 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 		batches[i] = &keystore.Batch{Records: k.toClaim(kb), Slot: kb.Mine, At: now, Window: k.WindowOf(kb.Rule)}
 	}
 	err = k.Store.Claim(ctx, batches)
+	if err != nil {
+		k.storeDownAt.Store(time.Now().UnixMilli())
+	}
 	if err != nil && (!k.Forward || ctx.Err() != nil) {
 		for i, kb := range all {
 			kb.Claimed = batches[i].Unsure
@@ -330,6 +334,9 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 		return
 	}
 	k.Errands.Sweep(at)
+	if k.Store != nil && k.Store.Stats().Down {
+		k.storeDownAt.Store(at.UnixMilli())
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.known.Sweep(at.UnixMilli())

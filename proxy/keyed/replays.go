@@ -64,9 +64,9 @@ func (kb *Batch) PassTombstones(k *Keys) (again int) {
 	}
 	causes := k.pass(kb)
 	kb.Rows = nil // later turns find the batch's own records stored
-	if kb.Identity.OnAgain != nil {
+	if kb.Identity.Reporter != nil {
 		for _, cause := range slices.Compact(slices.Clone(causes)) {
-			kb.Identity.OnAgain(cause)
+			kb.Identity.Reporter.StoredAgain(cause)
 		}
 	}
 	return len(causes)
@@ -202,8 +202,12 @@ func pendingSlots(t *keys.Table) map[keys.Key]*keys.Slot {
 	return slots
 }
 
-// isForgetful reports whether a rule's real window is shorter than it is set.
+// isForgetful reports whether ids may be missing that were stored within a rule's window. A shared store doesn't tell
+// whether the rule was enforced before this process began. And while it is down, records may be stored without a check.
 func (k *Keys) isForgetful(rule *Rule) bool {
+	if k.Store != nil && time.Since(time.UnixMilli(max(k.started, k.storeDownAt.Load()))) < k.WindowOf(rule) {
+		return true
+	}
 	all := k.Rules().all
 	for i := range all {
 		if &all[i] == rule {

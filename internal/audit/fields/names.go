@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	traceHeaders = strings.Fields("trace traceparent tracestate traceid span spanid parentspanid b3 baggage datadog newrelic elasticapmtraceparent sw8")
+	traceHeaders = strings.Fields("trace traceparent tracestate traceid span spanid parentspanid b3 datadog newrelic elasticapmtraceparent sw8")
 	traceEnds    = strings.Fields("traceparent tracestate traceid spanid tracecontext")
 	timeEnds     = strings.Fields("ts timestamp at nanos datetime")
 )
@@ -33,10 +33,10 @@ func Words(name string) []string {
 
 // namesTrace reports whether a name is that of a trace. In a value, the same words can mean other things.
 func namesTrace(name []string, kind identity.Kind) bool {
-	if kind == identity.KindHeader {
-		return slices.ContainsFunc(name, func(word string) bool { return slices.Contains(traceHeaders, word) })
-	}
 	whole := strings.Join(name, "")
+	if kind == identity.KindHeader {
+		return whole == "baggage" || slices.ContainsFunc(name, func(word string) bool { return slices.Contains(traceHeaders, word) })
+	}
 	return slices.ContainsFunc(traceEnds, func(end string) bool { return strings.HasSuffix(whole, end) })
 }
 
@@ -60,8 +60,11 @@ func (t *Table) IsTime(c *Column) bool {
 	if c.namesID {
 		return false
 	}
-	if c.namesTime || c.Shape() == Time {
-		return true
+	switch shape := c.Shape(); {
+	case c.namesTime:
+		return shape != Word && shape != Code && shape != Prose && shape != Random
+	case shape == Time: // an account's number can look like a time, too
+		return c.distant*10 <= c.Rows
 	}
 	// The nanoseconds of a google.protobuf.Timestamp follow its seconds.
 	message, isSecond := strings.CutSuffix(c.Part, ".2")

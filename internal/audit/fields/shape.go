@@ -76,6 +76,18 @@ func isEpoch(n float64, recordTime int64) bool {
 	return recordTime > day && math.Abs(n/1e6-float64(recordTime)) < day
 }
 
+// isDistant reports whether a text is a number, and no time within a month of a record's timestamp.
+func isDistant(text []byte, recordTime int64) bool {
+	const month = 30 * 24 * 3600 * 1000
+	n, err := strconv.ParseFloat(string(text), 64)
+	for _, perMillisecond := range []float64{1e-3, 1, 1e3, 1e6} {
+		if math.Abs(n/perMillisecond-float64(recordTime)) < month {
+			return false
+		}
+	}
+	return err == nil
+}
+
 func shapeOfText(text []byte) Shape {
 	switch {
 	case !utf8.Valid(text) || bytes.ContainsFunc(text, func(c rune) bool { return unicode.IsControl(c) && !unicode.IsSpace(c) }):

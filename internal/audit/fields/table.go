@@ -61,9 +61,10 @@ type Column struct {
 	Numbers     int
 	Least, Most float64
 
-	last   float64
-	rises  int
-	shapes [shapeCount]int
+	last    float64
+	rises   int
+	distant int // numbers that look like times, but are not close to their record's timestamp
+	shapes  [shapeCount]int
 
 	namesTrace, namesTime, namesID bool
 }
@@ -132,6 +133,9 @@ func (c *Column) see(p *identity.Candidate, hasFields bool, record *identity.Rec
 	}
 	c.Rows++
 	c.shapes[is]++
+	if is == Time && isDistant(text, record.Timestamp) {
+		c.distant++
+	}
 	if len(text) > 0 && bytes.Equal(text, record.Key) {
 		c.Keys++
 	}

@@ -5,10 +5,12 @@ import (
 	"testing"
 )
 
-// Each message is three characters: its record key, its id or -, and its time.
+// Each message is three characters: its record key, its id or -, and its time. A fourth one is its id under the
+// rule; without it, all have the same.
 func messagesOf(text string) (all []message) {
 	for word := range strings.FieldsSeq(text) {
 		m := message{recordKey: word[:1], timestamp: int64(word[2])}
+		m.ruleIDs = [][2]uint64{{uint64((word + "r")[3])}}
 		if word[1] != '-' {
 			m.id[0] = uint64(word[1])
 		}
@@ -23,15 +25,18 @@ func TestChoices(t *testing.T) {
 		topic, letters       string
 		want                 string // + is put back, = is known, < is outdated
 	}{
-		"repeats stay out":                    {false, false, "ka1", "ka2 kb3 kb4 kc5", "=+=+"},
-		"without an id":                       {false, false, "k-1", "k-1 k-1", "++"},
-		"behind newer ones":                   {false, false, "ka1 kc3", "kb2", "+"},
-		"compacted: an update":                {true, false, "ka1", "kb1 kc2 kc3", "++="},
-		"compacted: a newer value stays":      {true, false, "ka1 kc3 ld1", "kb2 le2", "<+"},
-		"compacted: a late repeat":            {true, false, "ka1 kb2", "ka3", "="},
-		"compacted: a replay of a lost value": {true, false, "kb2", "ka3 kb4", "++"},
-		"compacted: back to an old content":   {true, true, "ka1 kb2", "ka3", "+"},
-		"compacted: a second run":             {true, true, "ka1 kb2 ka3", "ka3", "="},
+		"repeats stay out":                                   {false, false, "ka1", "ka2 kb3 kb4 kc5", "=+=+"},
+		"without an id":                                      {false, false, "k-1", "k-1 k-1", "++"},
+		"behind newer ones":                                  {false, false, "ka1 kc3", "kb2", "+"},
+		"compacted: an update":                               {true, false, "ka1", "kb1 kc2 kc3", "++="},
+		"compacted: a newer value stays":                     {true, false, "ka1 kc3 ld1", "kb2 le2", "<+"},
+		"compacted: a late repeat":                           {true, false, "ka1 kb2", "ka3", "="},
+		"compacted: a replay of a lost value":                {true, false, "kb2", "ka3 kb4", "++"},
+		"compacted: back to an old content":                  {true, true, "ka1 kb2", "ka3", "+"},
+		"compacted: another message in the same millisecond": {true, false, "ka1 kc1s", "kb1", "<"},
+		"compacted: a repeat whose original is gone":         {true, false, "kb2b", "ka3a", "<"},
+		"compacted: a deleted record key":                    {true, false, "", "kb2", "<"},
+		"compacted: a second run":                            {true, true, "ka1 kb2 ka3", "ka3", "="},
 	} {
 		chooser, got := newChooser(c.compacted, c.byContent), ""
 		for _, m := range messagesOf(c.letters) {

@@ -8,7 +8,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/identity"
@@ -22,6 +24,8 @@ type Job struct {
 	By *records.Identity
 	// Send writes messages to the topic, in their order.
 	Send func([]deadletter.Message) error
+
+	rules map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
 }
 
 // Result counts the messages of the dead-letter topic.
@@ -29,7 +33,7 @@ type Result struct {
 	Restored  int // put back
 	WithoutID int // those of them that have no id
 	Known     int // the topic has their id, or an earlier letter has
-	Outdated  int // the topic is compacted, and has a later message with their record key
+	Outdated  int // the topic is compacted, and their record key may have a later message
 	Foreign   int // they belong to other topics, or Oncegate has not written them
 }
 
@@ -113,8 +117,15 @@ func (j *Job) survey(ctx context.Context, c *chooser) error {
 		if err != nil {
 			return err
 		}
+		byRule, err := j.readByRules(ctx, all)
+		if err != nil {
+			return err
+		}
 		for i, m := range read {
 			m.timestamp = b.Entries[i].Timestamp
+			for _, ids := range byRule {
+				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
+			}
 			c.stored(m)
 		}
 	}
@@ -142,9 +153,17 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 				return foreign, fmt.Errorf("the dead letter at %v belongs to partition %d, which %s does not have", b.Entries[i].Place(), l.Partition, l.Topic)
 			}
 			letters, all = append(letters, l), append(all, l.Record)
+			j.noteRule(l.Rule)
+		}
+		byRule, err := j.readByRules(ctx, all)
+		if err != nil {
+			return foreign, err
 		}
 		read, err := j.read(ctx, all)
 		for i := 0; err == nil && i < len(read); i++ {
+			if ids := byRule[letters[i].Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
+				read[i].ruleIDs = [][2]uint64{ids[i].Key}
+			}
 			err = f(&letters[i], read[i])
 		}
 		if err != nil {
@@ -152,6 +171,40 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 		}
 	}
 	return foreign, ctx.Err()
+}
+
+// noteRule adds a letter's rule to those whose ids are read. They matter only on a compacted topic.
+func (j *Job) noteRule(rule string) {
+	if _, noted := j.rules[rule]; noted || j.By == nil || !j.Topic.Compacted() {
+		return
+	}
+	if j.rules == nil {
+		j.rules = make(map[string]*records.Identity)
+	}
+	j.rules[rule] = nil
+	_, text, _ := strings.Cut(rule, " ")
+	parts, err := identity.Parse(text)
+	if err == nil && (j.By.Registry != nil || !parts.NeedsRegistry()) {
+		id := *j.By
+		id.By, id.Parts = records.ByParts, parts.String()
+		j.rules[rule] = &id
+	}
+}
+
+// readByRules returns the ids of some records under each rule.
+func (j *Job) readByRules(ctx context.Context, all []identity.Record) (map[string][]keys.Record, error) {
+	byRule := make(map[string][]keys.Record)
+	for rule, id := range j.rules {
+		if id == nil {
+			continue
+		}
+		got, err := records.Assemble(all).ReadKeys(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		byRule[rule] = got.Records
+	}
+	return byRule, nil
 }
 
 // read returns what the chooser needs of some records. Ids are read as a rule reads them.

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -38,13 +39,21 @@ func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
 	kb.Identity.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
 	kb.ReadRows(s.cfg.Keys, &found, got.Batch)
 	if kb.Rows != nil {
-		kb.Identity.OnAgain = func(cause replay.Cause) {
-			n := storedAgain[cause]
-			n.Topic = kb.Topic
-			s.client.Notice(n)
-		}
+		kb.Identity.Reporter = reporter{s.client, kb.Topic}
 	}
 	return nil
+}
+
+// reporter is the replay.Reporter for a client's batch.
+type reporter struct {
+	client *step.Client
+	topic  string
+}
+
+func (r reporter) StoredAgain(cause replay.Cause) {
+	n := storedAgain[cause]
+	n.Topic = r.topic
+	r.client.Notice(n)
 }
 
 var storedAgain = map[replay.Cause]notices.Notice{
@@ -54,7 +63,7 @@ var storedAgain = map[replay.Cause]notices.Notice{
 	},
 	replay.AfterNewValue: {
 		What:   "a repeat on a compacted topic is stored again, since its producer has just sent another value for its record key, which may be an old one whose id Oncegate has forgotten",
-		Remedy: "this ends when Oncegate knows the ids of a whole window; keep them in STATE_DIR or IDEMPOTENCY_STORE, so that a restart does not lose them",
+		Remedy: "this ends when Oncegate has enforced the rule for a whole window; with ids in STATE_DIR, a restart does not interrupt that",
 	},
 	replay.NoRoom: {
 		What:   "a repeat is stored again, since Oncegate has no room to remember which record keys were deleted or written after it",
