@@ -47,9 +47,11 @@ type Receipts struct {
 	changed chan struct{}  // closed at the next change
 	noted   map[*stamp.Copy]*journal.Note
 
-	ofRetries // see retries.Of
+	//lint:ignore U1000 retries.Of reads it
+	ofRetries
 }
 
+//lint:ignore U1000 it is embedded
 type ofRetries = retries.Holder
 
 // Batch is a stamped batch. Its owner must not pass it to two calls at the same time.

@@ -47,7 +47,9 @@ type Counters struct {
 	Repeats            Repeats       // the last records whose id was known
 	Counted            Counted       // lets Rules count a stored record once
 
-	ofMessages // see counts.Of
+	//lint:ignore U1000 counts.Of reads it
+	ofMessages
 }
 
+//lint:ignore U1000 it is embedded
 type ofMessages = counts.Holder
