@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -246,4 +247,19 @@ func TestProducersThatStoreNothingAreListed(t *testing.T) {
 	r.dial(t).write(plain(0, "a", recent))
 	r.dialAs(t, r.addr, "repeating").write(plain(0, "a", recent))
 	expect(t, "the repeating one is listed", listed(r, "repeating"), true)
+}
+
+// One conflict can be a lost message, so the page must not wait for many.
+func TestTheFirstConflictIsNoticed(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(c *Config) {
+		byContent(c)
+		c.Keys.Rules[0].By, c.Keys.Rules[0].Header = records.ByHeader, "id"
+	})
+	for _, value := range []string{"a", "b"} {
+		b := plain(0, value, recent)
+		b.ids = "1"
+		r.dial(t).write(b)
+	}
+	expect(t, "topic", r.saidOnce(t, "sends new content", "conflict=reject").Topic, testTopic)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
@@ -25,8 +26,13 @@ func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
 		}
 	}
 	changed := kb.Verdict.Changed
-	if s.cfg.Stats.KeysChanged.Add(uint64(changed)); changed > 0 && s.cfg.changed.ForName(s.client.Name()) {
-		s.client.Log().Warn("a client sends new content under keys that are stored already; these messages are left out", zap.String("topic", kb.Topic), zap.Int("records", changed))
+	s.cfg.Stats.KeysChanged.Add(uint64(changed))
+	if changed > 0 {
+		s.client.NoticeOnce(notices.Notice{
+			What:   "a client sends new content under keys that are stored already; these messages are left out",
+			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
+			Topic:  kb.Topic,
+		})
 	}
 }
 
