@@ -16,7 +16,7 @@ import (
 // counted returns the counters of messages that are not zero.
 func (r *rig) counted() map[string]uint64 {
 	m := counts.Of(r.Stats())
-	all := map[string]*atomic.Uint64{"id": &m.ByID, "retry": &m.Retried, "sent again": &m.SentAgain, "idempotent": &m.Idempotent, "unsure": &m.Unsure}
+	all := map[string]*atomic.Uint64{"id": &m.ByID, "retry": &m.Retried, "sent again": &m.SentAgain, "idempotent": &m.Idempotent, "unsure": &m.Unsure, "conflicts": &m.Conflicts}
 	for e, words := range counts.Exceptions {
 		all[words.Name] = &m.Hit[e]
 	}
@@ -262,4 +262,5 @@ func TestTheFirstConflictIsNoticed(t *testing.T) {
 		r.dial(t).write(b)
 	}
 	expect(t, "topic", r.saidOnce(t, "sends new content", "conflict=reject").Topic, testTopic)
+	expect(t, "counted", r.counted(), map[string]uint64{"conflicts": 1})
 }

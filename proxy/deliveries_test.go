@@ -121,7 +121,7 @@ func TestARetryCounterIsNamed(t *testing.T) {
 		r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = observe })
 		r.deliver(t, "a x-attempt=1", "a traceparent=1")
 		aboutTheProducer := func(n Notice) bool {
-			return strings.Contains(n.What, "restarted without enforce") || strings.Contains(n.What, "the offset -1")
+			return strings.Contains(n.What, "restarted without enforce") || strings.Contains(n.What, "the offset -1") || strings.Contains(n.What, "came again")
 		}
 		expect(t, "notices about a record that is stored", len(slices.DeleteFunc(r.Notices(), aboutTheProducer)), 0)
 		r.deliver(t, "a x-attempt=1 oncegate-again=1", "a traceparent=2 retryCount=2")

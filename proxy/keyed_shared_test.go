@@ -98,6 +98,7 @@ func TestSharedStoreIsDown(t *testing.T) {
 		}
 		if forward {
 			expect(t, "unchecked records", r.Stats().KeysUnchecked.Load() >= 2, true)
+			expect(t, "the notice's topic", r.saidOnce(t, "a client's messages were stored without a check", "repair the store").Topic, testTopic)
 		} else {
 			expect(t, "log end", r.direct(t).end(0), 2)
 		}

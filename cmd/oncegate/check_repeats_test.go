@@ -47,6 +47,8 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		"typed":    twice(withHeader("type")),
 		"requeued": twice(withHeader("_watermill_requeuer_retries")),
 		"deleted":  twice(withValue("{", `{"deleted_at":"2026-01-01T00:00:00Z",`)),
+		"account":  twice(func(r *kgo.Record, id int) { withValue(":5,", fmt.Sprintf(":%d,", 1_500_000_000+id))(r, id) }),
+		"baggage":  twice(withHeader("baggage-tag")),
 		"nested":   twice(withValue("{", `{"a":[0,0,"private"],`)),
 		"one": twice(func(r *kgo.Record, id int) {
 			if id == 7 {
@@ -85,6 +87,8 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"typed json:id enforce conflict=reject", false, "differ in header:type"},
 		{"typed content enforce window=1d", false, "add the header to the identity"},
 		{"deleted json:id enforce", false, "differ in json:deleted_at"},
+		{"account json:id enforce", false, "differ in json:cents"},
+		{"baggage json:id enforce", false, "differ in header:baggage-tag"},
 		{"nested json:id enforce", false, "differ in json:a.0"},
 	} {
 		checkWith(t, "IDEMPOTENCY_KEYS="+c.rule)

@@ -50,7 +50,7 @@ func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) in
 }
 
 // withProblems adds the route that checkRunning asks to those of admin.
-func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config) http.Handler {
+func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch) http.Handler {
 	running := &check.Running{Cluster: settings.Cluster, Dialer: settings.Dialer, Bootstrap: cfg.UpstreamBrokers}
 	if cfg.IdempotencyKeys.NeedRegistry() {
 		running.Registry = settings.Keys.Registry
@@ -69,7 +69,7 @@ func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cf
 		case ids.Rebuilding:
 			problems = append(problems, "lost ids are being read from Kafka; until that has ended, producers of their topics get retriable errors")
 		}
-		return problems
+		return append(problems, letters.problems()...)
 	}
 	return running.Serve(admin)
 }

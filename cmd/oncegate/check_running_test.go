@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -28,13 +29,17 @@ func idleOncegate(t *testing.T, settings ...string) *kfake.Cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
-	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "UPSTREAM_REFRESH=1h", "STATUS_PAGE=off")...)
+	startIdle(t, broker.ListenAddrs()[0], settings...)
+	wait.Until(t, "it is ready", func() bool { return checkSays(t, "", 0, "ready\n") })
+	return broker
+}
+
+func startIdle(t *testing.T, broker string, settings ...string) {
+	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS="+broker, "UPSTREAM_REFRESH=1h", "STATUS_PAGE=off")...)
 	ctx, terminate := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
 	t.Cleanup(func() { terminate(); <-served })
-	wait.Until(t, "it is ready", func() bool { return checkSays(t, "", 0, "ready\n") })
-	return broker
 }
 
 func TestCheckSaysThatTheBrokerIsGone(t *testing.T) {
@@ -57,6 +62,13 @@ func TestCheckSaysThatTheStoreIsDown(t *testing.T) {
 	}
 	store.Restart(t)
 	wait.Until(t, "the strict check succeeds again", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
+}
+
+func TestCheckSaysThatDeadLettersCanNotBeWritten(t *testing.T) {
+	broker, policy := auditBroker(t), "compact"
+	audited.CreateTopic(t, auditProducer(t, broker), "kept", 1, map[string]*string{"cleanup.policy": &policy})
+	startIdle(t, broker, "IDEMPOTENCY_KEYS=t json:id enforce dead-letter=kept")
+	wait.Until(t, "the strict check fails", func() bool { return checkSays(t, "--strict", 1, "batches with repeats get errors") })
 }
 
 // After an upgrade without a restart, the new binary asks the old process.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -19,6 +20,7 @@ type deadLetterWatch struct {
 	page  *telemetry.Warnings
 	log   *zap.Logger
 	next  chan []string // the topics of the newest rules
+	fatal sync.Map      // by topic: why no dead letter can be written there
 }
 
 // lookAgain is how soon a topic is looked at again that has a problem, or of which Kafka has told nothing.
@@ -61,12 +63,22 @@ func (w *deadLetterWatch) run(ctx context.Context) {
 			for _, old := range open {
 				if !slices.Contains(topics, old) {
 					w.page.End(causeOfDeadLetters(old))
+					w.fatal.Delete(old)
 				}
 			}
 			open = topics
 		}
 		open = slices.DeleteFunc(open, func(topic string) bool { return w.isFit(ctx, topic) })
 	}
+}
+
+// problems says which dead-letter topics can't be written.
+func (w *deadLetterWatch) problems() (all []string) {
+	for _, why := range w.fatal.Range {
+		all = append(all, "with enforce, batches with repeats get errors: "+why.(string))
+	}
+	slices.Sort(all)
+	return all
 }
 
 func causeOfDeadLetters(topic string) string { return "dead letters in " + topic }
@@ -76,6 +88,11 @@ func (w *deadLetterWatch) isFit(ctx context.Context, topic string) bool {
 	problems, err := w.kafka.Check(ctx, topic)
 	if err != nil { // others report that Kafka can't be reached
 		return false
+	}
+	if len(problems) > 0 && problems[0].Fatal {
+		w.fatal.Store(topic, problems[0].Error())
+	} else {
+		w.fatal.Delete(topic)
 	}
 	if len(problems) == 0 {
 		w.page.End(causeOfDeadLetters(topic))

@@ -103,7 +103,8 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
-	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(withProblems(health, p, &settings, cfg), cfg.StateDir, log)), log)
+	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
+	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(withProblems(health, p, &settings, cfg, letters), cfg.StateDir, log)), log)
 	if err != nil {
 		p.Shutdown(ctx)
 		return err
@@ -125,7 +126,6 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
 	warnOfPod(&health.Warnings, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, &health.Warnings, log)
-	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
 	letters.follow(cfg.IdempotencyKeys)
 	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))

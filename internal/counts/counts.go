@@ -15,6 +15,9 @@ type Messages struct {
 	Idempotent atomic.Uint64 // Kafka recognises them by their producer's own sequences
 	Unsure     atomic.Uint64 // nothing shows that Kafka alone would have stored them twice
 
+	// Conflicts were left out with other content than their id's first message. Nobody knows whether they are repeats.
+	Conflicts atomic.Uint64
+
 	Hit [len(Exceptions)]atomic.Uint64 // by Exception
 
 	DeadLetters Letters

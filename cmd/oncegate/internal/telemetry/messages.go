@@ -11,7 +11,7 @@ import (
 var messageMetrics = []metric{
 	{
 		name: "duplicates_stopped_total", kind: counter, labels: []string{"how"},
-		help: "Messages that Kafka alone would have stored twice. id: their id was stored already; retry: a client without idempotence sent them again; sent_again: Kafka's answer was lost, and Oncegate sent them again for such a client.",
+		help: "Messages that Kafka alone would have stored twice. id: their id was stored already, with the same content; retry: a client without idempotence sent them again; sent_again: Kafka's answer was lost, and Oncegate sent them again for such a client.",
 		values: func(r *reading, say say) {
 			say(float64(r.messages.ByID), "id")
 			say(float64(r.messages.Retried), "retry")
@@ -44,6 +44,7 @@ type Messages struct {
 	SentAgain  uint64            `json:"sent_again"`
 	Idempotent uint64            `json:"idempotent"`
 	Unsure     uint64            `json:"unsure"`
+	Conflicts  uint64            `json:"conflicts"`   // left out with other content; the rules' metrics count them
 	NotStopped uint64            `json:"not_stopped"` // the exceptions after which a message is probably stored twice
 	Exceptions map[string]uint64 `json:"exceptions"`
 }
@@ -52,7 +53,8 @@ func messagesOf(p *proxy.Proxy) Messages {
 	m := counts.Of(p.Stats())
 	told := Messages{
 		ByID: m.ByID.Load(), Retried: m.Retried.Load(), SentAgain: m.SentAgain.Load(),
-		Idempotent: m.Idempotent.Load(), Unsure: m.Unsure.Load(), Exceptions: make(map[string]uint64),
+		Idempotent: m.Idempotent.Load(), Unsure: m.Unsure.Load(), Conflicts: m.Conflicts.Load(),
+		Exceptions: make(map[string]uint64),
 	}
 	for e, words := range counts.Exceptions {
 		n := m.Hit[e].Load()

@@ -122,8 +122,9 @@ func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.R
 	}
 	t.NoID, t.Stored = uint64(len(got.Lacking)), uint64(got.Declared)-t.Repeated
 	s.add(&t)
-	if s.cfg.Stats.KeysRepeated.Add(t.Repeated); t.Repeated > 0 && s.cfg.repeats.ForName(topic) {
-		s.client.Log().Info("records came again whose keys are stored already; with enforce, Oncegate would leave them out", zap.String("topic", topic), zap.Uint64("records", t.Repeated))
+	s.cfg.Stats.KeysRepeated.Add(t.Repeated)
+	if t.Repeated > 0 {
+		s.noticeRule(part, keysObserved)
 	}
 }
 

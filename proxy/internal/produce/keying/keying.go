@@ -31,15 +31,15 @@ type Config struct {
 	Keys    *keyed.Keys // nil if no topic has keys
 	Windows *windows.Table
 
-	values, repeats, rejected notices.Once
-	registry                  registryTrouble
-	policies                  sync.Map      // see isCompacted; by topic id
-	withoutIDs                recentMarks   // values with a record key
-	answered                  stats.Counted // see noteSequences
-	history                   ruleHistory
-	sent                      ownlogin.Sent
-	moves                     handover.Board
-	rivals                    rivals
+	values, rejected notices.Once
+	registry         registryTrouble
+	policies         sync.Map      // see isCompacted; by topic id
+	withoutIDs       recentMarks   // values with a record key
+	answered         stats.Counted // see noteSequences
+	history          ruleHistory
+	sent             ownlogin.Sent
+	moves            handover.Board
+	rivals           rivals
 }
 
 // Step is the step of one connection.

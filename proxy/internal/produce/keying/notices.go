@@ -40,6 +40,15 @@ var (
 		What:   "a topic's rule is not applied to a client that wants no answer (acks=0)",
 		Remedy: "set acks=all in the client",
 	}
+	keysUnchecked = notices.Notice{
+		What:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",
+		Remedy: "repair the store; with IDEMPOTENCY_STORE_DOWN=reject, producers wait for it instead",
+	}
+	keysObserved = notices.Notice{
+		What:   "records came again whose keys are stored already; with enforce, Oncegate would leave them out",
+		Remedy: "if they are repeats, change observe to enforce; 'oncegate check kafka' says whether they differ",
+		Mild:   true,
+	}
 	keysUnreadable = notices.Notice{
 		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
 		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",

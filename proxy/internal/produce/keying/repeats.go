@@ -14,11 +14,13 @@ import (
 
 // countRepeats counts the repeats in a batch whose client gets a success. If an idempotent producer has had a
 // success for the same sequences before, Kafka alone would have left them out, too.
-func (s counting) countRepeats(kb *keyed.Batch, repeats uint64) {
+func (s counting) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
 	retried := min(repeats, s.noteSequences(kb))
+	conflicts = min(conflicts, repeats-retried)
 	if repeats > 0 {
 		s.client.Counts().Idempotent.Add(retried)
-		s.client.Counts().ByID.Add(repeats - retried)
+		s.client.Counts().Conflicts.Add(conflicts)
+		s.client.Counts().ByID.Add(repeats - retried - conflicts)
 	}
 }
 

@@ -46,6 +46,9 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	s.claimFailed = err != nil
 	s.cfg.Stats.KeysUnchecked.Add(uint64(forwarded))
 	for _, kb := range all {
+		if forwarded > 0 {
+			s.noticeRule(&s.view.Partitions[kb.Index], keysUnchecked)
+		}
 		if kb.Claimed {
 			p.Stamps[kb.Index].Keyed = kb
 		}

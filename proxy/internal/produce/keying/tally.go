@@ -128,7 +128,7 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 		}
 		s.countOtherValues(kb)
 	}
-	written := t.LeftOut // the broker's answer shows what became of them
+	written := t.Tally // the broker's answer shows what became of them
 	for r := range v.Repeats() {
 		if kb.Counted != nil && kb.Counted[r.Index] {
 			continue
@@ -138,7 +138,7 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 		}
 		t.repeat(r)
 	}
-	s.countRepeats(kb, t.LeftOut-written)
+	s.countRepeats(kb, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
 	s.add(&t)
 }
 

@@ -2,6 +2,7 @@ package keying
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -175,7 +177,10 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		} else if conn.send(c.batch); len(conn.Queue) > 0 && conn.Queue[0].HasKeys() {
 			conn.answer(wire.None, 40)
 		}
-		said := w.Notices.All()
+		// The first conflict and the first observed repeat are notices about a client. They don't judge the rule.
+		said := slices.DeleteFunc(w.Notices.All(), func(n notices.Said) bool {
+			return n.What == keysObserved.What || strings.Contains(n.What, "sends new content")
+		})
 		expect(t, name+": notices", len(said), min(1, len(c.want)))
 		for _, part := range c.want {
 			if text := fmt.Sprint(said); !strings.Contains(text, part) {

@@ -183,6 +183,7 @@ function harmless(m) {
   const parts = [
     m.idempotent && `${number(m.idempotent)} that Kafka would have stopped itself`,
     m.unsure && `${number(m.unsure)} perhaps not stored before`,
+    m.conflicts && `${number(m.conflicts)} skipped with a known id but other content`,
   ].filter(Boolean);
   return parts.length ? `Not counted: ${parts.join(', ')}` : '';
 }
