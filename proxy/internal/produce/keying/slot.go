@@ -172,7 +172,9 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 		return nil
 	}
 	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, res.Held)
-	got, err := k.ReadStored(ctx, res.Held, kb.Rule, &kb.Identity, s.flush)
+	identity := kb.Identity
+	identity.Partition = kb.Verdict.Claim.Slot.Partition // equal sequences of two partitions name different records
+	got, err := k.ReadStored(ctx, res.Held, kb.Rule, &identity, s.flush)
 	if err != nil {
 		return err
 	}
