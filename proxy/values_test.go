@@ -121,7 +121,7 @@ func TestDeletedCopyPaysForNothing(t *testing.T) {
 			r := newRig(t)
 			r.abandon(t, produceRequest(9, 1, plain(0, "a", 7)), func() { r.breakUpstreams(0) })
 			direct := r.direct(t)
-			expect(t, "log end", direct.end(0), 1)
+			eventually(t, "the broker has stored it", func() bool { return direct.end(0) == 1 })
 			purge := kmsg.NewPtrDeleteRecordsRequest()
 			purge.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: testTopic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 0, Offset: 1}}}}
 			expect(t, "purge", direct.ask(purge).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode, 0)
