@@ -62,7 +62,7 @@ func judgeCold(few, many, base coldLine) string {
 	return verdict(true)
 }
 
-// writeCold writes the table for the manual. Waits are p50 / p99 in milliseconds.
+// writeCold writes the table for details.txt. Waits are p50 / p99 in milliseconds.
 func writeCold(out io.Writer, all map[string]*lines) error {
 	fmt.Fprintf(out, "| client | subject | wait, %[1]d partitions | %[2]d | metadata KB, %[1]d partitions | %[2]d | questions, %[1]d partitions | %[2]d |\n|%[3]s\n",
 		fewPartitions, manyPartitions, strings.Repeat("---|", 8))

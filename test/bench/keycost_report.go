@@ -87,7 +87,7 @@ func medianOf(all []costLine, of func(costLine) float64) float64 {
 	return middle(figures)
 }
 
-// writeKeyCost writes the table for the manual. Only the output of a run judges the goals.
+// writeKeyCost writes the table for details.txt. Only the output of a run judges the goals.
 func writeKeyCost(out io.Writer, all map[string]*lines) error {
 	writeCostRows(out, all[keyCost].costs, false)
 	return nil

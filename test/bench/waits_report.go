@@ -80,7 +80,7 @@ func byCell(all []waitLine) (cells [][]waitLine) {
 	return cells
 }
 
-// writeWaits writes the table for the manual: p50 / p99 in milliseconds, and the bound in brackets.
+// writeWaits writes the table for details.txt: p50 / p99 in milliseconds, and the bound in brackets.
 func writeWaits(out io.Writer, all map[string]*lines) error {
 	for i, lines := range byCell(all[waits].waits) {
 		twin := lines[0]

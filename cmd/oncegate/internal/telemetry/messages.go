@@ -11,7 +11,7 @@ import (
 var messageMetrics = []metric{
 	{
 		name: "duplicates_stopped_total", kind: counter, labels: []string{"how"},
-		help: "Messages that Kafka alone would have stored twice. id: their id was stored already, with the same content; retry: a client without idempotence sent them again; sent_again: Kafka's answer was lost, and Oncegate sent them again for such a client.",
+		help: "Messages that Kafka alone would have stored twice. id: the id was stored already; retry: a client with idempotence off sent them again; sent_again: Oncegate sent them again for such a client, because Kafka's answer was lost.",
 		values: func(r *reading, say say) {
 			say(float64(r.messages.ByID), "id")
 			say(float64(r.messages.Retried), "retry")
@@ -20,7 +20,7 @@ var messageMetrics = []metric{
 	},
 	{
 		name: "harmless_retries_total", kind: counter, labels: []string{"why"},
-		help: "Other messages that were sent twice and stored once. idempotent: their producer has idempotence on, so Kafka alone would have stored them once, too; unsure: nothing shows that Kafka alone would have stored them twice.",
+		help: "Other messages that were sent twice and stored once. idempotent: Kafka alone would have stored them once, too; unsure: their first attempt was probably not stored.",
 		values: func(r *reading, say say) {
 			say(float64(r.messages.Idempotent), "idempotent")
 			say(float64(r.messages.Unsure), "unsure")

@@ -71,7 +71,7 @@ var metrics = slices.Concat(messageMetrics, proxyMetrics, ruleMetrics)
 var proxyMetrics = []metric{
 	{
 		name: "batches_total", kind: counter, labels: []string{"result"},
-		help: "Record batches by result. forwarded: sent to Kafka as they came; waited: the same, after waiting for the first batch of their producer; stamped: sent with a producer id of Oncegate's; unprotected: sent without protection, since the client wants no answer (acks=0) or Kafka gave no producer id; duplicate: a retry that Oncegate answered; refused: Oncegate told the client to try again.",
+		help: "Batches by result. forwarded: sent to Kafka unchanged; waited: held back until their producer's first batch was stored; stamped: given a producer id by Oncegate; unprotected: sent without protection, as with acks=0; duplicate: a retry that Oncegate answered; refused: the client was told to try again.",
 		values: func(r *reading, say say) {
 			say(float64(r.stats.Forwarded.Load()), "forwarded")
 			say(float64(r.stats.Waited.Load()), "waited")
@@ -114,12 +114,12 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "in_flight_batches", kind: gauge,
-		help:   "Batches with a producer id, their own or Oncegate's, in the requests that Kafka has not answered yet.",
+		help:   "Protected batches that Kafka has not answered yet.",
 		values: one(func(r *reading) int { return r.batchesInFlight }),
 	},
 	{
 		name: "window_occupancy", kind: histogram,
-		help: "How many batches an idempotent producer had in flight for a partition when one of them was answered: 1 to 5.",
+		help: "How many batches an idempotent producer has in flight for a partition: 1 to 5. Not related to a rule's window.",
 		distribution: func(r *reading) (count uint64, sum float64, buckets map[float64]uint64) {
 			buckets = make(map[float64]uint64)
 			for i, n := range r.windows.Occupancy {
@@ -132,7 +132,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "windows_verified_total", kind: counter,
-		help:   "Times that a partition's leader confirmed or replaced what Oncegate knew of a producer, after the leader had changed or its connection had broken.",
+		help:   "Times that an idempotent producer went on with a new leader, or after a broken connection. Rises with leader changes; harmless.",
 		values: one(func(r *reading) uint64 { return r.windows.Verified }),
 	},
 	{
@@ -154,37 +154,37 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "waits_total", kind: counter,
-		help:   "Times that a request waited for the first batch of a producer.",
+		help:   "Times that a request was held back until its producer's first batch was stored.",
 		values: one(func(r *reading) uint64 { return r.stats.Waits.Load() }),
 	},
 	{
 		name: "open_batches", kind: gauge,
-		help:   "Batches without a producer id that are remembered in case their client sends them again. Rises with errors and disconnects; harmless.",
+		help:   "Batches whose client has idempotence off and got no acknowledgement. Oncegate remembers them to recognise their retries. Rises with errors and disconnects; harmless.",
 		values: one(func(r *reading) int { return r.openCopies }),
 	},
 	{
 		name: "doubts_total", kind: counter,
-		help:   "Batches without a producer id that were sent to Kafka, and whose client got no success. Each was counted in oncegate_open_batches for a while.",
+		help:   "Batches that have been counted in oncegate_open_batches since the start.",
 		values: one(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
 	},
 	{
 		name: "doubts_unresolved", kind: gauge,
-		help:   "Those of oncegate_open_batches of which Oncegate does not know whether they are stored. Kafka's answer or the client's retry tells.",
+		help:   "Batches in oncegate_open_batches for which Oncegate does not know yet whether they are stored.",
 		values: one(func(r *reading) int { return r.unresolved }),
 	},
 	{
 		name: "records_protected_total", kind: counter,
-		help:   "Messages in the batches that were sent to Kafka with protection: forwarded, waited or stamped.",
+		help:   "Messages that were sent to Kafka with protection.",
 		values: one(func(r *reading) uint64 { return r.stats.RecordsProtected.Load() }),
 	},
 	{
 		name: "records_left_out_total", kind: counter,
-		help:   "Messages without a producer id that came again and were stored already.",
+		help:   "Messages that were skipped as retries of a client with idempotence off.",
 		values: one(func(r *reading) uint64 { return r.stats.RecordsLeftOut.Load() }),
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Messages of topics with a rule that were not simply stored with a new id. left_out: the id was stored already; repeated: the same, but the rule only observes, so the message was stored again; other_value: stored, since its record key had another value before; no_key: stored without an id, or its id was not used; unchecked: perhaps stored twice, since IDEMPOTENCY_STORE was down or the first attempt could not be found in the topic; rejected: refused because of conflict=reject or missing=reject.",
+		help: "Messages on topics with a rule, except those stored with a new id. left_out: skipped; repeated: a repeat that was only observed; other_value: stored under the identity key, with a known record key but a new value; no_key: stored without using an id; unchecked: perhaps stored twice; rejected: refused by the rule.",
 		values: func(r *reading, say say) {
 			say(float64(r.stats.KeysLeftOut.Load()), "left_out")
 			say(float64(r.stats.KeysRepeated.Load()), "repeated")
@@ -210,12 +210,12 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_rules", kind: gauge,
-		help:   "A number made from the rules in IDEMPOTENCY_KEYS and from IDEMPOTENCY_WINDOW; 0 without rules. Oncegates with equal settings have equal numbers.",
+		help:   "A checksum of the rules and IDEMPOTENCY_WINDOW, for comparing Oncegates; 0 without rules.",
 		values: one(func(r *reading) int { return int(r.keys.Rules) }),
 	},
 	{
 		name: "keys", kind: gauge,
-		help:   "Ids of stored messages that Oncegate itself remembers. IDEMPOTENCY_STORE has more.",
+		help:   "Ids in this Oncegate's memory. With a shared store, these are only the newest.",
 		values: one(func(r *reading) int { return r.keys.Stored }),
 	},
 	{
@@ -230,7 +230,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_window_seconds", kind: gauge,
-		help:   "For how long Oncegate has not forgotten any id early; at most IDEMPOTENCY_WINDOW. A message that comes again later than this may be stored twice.",
+		help:   "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. A repeat of an older message may be stored twice.",
 		values: one(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
 	},
 	{
@@ -245,17 +245,17 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_store_lost_total", kind: counter,
-		help:   "Ids that IDEMPOTENCY_STORE had lost, and that this Oncegate has put back. Ids that only others knew may be missing still.",
+		help:   "Ids that the shared store had lost, and that this Oncegate has put back.",
 		values: one(func(r *reading) uint64 { return r.keys.StoreLost }),
 	},
 	{
 		name: "sequence_reused_total", kind: counter,
-		help:   "Batches with the sequence of a stored batch, but another CRC. Points to a fault in the client library.",
+		help:   "Batches with the sequence number of a stored batch, but other content. Points to a fault in the client library.",
 		values: one(func(r *reading) uint64 { return r.stats.Reused.Load() }),
 	},
 	{
 		name: "acks_raised_total", kind: counter,
-		help:   "Requests with a producer id whose acks=1 was raised to all.",
+		help:   "Requests whose acks=1 was changed to acks=all.",
 		values: one(func(r *reading) uint64 { return r.stats.AcksRaised.Load() }),
 	},
 	{
@@ -305,7 +305,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "budget_waits_total", kind: counter,
-		help:   "Times that a client was not read because MEMORY_BUDGET_BYTES was used up.",
+		help:   "Times that a client had to wait because MEMORY_BUDGET_BYTES was used up.",
 		values: one(func(r *reading) uint64 { return r.stats.BudgetWaits.Load() }),
 	},
 	{
@@ -323,7 +323,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_misses_total", kind: counter,
-		help:   "Batches whose producer was not known. They went to the broker, and the batches after them waited for its answer.",
+		help:   "Batches of an idempotent producer that Oncegate did not know: it was new, or forgotten.",
 		values: one(func(r *reading) uint64 { return r.windows.Misses }),
 	},
 	{
@@ -343,22 +343,22 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_rejected_total", kind: counter,
-		help:   "Pages of idle producers that the cache did not take.",
+		help:   "Times that the cache had no room for a group of idle producers. The effect is that of an eviction: they are treated as new when they come back.",
 		values: one(func(r *reading) uint64 { return r.idle.Rejected }),
 	},
 	{
 		name: "journal_bytes", kind: gauge,
-		help:   "Size of the journal in STATE_DIR on disk; 0 without one.",
+		help:   "Size of the files in STATE_DIR; 0 without one.",
 		values: one(func(r *reading) int64 { return r.journalBytes }),
 	},
 	{
 		name: "journal_pending", kind: gauge,
-		help:   "Stamped batches in the journal that are in flight or open.",
+		help:   "Batches that STATE_DIR keeps because their client has idempotence off and has no acknowledgement yet.",
 		values: one(func(r *reading) int64 { return r.journalPending }),
 	},
 	{
 		name: "journal_errors_total", kind: counter,
-		help:   "Times that the journal could not be written.",
+		help:   "Times that STATE_DIR could not be written.",
 		values: one(func(r *reading) uint64 { return r.journalErrors }),
 	},
 	{

@@ -19,7 +19,7 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_records_total", kind: counter, labels: []string{"rule", "result"},
-		help: "Messages by their rule. stored: with a new id; left_out: the id was known; repeated: the same, but the rule only observes, so the message was stored again; no_id: stored without an id; rejected: refused because of conflict=reject or missing=reject.",
+		help: "Messages by rule and result. stored: a new id; left_out: skipped; repeated: a repeat that was only observed; no_id: stored without an id; rejected: refused by the rule.",
 		values: eachRule(func(r *proxy.RuleState, say say) {
 			say(float64(r.Stored), r.Name, "stored")
 			say(float64(r.LeftOut), r.Name, "left_out")
