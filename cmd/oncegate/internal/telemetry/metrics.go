@@ -348,7 +348,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "journal_bytes", kind: gauge,
-		help:   "Size of the files in STATE_DIR; 0 without one.",
+		help:   "Size of the journal files in STATE_DIR; 0 without STATE_DIR.",
 		values: one(func(r *reading) int64 { return r.journalBytes }),
 	},
 	{
