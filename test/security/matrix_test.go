@@ -279,7 +279,7 @@ func clientCells() []cell {
 		{"client", "TLS", "expired", false, func(t *testing.T, w *world) seen {
 			g := front(t, w, withTLS(server(t, w, w.ca, -time.Minute))...)
 			return seen{try(t, g, dialTLS(w.ca)), warning(t, g)}
-		}, "expired", "TLS handshake failed"},
+		}, "expired", "LISTEN_TLS_CERT_FILE has expired"},
 		{"client", "TLS", "replaced", false, func(t *testing.T, w *world) seen {
 			path := server(t, w, secured.NewAuthority(t), time.Hour)
 			g := front(t, w, withTLS(path)...)
