@@ -28,12 +28,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/budget"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
 	"github.com/oncegate/oncegate/proxy/internal/login"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -181,7 +181,7 @@ func Start(cfg Config) (*Proxy, error) {
 	cfg.Dialer.Avoid(p.listeners.Own)
 	p.ticking.Go(p.tick)
 	p.ticking.Go(func() {
-		p.keys.ReadBack(p.ctx, cfg.Cluster, func(topic string) [16]byte { return p.kafka.Topics().ID([]byte(topic), [16]byte{}) }, p.log)
+		p.keys.RebuildFromTopics(p.ctx, cfg.Cluster, func(topic string) [16]byte { return p.kafka.Topics().ID([]byte(topic), [16]byte{}) }, p.log)
 	})
 	p.ticking.Go(func() { p.receipts.SendAgain(p.ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
 	p.noticeKernel(peer.Probe())

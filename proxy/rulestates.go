@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 

@@ -12,7 +12,6 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/match"
-	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // Identity says what makes the records of a topic unique.
@@ -36,9 +35,6 @@ type Identity struct {
 	// can't tell which of several equal records it holds. So Sequences recognises such records only
 	// in a batch with the same bounds, as a broker does.
 	Shared bool
-	// Compacted says that the topic is compacted, so that a repeat may have to be stored again; see package replay.
-	Compacted bool
-	Reporter  replay.Reporter // is told why that happens; it may be nil
 }
 
 // EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.

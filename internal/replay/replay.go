@@ -76,9 +76,6 @@ const (
 	NoRoom
 )
 
-// Reporter tells the user why repeats are stored again.
-type Reporter interface{ StoredAgain(Cause) }
-
 // Again is a repeat that must be stored again.
 type Again struct {
 	Index int

@@ -32,7 +32,7 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 		return sent
 	case step.Keyed:
 		kb := p.Stamps[i].Keyed
-		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.Mine
+		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.NewSlot
 		sent.hasIDs, sent.idempotent = true, kb.Producer.ID >= 0
 		if told.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
 			sent.written = slices.Clone(kb.Verdict.Write)

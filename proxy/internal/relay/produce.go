@@ -100,7 +100,7 @@ func (r *requests) routeUnheard(next *coalesce.Request) (err error) {
 	s.mu.Lock()
 	s.serving, s.up.renewal.withoutAcks, s.up.standsIn = true, true, true
 	s.mu.Unlock()
-	rest, err := s.pipe.StoreUnheard(next.Frame, next.Group)
+	rest, err := s.pipe.WriteAcks0(next.Frame, next.Group)
 	if rest != nil {
 		r.forward(nil, rest)
 	}

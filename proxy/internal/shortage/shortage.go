@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/sizing"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 const what = "keys were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again"

@@ -6,9 +6,9 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // countLeftOut counts the records of a batch that are left out.
@@ -17,9 +17,9 @@ func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
 	if n > 0 {
 		s.noticeUntoldPolicy(kb)
 	}
-	if n > 0 && len(kb.Counters) > 0 {
+	if n > 0 && len(kb.RetryCounters) > 0 {
 		written := writtenOf(kb)
-		for _, c := range kb.Counters {
+		for _, c := range kb.RetryCounters {
 			if !written[c.Record] {
 				s.noticeCounter(kb.Topic, c.Header)
 			}
@@ -40,8 +40,8 @@ func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
 // earlier turn, into the slot of the batch's own claim.
 func writtenOf(kb *keyed.Batch) []bool {
 	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
-	if kb.Made != nil {
-		for _, r := range kb.Made.Records() {
+	if kb.NewClaim != nil {
+		for _, r := range kb.NewClaim.Records() {
 			claimed[r.Key] = true
 		}
 	}
@@ -131,10 +131,10 @@ func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.R
 // countOtherValues counts the records of a stored batch whose record key had another value before.
 // They are new messages. But then the record key is not an id, and the user should know.
 func (s *Step) countOtherValues(kb *keyed.Batch) {
-	if kb.Values == nil {
+	if kb.ValueDigests == nil {
 		return
 	}
-	n := s.cfg.Keys.OtherValues(kb)
+	n := s.cfg.Keys.CountOtherValues(kb)
 	s.cfg.Stats.OtherValues.Add(uint64(n))
 	if n > 0 && s.cfg.values.ForName(s.client.Name()) {
 		s.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))

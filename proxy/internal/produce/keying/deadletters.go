@@ -11,9 +11,9 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // With dead-letter=, no record with an id gets a success unless it is surely stored, or in the dead-letter topic.
@@ -77,7 +77,7 @@ func (l *letters) afterTurn(s *Step, kb *keyed.Batch) {
 	if !l.own {
 		return
 	}
-	stored, rivalled := s.cfg.Keys.StoredOf(kb), s.rivalled([]*keyed.Batch{kb}, true)[0]
+	stored, rivalled := s.cfg.Keys.StoredRecords(kb), s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
 	for _, i := range kb.Verdict.Write {
 		if stored != nil && stored[i] && !rivalled(kb.Records[i].Key) {
 			l.setSafe(kb, i)
@@ -94,14 +94,12 @@ func (l *letters) setSafe(kb *keyed.Batch, i int) {
 
 // note looks at whose slot a new verdict names. It must be called before anything is written there.
 func (l *letters) note(s *Step, kb *keyed.Batch) {
-	c, shared := kb.Verdict.Claim, s.cfg.Keys.Store != nil
-	l.own = false
-	if c == nil {
-		return
-	}
-	l.own = s.ownsSlot(kb)
-	if !l.own && !shared {
-		s.cfg.rivals.add(kb, s.hasInFlight(func(other *keyed.Batch) bool { return other.Made == c }))
+	c := kb.Verdict.Claim
+	l.own = c != nil && s.store.OwnsSlot(kb)
+	if c != nil && !l.own {
+		s.store.AddRival(kb, func() bool {
+			return s.hasInFlight(func(other *keyed.Batch) bool { return other.NewClaim == c })
+		})
 	}
 }
 
@@ -148,13 +146,7 @@ func (l *letters) due(kb *keyed.Batch) (due []keys.Repeat) {
 		}
 		slices.SortFunc(due, func(a, b keys.Repeat) int { return a.Index - b.Index })
 	}
-	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || lacksID(kb, r.Index) })
-}
-
-// lacksID reports whether record i has no id. It may have a key all the same, which only its own retry shares.
-func lacksID(kb *keyed.Batch, i int) bool {
-	_, lacks := slices.BinarySearchFunc(kb.Lacking, i, func(l records.Lacking, i int) int { return l.Record - i })
-	return lacks
+	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
 }
 
 // lettersOf yields the letters for some records of raw.
@@ -182,7 +174,7 @@ func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadle
 // patience returns how long a request may wait for its letters.
 func (s *Step) patience(p *step.Request) time.Duration {
 	if p.WithoutAcks {
-		return unheardTimeout * time.Millisecond
+		return acks0Timeout
 	}
 	return s.cfg.GiveUp
 }
@@ -219,11 +211,9 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 	return fmt.Errorf("the dead letters are not written: %v", err) // its code is not about the client's topic
 }
 
-// withdraw takes back a verdict for which nothing was written. In a shared store, Keys.GiveUp does that.
+// withdraw takes back a verdict for which nothing was written.
 func (s *Step) withdraw(kb *keyed.Batch) {
-	if k := s.cfg.Keys; k.Store == nil && kb.Verdict.Claim != nil {
-		k.Refused(kb)
-	}
+	s.store.Withdraw(kb)
 	kb.Verdict = keys.Verdict{} // so that no attempt with acks=0 takes its repeats for done
 }
 

@@ -28,7 +28,7 @@ func (s *set[K]) add(key K) {
 
 // logEndOf returns an offset that the next batch of a partition can't lie before.
 func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
-	from, known := s.cfg.Keys.End(at)
+	from, known := s.cfg.Keys.LogEnd(at)
 	if known {
 		return from, nil
 	}
@@ -41,7 +41,7 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 		return 0, ask.Forbidden // who may write may ask this
 	}
 	if err == nil {
-		s.cfg.Keys.Passed(at, from)
+		s.cfg.Keys.NoteLogEnd(at, from)
 	}
 	return from, err
 }
@@ -67,7 +67,7 @@ func (s *Step) askEnds(topic string, at topics.Partition) (end int64, err error)
 			case one == at:
 				end, err = p.Offset, nil
 			default:
-				s.cfg.Keys.Passed(one, p.Offset)
+				s.cfg.Keys.NoteLogEnd(one, p.Offset)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func (s *Step) coldBeside(topic string, at topics.Partition) (indexes []int32) {
 		if leader != ours || one == at || s.endRefused[one] {
 			continue
 		}
-		if _, known := s.cfg.Keys.End(one); !known {
+		if _, known := s.cfg.Keys.LogEnd(one); !known {
 			indexes = append(indexes, index)
 		}
 	}

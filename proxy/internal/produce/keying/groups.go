@@ -1,16 +1,15 @@
 package keying
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // A request may stand for several of the client's; see package coalesce. Its batches are decided like any
@@ -30,7 +29,7 @@ func (g Groups) Rule(part *wire.ProducePartition) (enforced, keptApart bool) {
 	return true, g.step.login.KeepsApart(part)
 }
 
-// EndsTombstones reports whether the last request with ids had new values for deleted record keys. The next one
+// HasValuesAfterTombstone reports whether the last request with ids had new values for deleted record keys. The next one
 // may have to wait for its answer; see inOrder.
 func (g Groups) EndsTombstones() bool { return g.step.endsTombstones }
 
@@ -41,9 +40,9 @@ func (g Groups) AwaitTurn() (waited bool, err error) {
 	if s.cfg.Keys == nil {
 		return false, nil
 	}
-	if s.endsTombstones && s.hasInFlight((*keyed.Batch).EndsTombstones) {
+	if s.endsTombstones && s.hasInFlight((*keyed.Batch).HasValuesAfterTombstone) {
 		waited = true
-		if err := s.awaitKeyed((*keyed.Batch).EndsTombstones); err != nil {
+		if err := s.awaitKeyed((*keyed.Batch).HasValuesAfterTombstone); err != nil {
 			return waited, err
 		}
 	}
@@ -149,10 +148,10 @@ func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 	case p.Group == nil:
 		return false
 	case v.Refusal != nil:
-		k.Release(g.step.client.Ctx, kb)
-	case len(kb.Parts) > 1 && kb.Lacks == keys.LacksSlot && kb.MayLend(k):
-	case len(kb.Parts) > 1 && v.Claim != nil && v.Claim == kb.Made && v.LeavesStep(kb.First):
-		k.Refused(kb)
+		g.step.store.Release(g.step.client.Ctx, kb)
+	case len(kb.Parts) > 1 && kb.Missing == keys.LacksSlot && kb.MayReuseClientID(k):
+	case len(kb.Parts) > 1 && v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence):
+		g.step.store.Refused(kb)
 	default:
 		return false
 	}
@@ -171,7 +170,7 @@ func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int6
 	j := p.Group.Joined[kb.Index]
 	j.Offsets = kb.Offsets(g.step.cfg.Keys, whole)
 	j.Known, _ = knownParts(kb)
-	if whole >= 0 || written < 0 || kb.Verdict.Claim != kb.Made {
+	if whole >= 0 || written < 0 || kb.Verdict.Claim != kb.NewClaim {
 		return
 	}
 	// No table knows where records without a key lie.
@@ -184,24 +183,6 @@ func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int6
 			j.Offsets[n] = written + int64(rank)
 		}
 	}
-}
-
-// StoreUnheard is Step.StoreUnheard for a group. A batch that would be forwarded or refused is put off instead.
-// But if it is given up when some of it is stored, the rest is forwarded: its parts would not know that.
-func (g Groups) StoreUnheard(request []byte, group *step.Group) (rest []byte, err error) {
-	r, err := g.step.attemptUnheard(request, group)
-	if err != nil {
-		return nil, err
-	}
-	for i := range r.all {
-		u, j := &r.all[i], group.Joined[i]
-		j.Forwarded = j.Then == grouping.Answer && u.next == stepGiveUp && u.stored != nil
-		if j.Forwarded || j.Then == grouping.Answer && u.next == stepNone {
-			continue
-		}
-		j.Then, u.next = cmp.Or(j.Then, grouping.Smaller), stepNone
-	}
-	return r.rest(g.step)
 }
 
 // skip is skipKeys for batch i.

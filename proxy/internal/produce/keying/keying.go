@@ -13,13 +13,13 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/handover"
+	"github.com/oncegate/oncegate/proxy/internal/produce/leaderchange"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/proxy/windows"
@@ -38,15 +38,15 @@ type Config struct {
 	answered         stats.Counted // see noteSequences
 	history          ruleHistory
 	sent             ownlogin.Sent
-	moves            handover.Board
-	rivals           rivals
+	moves            leaderchange.Board
 }
 
 // Step is the step of one connection.
 type Step struct {
-	Handover handover.Seat // its owner must call Leave in the end
+	Handover leaderchange.Seat // its owner must call Leave in the end
 
 	cfg    *Config
+	store  keyed.KeyStore // nil if no topic has a rule
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
@@ -60,12 +60,12 @@ type Step struct {
 
 	flush          func() // sends what is gathered for the broker
 	replaceValues  func(i int)
-	unheardOf      func(i int) *unheard // the state of each batch during an attempt with acks=0; nil otherwise
-	foundFull      bool                 // see countRefilled
-	claimFailed    bool                 // see waitsForStore
-	endsTombstones bool                 // see Groups.EndsTombstones
-	askedFor       []string             // the topics whose ids were asked for since the request came
-	held           []heldBatch          // see releaseHeld
+	acks0          []*acks0Batch // the state of each batch during an attempt with acks=0; nil otherwise
+	foundFull      bool          // see countRefilled
+	claimFailed    bool          // see waitsForStore
+	endsTombstones bool          // see Groups.HasValuesAfterTombstone
+	askedFor       []string      // the topics whose ids were asked for since the request came
+	held           []heldBatch   // see releaseHeld
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -73,7 +73,10 @@ type Step struct {
 func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
 	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
 	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
-	s.Handover = handover.Seat{Board: &cfg.moves, Client: client}
+	s.Handover = leaderchange.Seat{Board: &cfg.moves, Client: client}
+	if cfg.Keys != nil {
+		s.store = cfg.Keys.KeyStore()
+	}
 	s.login.Init(cfg.Keys, &cfg.sent, client, view, broker)
 }
 
@@ -81,7 +84,6 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, br
 // keys are stored. The others get a producer id of Oncegate's, also if the client has one. So a
 // retry can be written into the same slot later, whoever sends it. loans.go has an exception.
 func (s *Step) Decide(p *step.Request) error {
-	k := s.cfg.Keys
 	var all []*keyed.Batch
 	s.askedFor, s.held = s.askedFor[:0], nil
 	for i := range s.view.Partitions {
@@ -99,9 +101,9 @@ func (s *Step) Decide(p *step.Request) error {
 	unlooked := all
 	if p.WithoutAcks {
 		for n, kb := range all {
-			all[n] = attemptsOn(s, kb.Index).Resume(k, kb)
+			all[n] = s.attemptsOn(kb.Index).resume(s.store, kb)
 		}
-		unlooked = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.Looked })
+		unlooked = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.LookedUp })
 	}
 	if err := s.look(p, unlooked...); err != nil {
 		s.client.Log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
@@ -122,7 +124,7 @@ func (s *Step) Decide(p *step.Request) error {
 	if err := s.releaseHeld(p, &shorter); err != nil {
 		return err
 	}
-	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).EndsTombstones)
+	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).HasValuesAfterTombstone)
 	return s.view.Replace(p, shorter)
 }
 
@@ -166,7 +168,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
 		s.skipKeys(part, keysInTransaction)
 		return nil, nil
-	case s.cfg.Keys.IsUnread(topic):
+	case s.cfg.Keys.IsRebuilding(topic):
 		s.refuse(p, i, c.rule, wire.NotEnoughReplicas)
 		return nil, nil
 	case !p.WithoutAcks && s.ask.HasMoved(part):
@@ -194,7 +196,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 // refuse gives batch i an error. The later batches of its producer must fail as well.
 func (s *Step) refuse(p *step.Request, i int, rule *keyed.Rule, code int16) {
 	p.Batches[i].AnswerLocally(step.Failure(code))
-	s.checkOrder(i, &keyed.Batch{Rule: rule})
+	s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 }
 
 // RecordBytes is the memory that a record with a key takes while it is in flight.
@@ -244,7 +246,7 @@ func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) erro
 	// A client that may not write could name the producer id of another one.
 	if b := &p.Batches[i]; b.Fate == step.Local && b.Answer.ErrorCode != wire.None && !errors.Is(err, ask.Forbidden) {
 		// Those behind it must fail as well, even if it was the producer's first.
-		s.checkOrder(i, &keyed.Batch{Rule: rule})
+		s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 	}
 	return nil
 }
@@ -283,6 +285,6 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 	if code != wire.None || err != nil {
 		return nil, err
 	}
-	kb.Borrows, kb.Link = s.borrows(kb), uint64(s.client.Link)
+	kb.ReusesClientID, kb.Link = s.borrows(kb), uint64(s.client.Link)
 	return kb, nil
 }

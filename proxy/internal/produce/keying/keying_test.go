@@ -8,9 +8,9 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
@@ -56,8 +56,8 @@ func newWorld(t *testing.T, rule keyed.Rule) world {
 		t.Fatal(err)
 	}
 	t.Cleanup(k.Close)
-	k.ReadBack(t.Context(), w.Cluster, func(string) [16]byte { return w.TopicID }, w.Log)
-	k.Passed(topics.Partition{Topic: w.Kafka.Topics().Handle([]byte(steptest.Topic), [16]byte{})}, 0)
+	k.RebuildFromTopics(t.Context(), w.Cluster, func(string) [16]byte { return w.TopicID }, w.Log)
+	k.NoteLogEnd(topics.Partition{Topic: w.Kafka.Topics().Handle([]byte(steptest.Topic), [16]byte{})}, 0)
 	return world{w, &Config{Common: w.Common, Keys: k, Windows: w.Windows}}
 }
 
@@ -140,7 +140,7 @@ func TestUnheardBatchIsWrittenWithAcks(t *testing.T) {
 		}
 		request := steptest.Frame(0, plain("1=a"))
 		expect(t, "error", c.View.Read(request), nil)
-		rest, err := c.StoreUnheard(request)
+		rest, err := c.WriteAcks0(request, nil)
 		expect(t, "left to forward", []any{len(rest), err}, []any{0, nil})
 		expect(t, "acks", acks, []int16{-1})
 		expect(t, "the connection ends", c.Stopped, stops)

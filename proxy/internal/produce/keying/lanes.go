@@ -8,11 +8,11 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
@@ -78,7 +78,7 @@ func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partitio
 func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 	for _, p := range s.ids.All() {
 		slot, from, is := p.Parked(at)
-		if !is || slices.ContainsFunc(kb.Unused, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
+		if !is || slices.ContainsFunc(kb.UnusedSlots, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
 			continue
 		}
 		s.conn.Flush()

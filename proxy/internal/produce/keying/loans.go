@@ -6,9 +6,9 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
@@ -46,20 +46,20 @@ func lends(s *Step, h *wire.BatchHeader) bool {
 func (s *Step) ownSlot(kb *keyed.Batch) (keys.Slot, error) {
 	by := kb.Producer
 	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: by.Topic, Index: by.Partition})
-	return keys.Slot{Topic: kb.TopicID, Partition: by.Partition, ProducerID: by.ID, Epoch: kb.Epoch, First: kb.First, From: from}, err
+	return keys.Slot{Topic: kb.TopicID, Partition: by.Partition, ProducerID: by.ID, Epoch: kb.Epoch, First: kb.BaseSequence, From: from}, err
 }
 
 // noteLoan says if the verdict on a batch makes the broker's sequences lag behind the producer's.
 func (s *Step) noteLoan(kb *keyed.Batch) {
 	v := &kb.Verdict
-	if v.Claim == nil || !s.borrows(kb) || v.Claim.Slot.ProducerID == kb.Producer.ID && v.Claim.Slot.First == kb.First && len(v.Write) == len(kb.Records) {
+	if v.Claim == nil || !s.borrows(kb) || v.Claim.Slot.ProducerID == kb.Producer.ID && v.Claim.Slot.First == kb.BaseSequence && len(v.Write) == len(kb.Records) {
 		return
 	}
 	s.noticeRule(&s.view.Partitions[kb.Index], keysBindProducer)
 	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Mark != kb.Records[i].Key[0] }) {
 		s.noticeRule(&s.view.Partitions[kb.Index], keysOutOfStep)
 	}
-	if kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.Timestamp)) > s.cfg.Keys.WindowOf(kb.Rule) { // see lastBatches
+	if kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.OldestTimestamp)) > s.cfg.Keys.WindowOf(kb.Rule) { // see lastBatches
 		s.noticeRule(&s.view.Partitions[kb.Index], keysTooOld)
 	}
 }

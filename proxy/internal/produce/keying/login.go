@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // This file connects the step with ownlogin, which knows what a client's own login can do.

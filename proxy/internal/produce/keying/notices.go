@@ -4,9 +4,9 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -123,7 +123,7 @@ func (s *Step) skipKeys(part *wire.ProducePartition, why notices.Notice) {
 // noteLacking is told which records of a batch have no id, before an enforced rule decides on it.
 func (s counting) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
 	part := &s.view.Partitions[kb.Index]
-	kb.Lacking = lacking
+	kb.WithoutID = lacking
 	s.Groups().countKeyless(p, kb.Index, len(lacking))
 	s.noticeLacking(part, kb.Rule, lacking)
 	switch {

@@ -3,8 +3,8 @@ package keying
 import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // inOrder returns an error code for a batch that is out of order. If the client has a producer
@@ -19,7 +19,7 @@ func (s *Step) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
 	}
 	k := s.cfg.Keys
 	if kb.MeetsTombstone(k) { // it matters whether a new value before it is stored
-		if err := s.awaitKeyed((*keyed.Batch).EndsTombstones); err != nil {
+		if err := s.awaitKeyed((*keyed.Batch).HasValuesAfterTombstone); err != nil {
 			return wire.None, err
 		}
 	}
@@ -28,11 +28,11 @@ func (s *Step) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
 		return wire.None, nil
 	case standing == keys.OldEpoch:
 		return wire.InvalidProducerEpoch, nil
-	case standing == keys.Stale, k.Store == nil:
+	case standing == keys.Stale, !s.store.IsShared():
 		return wire.OutOfOrderSequenceNumber, nil
 	}
 	// The missing batches may have gone through another Oncegate. The client's retry will tell.
-	if k.Resumes(kb, uint64(s.client.Link)) {
+	if k.MayResume(kb, uint64(s.client.Link)) {
 		return wire.None, nil
 	}
 	return wire.NotEnoughReplicas, nil
@@ -44,7 +44,7 @@ func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
 	if kb.Producer.ID < 0 {
 		return keys.InOrder
 	}
-	return s.cfg.Keys.Check(kb, s.cfg.Clock.Seconds())
+	return s.cfg.Keys.CheckSequence(kb, s.cfg.Clock.Seconds())
 }
 
 // readStamp reads the client's own stamp from batch i.
@@ -52,7 +52,7 @@ func (s *Step) readStamp(i int, kb *keyed.Batch) {
 	part := &s.view.Partitions[i]
 	h := &part.Batch
 	kb.Producer = s.producerOf(part)
-	kb.Epoch, kb.First, kb.Last = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
+	kb.Epoch, kb.BaseSequence, kb.LastSequence = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 
 // awaitKeyed waits until the broker has answered those of the session's batches with keys that match.

@@ -9,10 +9,10 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -20,7 +20,8 @@ import (
 // be used.
 func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	part := &s.view.Partitions[i]
-	kb := &keyed.Batch{Index: i, Topic: topic, Rule: rule, Timestamp: part.Batch.BaseTimestamp, TopicID: s.client.Topics.ID(part.Topic, part.TopicID)}
+	kb := &keyed.Batch{Origin: keyed.Origin{Index: i, Topic: topic, TopicID: s.client.Topics.ID(part.Topic, part.TopicID), Rule: rule}}
+	kb.OldestTimestamp = part.Batch.BaseTimestamp
 	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
 		metadata, err := s.ask.Newest(kmsg.Metadata)
 		if exists := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID)); metadata >= ask.WithTopicIDs && !exists {
@@ -34,7 +35,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	kb.Identity = s.cfg.Keys.Identity(rule, kb.TopicID)
 	kb.Identity.Topic = topic
 	if kb.Identity.SkipsCompacted() {
-		compacted, err := s.cfg.Keys.Compacts(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
+		compacted, err := s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
 		if err != nil {
 			return nil, err
 		}
@@ -43,7 +44,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 			return nil, nil
 		}
 	}
-	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.cfg.Keys.Store != nil
+	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.store.IsShared()
 	raw := s.view.RecordsOf(i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
 		p.Batches[i].AnswerLocally(step.Failure(wire.CorruptMessage))
@@ -80,19 +81,19 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	}
 	decoded, declared := got.Batch, got.Declared
 	if rule.By == records.ByKey {
-		kb.Values = decoded.Values(kb.Identity.Scope)
+		kb.ValueDigests = decoded.Values(kb.Identity.Scope)
 	}
-	kb.Records, kb.Timestamp = got.Records, decoded.Oldest()
+	kb.Records, kb.OldestTimestamp = got.Records, decoded.Oldest()
 	if rule == withoutIDs {
 		return kb, nil
 	}
 	if err := s.readRows(kb, &got); err != nil {
 		return nil, err
 	}
-	kb.Counters = decoded.Counters(&kb.Identity)
+	kb.RetryCounters = decoded.Counters(&kb.Identity)
 	counting{s}.noteLacking(p, kb, got.Lacking)
 	if declared == 0 && part.Batch.ProducerID < 0 {
-		kb.PassTombstones(s.cfg.Keys)
+		s.markReplays(kb)
 		return nil, nil // it is stamped like others without a producer id
 	}
 	return kb, nil

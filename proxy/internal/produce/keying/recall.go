@@ -12,9 +12,10 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -40,11 +41,11 @@ func (s *Step) recall(kb *keyed.Batch, deadline time.Time) error {
 	}
 	if version < 0 {
 		s.noteNotRecalled(kb, nil)
-		k.Told(kb, nil)
+		k.NoteProducerState(kb, nil)
 		return nil
 	}
 	s.conn.Flush()
-	if s.recalls.states[kb] == nil && !k.Knows(kb) { // no repeat explains the gap, so other partitions will have one, too
+	if s.recalls.states[kb] == nil && !k.HasKnownIDs(kb) { // no repeat explains the gap, so other partitions will have one, too
 		s.recallAhead(ctx, kb, deadline)
 	}
 	state := s.recalls.states[kb]
@@ -65,7 +66,7 @@ func (s *Step) recall(kb *keyed.Batch, deadline time.Time) error {
 	default:
 		s.noteNotRecalled(kb, err)
 	}
-	k.Told(kb, state)
+	k.NoteProducerState(kb, state)
 	return nil
 }
 
@@ -80,7 +81,7 @@ func (s *Step) recallAhead(ctx context.Context, kb *keyed.Batch, deadline time.T
 	var indexes []int32
 	for _, other := range all[max(0, slices.Index(all, kb)):] {
 		by := other.Producer
-		isAlike := other.Borrows && other.Looked && other.First != 0 && by.Topic == kb.Producer.Topic && by.ID == kb.Producer.ID
+		isAlike := other.ReusesClientID && other.LookedUp && other.BaseSequence != 0 && by.Topic == kb.Producer.Topic && by.ID == kb.Producer.ID
 		if isAlike && !s.recalls.asked[by] && len(some) < maxRecalledAhead {
 			s.recalls.asked.add(by)
 			some, indexes = append(some, other), append(indexes, by.Partition)
@@ -111,9 +112,9 @@ func (s *Step) readProducer(ctx context.Context, r *logs.Reader, kb *keyed.Batch
 	if err != nil {
 		return nil, err
 	}
-	state := &keys.ProducerState{From: kb.Mine.From}
+	state := &keys.ProducerState{From: kb.NewSlot.From}
 	if last != nil && last.LastSequence >= 0 {
-		state.Known, state.Epoch, state.Next = true, int16(last.ProducerEpoch), nextSequence(last.LastSequence)
+		state.Known, state.Epoch, state.Next = true, int16(last.ProducerEpoch), sequence.Next(last.LastSequence)
 	} else {
 		last = nil
 	}
@@ -121,18 +122,13 @@ func (s *Step) readProducer(ctx context.Context, r *logs.Reader, kb *keyed.Batch
 	return state, err
 }
 
-func nextSequence(last int32) int32 { return int32((uint32(last) + 1) & (1<<31 - 1)) }
-
-// notBefore reports whether sequence a is b or comes after it. Sequences wrap.
-func notBefore(a, b int32) bool { return uint32(a-b)&(1<<31-1) < 1<<30 }
-
 // reachesBack reports whether a producer's last batches begin no later than its retry.
 func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
 	if len(batches) == 0 {
 		return false
 	}
 	h, _ := wire.PeekBatch(batches[0])
-	return h.ProducerEpoch < kb.Epoch || notBefore(kb.First, h.BaseSequence)
+	return h.ProducerEpoch < kb.Epoch || sequence.AtOrAfter(kb.BaseSequence, h.BaseSequence)
 }
 
 // mostRecalled is how much of a partition's end is read in one step to find a producer's batches, in
@@ -142,11 +138,11 @@ const mostRecalled = 64 << 20
 // lastBatches reads the producer's batches that may hold the records of its retries. It does so even if
 // last is nil: some brokers name only producers with transactions.
 func (s *Step) lastBatches(ctx context.Context, r *logs.Reader, kb *keyed.Batch, last *logs.Producer) (all []keys.Logged, err error) {
-	since, isRetry := kb.Timestamp, false // as far as the sequences tell
+	since, isRetry := kb.OldestTimestamp, false // as far as the sequences tell
 	if last != nil {
-		since, isRetry = min(since, last.LastTimestamp), int16(last.ProducerEpoch) == kb.Epoch && notBefore(last.LastSequence, kb.First)
+		since, isRetry = min(since, last.LastTimestamp), int16(last.ProducerEpoch) == kb.Epoch && sequence.AtOrAfter(last.LastSequence, kb.BaseSequence)
 	}
-	if !isRetry && since >= 0 && kb.Timestamp-since > logs.ClockSlack.Milliseconds() { // the producer has paused
+	if !isRetry && since >= 0 && kb.OldestTimestamp-since > logs.ClockSlack.Milliseconds() { // the producer has paused
 		return nil, nil
 	}
 	// Behind the window, an equal message is a new one. Only its timestamp tells when the first was stored.
@@ -159,14 +155,14 @@ func (s *Step) lastBatches(ctx context.Context, r *logs.Reader, kb *keyed.Batch,
 	}
 	var batches [][]byte
 	if since >= 0 {
-		batches, err = r.LastBatches(ctx, kb.Mine.ProducerID, time.UnixMilli(since), most)
+		batches, err = r.LastBatches(ctx, kb.NewSlot.ProducerID, time.UnixMilli(since), most)
 	}
 	if since < 0 || err == nil && isRetry && !reachesBack(batches, kb) { // the timestamps are missing, or mislead
-		batches, err = r.LastBatches(ctx, kb.Mine.ProducerID, time.Time{}, most)
+		batches, err = r.LastBatches(ctx, kb.NewSlot.ProducerID, time.Time{}, most)
 	}
 	for _, raw := range batches {
 		h, _ := wire.PeekBatch(raw)
-		b := keys.Logged{Epoch: h.ProducerEpoch, Next: nextSequence(h.BaseSequence + h.LastOffsetDelta), Offset: h.BaseOffset}
+		b := keys.Logged{Epoch: h.ProducerEpoch, Next: sequence.Next(h.BaseSequence + h.LastOffsetDelta), Offset: h.BaseOffset}
 		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, s.flush)
 		if errors.Is(err, keyed.ErrNoSchema) {
 			return nil, err

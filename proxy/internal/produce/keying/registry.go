@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 var keysNeedTheRegistry = notices.Notice{
@@ -43,7 +43,7 @@ const (
 // observedKeys returns the keys of a stored batch whose topic is only observed. If the registry gives no
 // answer, it counts the records as unchecked, and ok is false.
 func (s *Step) observedKeys(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Keyed, ok bool) {
-	got, err := decoded.ReadKeys(keyed.AtOnce, id)
+	got, err := decoded.ReadKeys(keyed.NoWait, id)
 	if errors.Is(err, context.Canceled) && s.cfg.Clock.Now() >= s.cfg.registry.waits.Load() {
 		ctx, cancel := context.WithTimeout(s.client.Ctx, observePatience)
 		defer cancel()

@@ -13,9 +13,9 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // A rule may refuse records. Oncegate then answers as a broker does for a record that it won't take:
@@ -46,7 +46,7 @@ func (g *gate) rejectMissing(kb *keyed.Batch, lacking []records.Lacking) bool {
 // rejectConflicts refuses a batch for the records that its verdict names.
 func (g *gate) rejectConflicts(kb *keyed.Batch) {
 	s, all := g.s, kb.Verdict.Refusal.Records
-	s.cfg.Keys.Release(s.client.Ctx, kb)
+	s.store.Release(s.client.Ctx, kb)
 	g.p.Stamps[kb.Index].Leave()
 	s.countRejected(&s.view.Partitions[kb.Index], kb.Rule, len(all), 0)
 	g.reject(kb, len(all), func(n int) (int, string) {
@@ -58,8 +58,8 @@ func (g *gate) rejectConflicts(kb *keyed.Batch) {
 // huge answer.
 const mostExplained = 100
 
-// rejectedUnheard marks the answer for a batch with acks=0 that a rule has refused.
-var rejectedUnheard = new(wire.Details)
+// rejectedByRule marks the answer for a batch with acks=0 that a rule has refused.
+var rejectedByRule = new(wire.Details)
 
 // reject answers a batch with INVALID_RECORD for count records. reason returns the index of each, and
 // why. Versions before 8 have room only for the code.
@@ -70,7 +70,7 @@ func (g *gate) reject(kb *keyed.Batch, count int, reason func(n int) (index int,
 		s.client.Log().Warn("a rule refuses records; their whole batch gets INVALID_RECORD", zap.String("topic", kb.Topic), zap.Int("records", count), zap.String("why", why))
 	}
 	a := step.Failure(wire.InvalidRecord)
-	if a.Details = rejectedUnheard; !p.WithoutAcks {
+	if a.Details = rejectedByRule; !p.WithoutAcks {
 		told := kmsg.NewProduceResponseTopicPartition()
 		told.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Oncegate has rejected %d of the batch's records, and stored none. Record %d: %s", count, first, why))
 		told.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, count)
@@ -89,18 +89,18 @@ func (g *gate) reject(kb *keyed.Batch, count int, reason func(n int) (index int,
 // or hold other records. It reports whether it has learnt something, so that the batch must be submitted
 // again. It looks at each slot once.
 func (g *gate) checkRivals(kb *keyed.Batch, deadline time.Time) (again bool, err error) {
-	s, k := g.s, g.s.cfg.Keys
+	s := g.s
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	defer func() { kb.Verdict.Claim = nil }()
 	for _, c := range kb.Verdict.Refusal.Pending {
-		if slices.Contains(g.checked, c.Slot) || slices.Contains(kb.Unused, c.Slot) {
+		if slices.Contains(g.checked, c.Slot) || slices.Contains(kb.UnusedSlots, c.Slot) {
 			continue
 		}
 		g.checked, kb.Verdict.Claim = append(g.checked, c.Slot), c
 		s.conn.Flush()
 		if again, err = g.checkRival(ctx, kb); again || err != nil {
-			kb.Looked = k.Store == nil || kb.Continues() || kb.Table.Refuses(kb.Records) != nil
+			kb.LookedUp = !s.store.IsShared() || kb.HasPendingWork() || kb.Table.Refuses(kb.Records) != nil
 			return again, err
 		}
 	}
@@ -109,7 +109,7 @@ func (g *gate) checkRivals(kb *keyed.Batch, deadline time.Time) (again bool, err
 
 // checkRival looks at the slot of the verdict's claim, and reports whether that is settled now.
 func (g *gate) checkRival(ctx context.Context, kb *keyed.Batch) (settled bool, err error) {
-	closed, err := g.s.cfg.Keys.CloseSlot(ctx, kb)
+	closed, err := g.s.store.CloseSlot(ctx, kb)
 	if err != nil {
 		return false, err
 	}

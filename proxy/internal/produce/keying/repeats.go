@@ -5,10 +5,11 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
 
@@ -28,7 +29,7 @@ func (s counting) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
 // They are duplicates if the slot was full before. An idempotent producer may have kept its sequences for them.
 func (s counting) countRefilled(kb *keyed.Batch, records uint64) {
 	switch {
-	case kb.Verdict.Claim.Slot == kb.Mine:
+	case kb.Verdict.Claim.Slot == kb.NewSlot:
 	case s.foundFull && kb.Producer.ID < 0:
 		s.client.Counts().ByID.Add(records)
 	default:
@@ -52,7 +53,7 @@ func (s counting) noteSequences(kb *keyed.Batch) (retried uint64) {
 	if kb.Producer.ID < 0 {
 		return 0
 	}
-	type sequence struct {
+	type stamp struct {
 		keys.Producer
 		epoch int16
 		first int32
@@ -61,12 +62,12 @@ func (s counting) noteSequences(kb *keyed.Batch) (retried uint64) {
 	if parts == nil {
 		parts = []int32{int32(len(kb.Records))}
 	}
-	at := sequence{kb.Producer, kb.Epoch, kb.First}
+	at := stamp{kb.Producer, kb.Epoch, kb.BaseSequence}
 	for _, n := range parts {
 		if s.cfg.answered.Add(maphash.Comparable(placeSeed, at), 1) == 0 {
 			retried += uint64(n)
 		}
-		at.first = nextSequence(at.first + n - 1)
+		at.first = sequence.Add(at.first, n)
 	}
 	return retried
 }

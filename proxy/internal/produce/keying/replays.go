@@ -8,9 +8,8 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -36,24 +35,18 @@ func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
 			l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark) || r.Timestamp < started
 		}
 	}
-	kb.Identity.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
-	kb.ReadRows(s.cfg.Keys, &found, got.Batch)
-	if kb.Rows != nil {
-		kb.Identity.Reporter = reporter{s.client, kb.Topic}
-	}
+	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
+	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
 	return nil
 }
 
-// reporter is the replay.Reporter for a client's batch.
-type reporter struct {
-	client *step.Client
-	topic  string
-}
-
-func (r reporter) StoredAgain(cause replay.Cause) {
-	n := storedAgain[cause]
-	n.Topic = r.topic
-	r.client.Notice(n)
+// markReplays finds the repeats in a batch that must be stored again, and tells the user why.
+func (s *Step) markReplays(kb *keyed.Batch) {
+	for _, cause := range slices.Compact(kb.MarkReplays(s.cfg.Keys)) {
+		n := storedAgain[cause]
+		n.Topic = kb.Topic
+		s.client.Notice(n)
+	}
 }
 
 var storedAgain = map[replay.Cause]notices.Notice{
@@ -117,55 +110,6 @@ func (s *Step) noticeUntoldPolicy(kb *keyed.Batch) {
 			Remedy: "if the topic is compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate",
 			Topic:  kb.Topic,
 		})
-	}
-}
-
-// fail records that the client of a batch that was sent gets no success.
-func (s *Step) fail(kb *keyed.Batch) {
-	kb.Unused = nil // to close these slots would take the store, which must not hold up the answers
-	s.cfg.Keys.GiveUp(kb)
-}
-
-// keyless knows the records of a batch that have no key. The core gives them one while they are written in a turn.
-type keyless struct {
-	rows    []keys.Row // as in keyed.Batch
-	indexes []int
-}
-
-// note adds the records that have no key now.
-func (all *keyless) note(kb *keyed.Batch) {
-	for i := range kb.Records {
-		if kb.Records[i].Key == (keys.Key{}) {
-			all.indexes = append(all.indexes, i)
-		}
-	}
-}
-
-// reset takes those keys away again that a turn has not stored, since the shared store must not be asked for them.
-// These records are written later. So the stored ones after them with the same record key have to be, too.
-func (all *keyless) reset(k *keyed.Keys, kb *keyed.Batch) {
-	if len(all.indexes) == 0 || kb.Verdict.Claim == nil || !kb.Verdict.Claim.Over() {
-		return
-	}
-	stored := k.StoredOf(kb)
-	if stored == nil {
-		stored = make([]bool, len(kb.Records))
-	}
-	for _, i := range all.indexes {
-		if !stored[i] {
-			kb.Records[i].Key = keys.Key{}
-		}
-	}
-	undone := make(map[uint64]bool)
-	for i, row := range all.rows {
-		switch {
-		case row.Key == 0:
-		case row.Deletes && !stored[i]:
-			undone[row.Key] = true
-		case stored[i] && undone[row.Key]:
-			kb.Records[i].Key, kb.Records[i].Fine = keys.Key{}, keys.Fine{}
-			all.indexes = append(all.indexes, i)
-		}
 	}
 }
 

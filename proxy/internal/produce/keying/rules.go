@@ -8,9 +8,10 @@ import (
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/windows"
 )
 
@@ -45,7 +46,7 @@ type span struct {
 
 // covers reports whether a batch belongs to the span, or to an earlier one.
 func (s *span) covers(h *wire.BatchHeader) bool {
-	return s.exists && (h.ProducerEpoch < s.epoch || h.ProducerEpoch == s.epoch && notBefore(s.last, h.BaseSequence))
+	return s.exists && (h.ProducerEpoch < s.epoch || h.ProducerEpoch == s.epoch && sequence.AtOrAfter(s.last, h.BaseSequence))
 }
 
 func (r *ruleHistory) of(by keys.Producer) [2]span {
@@ -62,7 +63,7 @@ func (r *ruleHistory) add(by keys.Producer, h *wire.BatchHeader, rule *keyed.Rul
 	r.spans.Min = minHistories
 	spans, _ := r.spans.Get(by)
 	newest := spans[1]
-	if newest.exists && h.ProducerEpoch <= newest.epoch && (h.ProducerEpoch < newest.epoch || notBefore(newest.last, h.LastSequence())) {
+	if newest.exists && h.ProducerEpoch <= newest.epoch && (h.ProducerEpoch < newest.epoch || sequence.AtOrAfter(newest.last, h.LastSequence())) {
 		return
 	}
 	if newest.rule != rule || newest.numbered != numbered {
@@ -107,8 +108,7 @@ func (s *Step) chooseRule(part *wire.ProducePartition, now *keyed.Rule) choice {
 	}
 	newest := spans[1]
 	if !newest.exists { // it is new, or the history had no room for it
-		first, _ := s.cfg.Keys.FirstRule(by)
-		newest.numbered = first != nil
+		newest.numbered = s.cfg.Keys.FirstRule(by) != nil
 		if !newest.numbered && !s.cfg.Windows.Knows(windowOf(by)) {
 			return choice{rule: now}
 		}
@@ -156,7 +156,7 @@ func (s *Step) mayBegin(part *wire.ProducePartition) (bool, error) {
 	}
 	_, leavesNoGap := s.cfg.Windows.MayBeStored(&b)
 	if leavesNoGap { // an earlier attempt to begin may have left its sequence there
-		s.cfg.Keys.Forget(&keyed.Batch{Producer: s.producerOf(part)})
+		s.cfg.Keys.ForgetProducer(s.producerOf(part))
 	}
 	return leavesNoGap, nil
 }

@@ -33,12 +33,12 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 		s.showLoan(kb)
 	}
 	if m.Outcome != meaning.Stored {
-		s.fail(kb)
+		k.NoteFailed(kb)
 	}
 	if m.Outcome == meaning.Refused {
-		k.Refused(kb)
+		s.store.Refused(kb)
 		if len(kb.Parts) > 1 && m.Cause == meaning.Records { // so that its parts get new slots; an error only leaves it open
-			k.CloseSlot(s.client.Ctx, kb)
+			s.store.CloseSlot(s.client.Ctx, kb)
 		}
 	}
 	s.conn.Lock()
@@ -47,10 +47,10 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 	switch {
 	case m.Outcome == meaning.Stored:
 		written := m.Offset
-		k.Acknowledged(kb, written)
-		k.Stored(kb)
+		k.NoteAcknowledged(kb, written)
+		k.NoteStored(kb)
 		counting{s}.countAnswered(kb)
-		k.Passed(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
+		k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
 		offset := k.Offset(kb, b.Partition, written)
 		s.Groups().noteStored(p, kb, offset, written)
 		if offset != written || len(kb.Verdict.Write) < len(kb.Records) {
@@ -58,17 +58,17 @@ func (s *Step) recordKeyed(p *step.Request, i int, m meaning.Meaning) {
 			b.Answer.BaseOffset = offset
 		}
 	case m.Taken: // the client's retry finds out what the slot holds
-		k.Taken(kb)
+		k.NoteSlotTaken(kb)
 		b.Reword(wire.NotEnoughReplicas)
 		if len(kb.Parts) > 1 && !p.WithoutAcks { // not all parts have met another writer
 			p.Group.Joined[i].Then = grouping.Smaller
 		}
 	}
-	st.Turn.EndWithKeys(m.Producer, kb.Mine.From)
+	st.Turn.EndWithKeys(m.Producer, kb.NewSlot.From)
 }
 
 // Lost records that a batch with keys gets no answer. Its keys stay pending; the connection is locked.
 func (s *Step) Lost(st *step.Stamp) {
 	st.Turn.Spoil()
-	s.fail(st.Keyed)
+	s.cfg.Keys.NoteFailed(st.Keyed)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -12,11 +11,10 @@ import (
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/attempts"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/topics"
 )
@@ -26,27 +24,21 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
 		st := &p.Stamps[kb.Index]
 		st.Leave()
-		if kb.Borrows {
-			kb.Mine, err = s.ownSlot(kb)
+		if kb.ReusesClientID {
+			kb.NewSlot, err = s.ownSlot(kb)
 		} else {
-			kb.Mine, err = s.reserveSlot(kb, st)
+			kb.NewSlot, err = s.reserveSlot(kb, st)
 		}
 		if err != nil {
 			return err
 		}
-		attemptsOn(s, kb.Index).Note(kb.Mine, attempts.Reserved)
+		s.attemptsOn(kb.Index).note(kb.NewSlot, reserved)
 	}
-	k := s.cfg.Keys
-	if k.Store == nil {
-		k.Look(all)
-		return nil
-	}
-	s.conn.Flush()
-	forwarded, err := k.Claim(s.client.Ctx, all)
+	unchecked, err := s.store.LookUp(s.client.Ctx, all, s.flush)
 	s.claimFailed = err != nil
-	s.cfg.Stats.KeysUnchecked.Add(uint64(forwarded))
+	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, kb := range all {
-		if forwarded > 0 {
+		if unchecked > 0 {
 			s.noticeRule(&s.view.Partitions[kb.Index], keysUnchecked)
 		}
 		if kb.Claimed {
@@ -80,9 +72,9 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.
 	case res.Outcome == resolver.Stored:
 		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)
 		if v.Sure {
-			k.Acknowledged(kb, res.Offset)
+			k.NoteAcknowledged(kb, res.Offset)
 		} else {
-			k.Found(kb, writtenMarks(kb), res.Offset)
+			k.NoteSlotMarks(kb, writtenMarks(kb), res.Offset)
 		}
 	case res.Outcome == resolver.Refused, res.Why == resolver.Erred:
 		a := wire.Refused(*res.Appended.Answer(), v.Write)
@@ -93,14 +85,14 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.
 		return nil, detour.Take(ctx, &s.login, kb, res.Why)
 	case res.Why == resolver.Unreadable && s.login.IsOwn(): // another batch has filled the slot
 		detour.Abandon(&s.login, kb, res.Why)
-	case res.Why == resolver.NotShown && !k.SearchedInVain(v.Claim):
+	case res.Why == resolver.NotShown && !s.store.SearchedInVain(v.Claim):
 		return nil, outcome.ErrNotFound
 	default:
 		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
 		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
-		k.Found(kb, nil, step.UnknownOffset)
-		kb.Blind = true
+		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
+		kb.SlotUnreadable = true
 	}
 	return nil, nil
 }
@@ -117,31 +109,31 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 		return job, err
 	}
 	job = s.jobFor(kb, slot, resolver.Fill)
-	job.Batch, job.Coalesced, err = kb.Filling(k, s.view.RecordsOf(kb.Index))
+	job.Batch, job.Coalesced, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
 	if err != nil {
 		return job, err
 	}
 	wire.StampBatch(job.Batch, slot.ProducerID, slot.Epoch, slot.First)
 	s.conn.Flush()
 
-	earlier := attemptsOn(s, kb.Index)
-	isCounted := k.Store != nil && earlier.Doubts(slot) // as a writer, and it stays one
+	earlier := s.attemptsOn(kb.Index)
+	isCounted := s.store.IsShared() && earlier.mayHaveFilled(slot) // as a writer, and it stays one
 	job.Sure = v.Sure
 	job.Joins = !isCounted
-	job.Old = k.IsExpired(kb) || s.isForgotten(kb, v.Claim)
+	job.Old = s.store.IsExpired(kb) || s.isForgotten(kb, v.Claim)
 	job.Emulated = s.cfg.Dialer.Emulates()
 	job.Borrowed = v.Claim.Borrowed()
-	job.Foreign = slot.Partition != kb.Mine.Partition
+	job.Foreign = slot.Partition != kb.NewSlot.Partition
 	job.Whole = job.Limited && !v.Sure && s.login.IsWhole(kb)
-	job.Join = func(ctx context.Context) (bool, error) { return k.Join(ctx, kb) }
+	job.Join = func(ctx context.Context) (bool, error) { return s.store.Join(ctx, kb) }
 	job.Wrote = func(a logs.Appended, m meaning.Meaning, err error) {
-		earlier.NoteWrite(slot, a, m, err)
+		earlier.noteWrite(slot, a, m, err)
 		s.login.Answered(kb, m)
 		switch {
 		case m.Taken:
-			k.Taken(kb)
+			k.NoteSlotTaken(kb)
 		case m.Outcome == meaning.Refused && !isCounted:
-			k.Refused(kb)
+			s.store.Refused(kb)
 		}
 	}
 	return job, nil
@@ -157,7 +149,7 @@ func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resol
 		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: meaning.Mixed, Limited: s.login.IsOwn()},
 		Log:     log,
 		MayRead: log.MayRead,
-		Search:  logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, Since: time.UnixMilli(kb.Timestamp)},
+		Search:  logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, Since: time.UnixMilli(kb.OldestTimestamp)},
 	}
 }
 
@@ -167,8 +159,8 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	if res.Outcome == resolver.Unknown {
 		return res.Err
 	}
-	if res.Outcome == resolver.Empty || res.Untouched && k.IsExpired(kb) { // records behind their window don't count
-		k.Found(kb, nil, step.UnknownOffset)
+	if res.Outcome == resolver.Empty || res.Untouched && s.store.IsExpired(kb) { // records behind their window don't count
+		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
 		return nil
 	}
 	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, res.Held)
@@ -182,7 +174,7 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	if !got.Whole {
 		offset = step.UnknownOffset
 	}
-	k.Holds(kb, got.Records, offset)
+	k.NoteSlotRecords(kb, got.Records, offset)
 	return nil
 }
 
@@ -190,29 +182,7 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 // They remember it for a day, counted from the timestamps of its records. After that they would
 // fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
 func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
-	return time.Since(time.UnixMilli(min(c.At, kb.Timestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
-}
-
-// electedWithin is how long after a former leader's answer the next one is looked for.
-const electedWithin = 500 * time.Millisecond
-
-// followLeader writes a batch with acks=0 to its partition's new leader, exactly as it went to the former
-// one. That one may have stored it. The stamp makes the second write safe also for records without a key,
-// which a new attempt would store again. It returns the answer if that says that the slot is full.
-func (s *Step) followLeader(ctx context.Context, kb *keyed.Batch, answered time.Time) *kmsg.ProduceResponseTopicPartition {
-	res := resolve.Run(ctx, resolve.Job{
-		Task:  resolver.Task{Goal: resolver.Write, Slot: meaning.Mixed, Repeat: resolver.UntilLeader, Resent: true},
-		Log:   s.ask.Log(kb.Topic, kb.Producer.Partition),
-		Batch: s.view.RecordsOf(kb.Index),
-		Until: answered.Add(electedWithin),
-		Wrote: func(a logs.Appended, m meaning.Meaning, err error) {
-			attemptsOn(s, kb.Index).NoteWrite(kb.Mine, a, m, err)
-		},
-	})
-	if res.Why != resolver.Full {
-		return nil
-	}
-	return res.Appended.Answer()
+	return time.Since(time.UnixMilli(min(c.At, kb.OldestTimestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
 // writtenMarks returns the marks of the records that are written for a batch's verdict.

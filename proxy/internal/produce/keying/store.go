@@ -9,10 +9,10 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // storeBatch decides on a batch. If only some of its records have to be written, it returns a
@@ -24,27 +24,24 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	g := gate{s: s, p: p}
 	var detour ownlogin.Detour
 	var dead letters
-	noKeys := keyless{rows: kb.Rows}
 	for sure := false; ; {
-		if !kb.Looked {
+		if !kb.LookedUp {
 			err := s.look(p, kb)
 			if err == ask.ErrUnstampable {
 				s.skipKeys(part, keysNeedProducerIDs)
-				k.Forget(kb) // the broker checks the client's own sequences
+				k.ForgetProducer(kb.Producer) // the broker checks the client's own sequences
 				return nil, nil
 			}
 			if err != nil {
 				return nil, err
 			}
 		}
-		kb.PassTombstones(k)
-		if k.Store != nil && noKeys.indexes == nil {
-			noKeys.note(kb)
+		s.markReplays(kb)
+		s.store.BeginTurn(kb)
+		if kb.ReusesClientID && len(kb.Parts) > 1 {
+			kb.JoinedBytes = s.view.RecordsOf(kb.Index)
 		}
-		if kb.Borrows && len(kb.Parts) > 1 {
-			kb.Joined = s.view.RecordsOf(kb.Index)
-		}
-		if !sure && !k.SubmitUnknown(kb, s.isForgotten) {
+		if !sure && !k.SubmitIfAllNew(kb, s.isForgotten) {
 			// A batch of nothing but known records never reaches a broker. So nobody else would
 			// notice that the topic was deleted and created again, or that the user may not write.
 			if err := verify(s, kb); err != nil {
@@ -61,7 +58,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
-				kb, noKeys = attemptsOn(s, kb.Index).Resume(k, kb), keyless{rows: kb.Rows}
+				kb = s.attemptsOn(kb.Index).resume(s.store, kb)
 				continue
 			}
 		}
@@ -71,14 +68,14 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		if s.Groups().takesBack(p, kb) {
 			return nil, nil
 		}
-		switch kb.Lacks {
+		switch kb.Missing {
 		case keys.LacksState:
 			if err := s.recall(kb, deadline); err != nil {
 				return nil, err
 			}
 			continue
 		case keys.LacksSlot:
-			kb.Borrows, kb.Looked = false, false
+			kb.ReusesClientID, kb.LookedUp = false, false
 			continue
 		}
 		if kb.Verdict.Refusal != nil {
@@ -94,15 +91,15 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		v := &kb.Verdict
 		leaveSlot(kb, st)
 		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
-		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.Mine) {
+		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.NewSlot) {
 			if err := dead.hold(s, p, kb, written); err != nil {
 				return nil, err
 			}
 			return s.carryOut(p, kb, written)
 		}
 		if overtakes(kb) { // a duplicate is better than a wrong last value
-			s.cfg.Stats.KeysUnchecked.Add(uint64(kb.Abandon(k)))
-			kb.Looked = kb.Continues()
+			s.cfg.Stats.KeysUnchecked.Add(uint64(s.store.Abandon(kb)))
+			kb.LookedUp = kb.HasPendingWork()
 			continue
 		}
 		if err := dead.beforeTurn(s, p, kb); err != nil {
@@ -124,11 +121,10 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		}
 		counting{s}.countTurn(kb)
 		dead.afterTurn(s, kb)
-		if v.Claim == kb.Made || v.Claim.Slot == kb.Mine || attemptsOn(s, kb.Index).Doubts(v.Claim.Slot) {
+		if v.Claim == kb.NewClaim || v.Claim.Slot == kb.NewSlot || s.attemptsOn(kb.Index).mayHaveFilled(v.Claim.Slot) {
 			written += len(v.Write)
 		}
-		noKeys.reset(k, kb)
-		kb.Looked = k.Store != nil && !detour.Stale && kb.Continues()
+		s.store.EndTurn(kb, detour.Stale)
 	}
 }
 
@@ -138,7 +134,7 @@ func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []b
 	if kb.Verdict.Claim != nil {
 		return s.sendKeyed(p, kb)
 	}
-	s.cfg.Keys.Stored(kb)
+	s.cfg.Keys.NoteStored(kb)
 	counting{s}.countAnswered(kb)
 	s.countLeftOut(kb, max(0, len(kb.Records)-written))
 	b, a := &p.Batches[kb.Index], step.Failure(wire.None)
@@ -155,10 +151,10 @@ func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
 	switch {
 	case v.Claim == nil:
 		st.Leave()
-	case v.Claim.Slot == kb.Mine && !v.Last:
+	case v.Claim.Slot == kb.NewSlot && !v.Last:
 		st.Keyed = kb // so that the slot is not used again
 		st.Leave()
-	case v.Claim.Slot != kb.Mine && (v.Last || !kb.Claimed):
+	case v.Claim.Slot != kb.NewSlot && (v.Last || !kb.Claimed):
 		st.Leave()
 	}
 }
@@ -187,7 +183,7 @@ func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err err
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 	st.Seal(some, int32(len(v.Write)))
-	kb.Uses(slot)
+	kb.UseSlot(slot)
 	s.login.Sending(kb)
 	p.Batches[kb.Index].Fate = step.Keyed
 	return rest, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -98,7 +98,7 @@ func (s counting) isFreshAt(topic string, part *wire.ProducePartition, offset in
 // countTurn counts the records that were written beside the request, as far as their slot holds them.
 // The batch's next verdict takes them for repeats.
 func (s counting) countTurn(kb *keyed.Batch) {
-	stored := s.cfg.Keys.StoredOf(kb)
+	stored := s.cfg.Keys.StoredRecords(kb)
 	held := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
 	if kb.Counted == nil {
 		kb.Counted = make([]bool, len(kb.Records))
@@ -106,7 +106,7 @@ func (s counting) countTurn(kb *keyed.Batch) {
 	t := tally{rule: kb.Rule, topic: kb.Topic}
 	for _, i := range held[:s.freshIn(kb.Verdict.Claim.Slot, len(held))] {
 		kb.Counted[i] = true
-		t.stored(i, kb.Lacking)
+		t.stored(i, kb.WithoutID)
 	}
 	s.countRefilled(kb, t.Stored)
 	s.add(&t)
@@ -123,7 +123,7 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 				again--
 				t.repeat(k.RepeatOf(kb, i))
 			} else {
-				t.stored(i, kb.Lacking)
+				t.stored(i, kb.WithoutID)
 			}
 		}
 		s.countOtherValues(kb)

@@ -10,9 +10,9 @@ import (
 
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/test/batches"
 )
@@ -125,7 +125,7 @@ func TestCountingAllocatesNothing(t *testing.T) {
 	c.answer(wire.None, 40)
 	count := func() {
 		kb.Verdict.Claim.Slot.First++
-		counting{&c.Step}.noticeLacking(part, kb.Rule, kb.Lacking)
+		counting{&c.Step}.noticeLacking(part, kb.Rule, kb.WithoutID)
 		counting{&c.Step}.countAnswered(kb)
 	}
 	for range 20_000 { // until the warnings are given, and the tables have their size

@@ -8,9 +8,9 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // The resolver can't settle a slot whose partition another broker leads, or whose topic the user may not read.
@@ -48,9 +48,7 @@ const settlesWithin = time.Second
 // Take gets on with the slot of a batch's verdict, into which the batch has not written. Afterwards the batch
 // must be submitted again.
 func (d *Detour) Take(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
-	if l.keys.Store == nil {
-		l.keys.Refused(kb) // the verdict has counted the batch as a writer
-	}
+	l.store.Withdraw(kb)
 	closed, err := l.close(ctx, kb)
 	if closed || err != nil {
 		return err
@@ -65,7 +63,7 @@ func (d *Detour) Take(ctx context.Context, l *Login, kb *keyed.Batch, why resolv
 // CloseUnused closes the slot of a batch's verdict if the batch has claimed it before it set other keys free.
 // Records behind those must not be stored before them.
 func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
-	if !l.IsOwn() || !kb.Blind || !slices.Contains(kb.Unused, kb.Verdict.Claim.Slot) {
+	if !l.IsOwn() || !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
 		return false, nil
 	}
 	return l.close(ctx, kb)
@@ -90,26 +88,23 @@ func (d *Detour) wait(ctx context.Context, claimed time.Time) bool {
 
 // close sets the keys of the verdict's slot free if the shared store knows of nobody who writes there.
 func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
-	if l.keys.Store == nil {
-		return false, nil
+	if kb.UseSlot(kb.Verdict.Claim.Slot) { // the batch has claimed the slot itself
+		l.store.Refused(kb)
 	}
-	if kb.Uses(kb.Verdict.Claim.Slot) { // the batch has claimed the slot itself
-		l.keys.Refused(kb)
-	}
-	if closed, err = l.keys.CloseSlot(ctx, kb); closed && err == nil {
-		l.keys.Found(kb, nil, step.UnknownOffset)
-		kb.Blind = true
+	if closed, err = l.store.CloseSlot(ctx, kb); closed && err == nil {
+		l.keys.NoteSlotMarks(kb, nil, step.UnknownOffset)
+		kb.SlotUnreadable = true
 	}
 	return closed, err
 }
 
 // Abandon lets the records of a batch's verdict be stored again, and says why.
 func (d *Detour) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
-	kb.Blind = true
+	kb.SlotUnreadable = true
 	slot := kb.Verdict.Claim.Slot
 	// A shared store names the slot again if the next claim overtakes the news that its keys are free.
-	isCounted := l.keys.Store != nil && slices.Contains(d.abandoned, slot)
-	if n := kb.Abandon(l.keys); n > 0 && !isCounted {
+	isCounted := l.store.IsShared() && slices.Contains(d.abandoned, slot)
+	if n := l.store.Abandon(kb); n > 0 && !isCounted {
 		d.abandoned = append(d.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
 		notice := slotUnreadable

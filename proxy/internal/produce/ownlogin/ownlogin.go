@@ -12,10 +12,10 @@ import (
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -23,6 +23,7 @@ import (
 // the requests.
 type Login struct {
 	keys   *keyed.Keys
+	store  keyed.KeyStore
 	sent   *Sent
 	client *step.Client
 	view   *step.View
@@ -36,6 +37,9 @@ type Login struct {
 // Init prepares l for a client, whose requests are read into view. All connections share sent.
 func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.View, broker *ask.Broker) {
 	l.keys, l.sent, l.client, l.view, l.ask = k, sent, client, view, broker
+	if k != nil {
+		l.store = k.KeyStore()
+	}
 }
 
 // IsOwn reports whether the client logs in to the broker itself.
@@ -91,7 +95,7 @@ func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 	if l.untold[id] {
 		return ErrUntold
 	}
-	_, err := l.keys.Compacts(id, func() (bool, error) {
+	_, err := l.keys.IsCompacted(id, func() (bool, error) {
 		compacted, told, err := l.ask.ViewLog(i).Compacts(l.client.Ctx)
 		switch {
 		case told || err != nil && !upstream.IsFinal(err):

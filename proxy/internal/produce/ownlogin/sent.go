@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/meaning"
-	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 )
 
 // A shared store does not say which other keys are pending in a slot. So a retry has to read the log, and
@@ -41,12 +41,12 @@ func writtenKeys(kb *keyed.Batch) (set keySet) {
 // else.
 func writesOwnClaim(kb *keyed.Batch) bool {
 	v := &kb.Verdict
-	return v.Claim.Slot == kb.Mine && len(v.Write) == len(v.Claim.Records())
+	return v.Claim.Slot == kb.NewSlot && len(v.Write) == len(v.Claim.Records())
 }
 
 // Sending is called before the records of a batch's verdict are written.
 func (l *Login) Sending(kb *keyed.Batch) {
-	if !l.IsOwn() || l.keys.Store == nil || !writesOwnClaim(kb) {
+	if !l.IsOwn() || !l.store.IsShared() || !writesOwnClaim(kb) {
 		return
 	}
 	set := writtenKeys(kb)
@@ -55,7 +55,7 @@ func (l *Login) Sending(kb *keyed.Batch) {
 	if l.sent.slots == nil || len(l.sent.slots) >= mostSent {
 		l.sent.slots = make(map[keys.Slot]keySet)
 	}
-	l.sent.slots[kb.Mine] = set
+	l.sent.slots[kb.NewSlot] = set
 }
 
 // Answered is told the broker's answer to these records. Any goroutine may call it.
@@ -64,7 +64,7 @@ func (l *Login) Answered(kb *keyed.Batch, m meaning.Meaning) {
 	case !l.IsOwn():
 	case m.Cause == meaning.Topic: // the user may have lost its right
 		l.ask.Doubt()
-	case m.Outcome == meaning.Stored && l.keys.Store != nil:
+	case m.Outcome == meaning.Stored:
 		l.sent.mu.Lock()
 		defer l.sent.mu.Unlock()
 		delete(l.sent.slots, kb.Verdict.Claim.Slot)
@@ -74,12 +74,10 @@ func (l *Login) Answered(kb *keyed.Batch, m meaning.Meaning) {
 // IsWhole reports whether the records of a batch's verdict are all that were claimed for their slot. In
 // memory, the verdict itself says so.
 func (l *Login) IsWhole(kb *keyed.Batch) bool {
-	if l.keys.Store == nil {
-		return false
-	}
 	l.Sending(kb)
 	set := writtenKeys(kb)
 	l.sent.mu.Lock()
 	defer l.sent.mu.Unlock()
-	return l.sent.slots[kb.Verdict.Claim.Slot] == set
+	sent, known := l.sent.slots[kb.Verdict.Claim.Slot]
+	return known && sent == set
 }

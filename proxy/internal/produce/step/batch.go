@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/lanes"
 	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/proxy/windows"
@@ -87,7 +87,7 @@ func (st *Stamp) Seal(b []byte, count int32) {
 // used for other records.
 func (st *Stamp) Leave() {
 	if st.Keyed != nil {
-		st.Turn.Park(st.Keyed.Mine.From)
+		st.Turn.Park(st.Keyed.NewSlot.From)
 	} else {
 		st.Turn.Free(false)
 	}
@@ -114,7 +114,7 @@ func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {
 
 // WritesValueWithoutID reports whether a value without an id goes into the slot of a batch with ids.
 func (st *Stamp) WritesValueWithoutID() bool {
-	for _, l := range st.Keyed.Lacking {
+	for _, l := range st.Keyed.WithoutID {
 		if _, isWritten := slices.BinarySearch(st.Keyed.Verdict.Write, l.Record); isWritten && !l.Tombstone {
 			return true
 		}

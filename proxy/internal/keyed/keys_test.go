@@ -20,12 +20,12 @@ func TestOldKeysStayForgotten(t *testing.T) {
 	}
 	old := time.Now().Add(-2 * cfg.Window).UnixMilli()
 	all := []keys.Stored{{Key: keys.Key{1}, At: old}, {Key: keys.Key{2}, Place: keys.Place{Partition: 1}, At: old}, {Key: keys.Key{3}, At: time.Now().UnixMilli()}}
-	k.known.Meet([16]byte{}, "", cfg.Window.Milliseconds())
+	k.enforced.Meet([16]byte{}, "", cfg.Window.Milliseconds())
 	for _, s := range all {
-		k.known.SetTime(s.At)
-		k.known.Add([16]byte{}, s.Key, s.Place)
+		k.enforced.SetTime(s.At)
+		k.enforced.Add([16]byte{}, s.Key, s.Place)
 	}
-	if err := k.log.Refill(); err != nil {
+	if err := k.journal.Refill(); err != nil {
 		t.Fatal(err)
 	}
 	k.Close()
@@ -33,28 +33,28 @@ func TestOldKeysStayForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	atOnce := k.known.Len()
+	atOnce := k.enforced.Len()
 	k.Sweep(time.Now(), 0, 0)
-	if later := k.known.Len(); atOnce != 1 || later != 1 {
+	if later := k.enforced.Len(); atOnce != 1 || later != 1 {
 		t.Errorf("%d keys at once and %d after a sweep, want 1", atOnce, later)
 	}
 }
 
 // A batch with a known key needs a question about its topic first. Nothing of it is claimed until then.
-func TestSubmitUnknown(t *testing.T) {
+func TestSubmitIfAllNew(t *testing.T) {
 	k, err := New(Config{Rules: []Rule{}, Window: time.Hour, Bytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	first := &Batch{Rule: &Rule{}, Records: []keys.Record{{Key: keys.Key{1}}}}
-	second := &Batch{Rule: &Rule{}, Records: []keys.Record{{Key: keys.Key{2}}, {Key: keys.Key{1}}}}
-	k.Look([]*Batch{first, second})
-	if !k.SubmitUnknown(first, nil) || k.Stats().Pending != 1 {
+	first := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{1}}}}}
+	second := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{2}}, {Key: keys.Key{1}}}}}
+	k.store.LookUp(t.Context(), []*Batch{first, second}, nil)
+	if !k.SubmitIfAllNew(first, nil) || k.Stats().Pending != 1 {
 		t.Fatalf("a new key is not claimed: %+v", first.Verdict)
 	}
-	k.Acknowledged(first, 7)
-	if k.SubmitUnknown(second, nil) || k.Stats().Pending != 0 {
+	k.NoteAcknowledged(first, 7)
+	if k.SubmitIfAllNew(second, nil) || k.Stats().Pending != 0 {
 		t.Fatalf("a batch with a known key is decided: %+v", second.Verdict)
 	}
 	if v := k.Submit(second, nil); len(v.Write) != 1 || v.Write[0] != 0 {

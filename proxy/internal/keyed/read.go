@@ -40,27 +40,27 @@ func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *recor
 	return k.read(ctx, raw, true, rule, id, beforeWait)
 }
 
-// mostWaiting is how many batches may wait for the registry with their records decompressed. The memory
+// maxSchemaWaits is how many batches may wait for the registry with their records decompressed. The memory
 // budget has no room for those. Others wait for their turn without them.
-const mostWaiting = 2
+const maxSchemaWaits = 2
 
-// AtOnce is a context that has ended. With it, only schemas are used that are known already. The
+// NoWait is a context that has ended. With it, only schemas are used that are known already. The
 // registry is asked for the others all the same.
-var AtOnce = func() context.Context {
+var NoWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
 func (k *Keys) read(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	got, err := readOnce(AtOnce, raw, stored, rule, id)
+	got, err := readOnce(NoWait, raw, stored, rule, id)
 	if !errors.Is(err, context.Canceled) {
 		return got, err
 	}
 	beforeWait()
 	select {
-	case k.waiting <- struct{}{}:
-		defer func() { <-k.waiting }()
+	case k.schemaWaits <- struct{}{}:
+		defer func() { <-k.schemaWaits }()
 		return readOnce(ctx, raw, stored, rule, id)
 	case <-ctx.Done():
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, ctx.Err())

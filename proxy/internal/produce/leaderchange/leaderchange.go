@@ -1,9 +1,9 @@
-// Package handover keeps the order of a client with acks=0 and keys when a leader moves.
+// Package leaderchange keeps the order of a client with acks=0 and keys when a leader moves.
 //
 // Kafka drops what still waits on the connection to the former leader. Oncegate stores it at the new
 // one, which takes time. The client may write there meanwhile. So its newer batches for that partition
 // wait until the old connection has ended. Namesakes wait, too, since nothing tells them apart.
-package handover
+package leaderchange
 
 import (
 	"slices"

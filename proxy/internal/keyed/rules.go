@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // Rule says what makes the records of some topics unique.
@@ -44,6 +45,22 @@ func (r *Rule) Identity(topic [16]byte) records.Identity {
 	parts, _ := records.CutDeadLetter(r.Parts)
 	id.Parts, id.OnCompacted = strings.CutSuffix(parts, records.EnforceCompacted)
 	return id
+}
+
+// Name returns the name under which the rule's records are counted.
+func (r *Rule) Name() stats.RuleName {
+	name := stats.RuleName{Topics: r.Topics}
+	switch r.By {
+	case records.ByHeader:
+		name.Kind, name.Rest = "header:", r.Header
+	case records.ByKey:
+		name.Kind = "key"
+	case records.ByContent:
+		name.Kind = "content"
+	default:
+		name.Rest = r.Identity([16]byte{}).Parts
+	}
+	return name
 }
 
 // Enforced reports whether records are left out.
@@ -112,21 +129,21 @@ func (r *Rules) OfName(name []byte) *Rule {
 	rule = r.Of(string(name))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.named) >= mostNamed { // clients can name topics that don't exist
+	if len(r.named) >= maxRemembered { // clients can name topics that don't exist
 		clear(r.named)
 	}
 	r.named[string(name)] = rule
 	return rule
 }
 
-// mostNamed limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
-const mostNamed = 10_000
+// maxRemembered limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
+const maxRemembered = 10_000
 
 // SetRules replaces the rules that hold. No key is lost by that.
 func (k *Keys) SetRules(all []Rule) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.changed.Store(true)
+	k.rulesChanged.Store(true)
 	k.rules.Store(newRules(all, k.Window))
 	k.reshare(time.Now().UnixMilli())
 }
@@ -135,4 +152,4 @@ func (k *Keys) SetRules(all []Rule) {
 func (k *Keys) Rules() *Rules { return k.rules.Load() }
 
 // RulesChanged reports whether SetRules was ever called.
-func (k *Keys) RulesChanged() bool { return k.changed.Load() }
+func (k *Keys) RulesChanged() bool { return k.rulesChanged.Load() }

@@ -47,10 +47,10 @@ type unreadPartition struct {
 	at    int64 // when the record before it was stored
 }
 
-// ReadBack reads the keys of each rule's window from their topics, if they were lost.
+// RebuildFromTopics reads the keys of each rule's window from their topics, if they were lost.
 // Until then, clients get a retriable error for these topics. A topic that can't be read does not
 // delay the others.
-func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf func(topic string) [16]byte, log *zap.Logger) {
+func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster, idOf func(topic string) [16]byte, log *zap.Logger) {
 	if k == nil || !k.rebuilding.Load() {
 		return
 	}
@@ -92,6 +92,16 @@ func (k *Keys) ReadBack(ctx context.Context, cluster *upstream.Cluster, idOf fun
 	}
 }
 
+// IsRebuilding reports whether the ids of a topic are still being read from its log.
+func (k *Keys) IsRebuilding(topic string) bool {
+	if !k.rebuilding.Load() {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.unread == nil || k.unread[topic]
+}
+
 // since returns from when on the records of a rule are read.
 func (r *reader) since(rule *Rule) time.Time { return r.began.Add(-r.k.WindowOf(rule)) }
 
@@ -131,20 +141,20 @@ func (r *reader) use(left []*unreadTopic) {
 	k := r.k
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.known.AddedSince(r.whole)
+	k.enforced.AddedSince(r.whole)
 	for i := range r.rules.all {
 		rule := &r.rules.all[i]
 		if !rule.Enforced() || r.lacking[rule] || r.lacking[nil] || slices.ContainsFunc(left, func(t *unreadTopic) bool { return t.rule == rule }) {
 			continue
 		}
-		for _, s := range k.known.Shares() {
+		for _, s := range k.enforced.Shares() {
 			if s.ID == rule.id() {
 				s.AddedSince(r.since(rule).UnixMilli())
 			}
 		}
 	}
-	if len(left) == 0 && k.log != nil {
-		if err := k.log.Refill(); err != nil {
+	if len(left) == 0 && k.journal != nil {
+		if err := k.journal.Refill(); err != nil {
 			r.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
 		}
 	}
@@ -241,15 +251,15 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index in
 		return err
 	}
 	k.mu.Lock()
-	k.known.Meet(t.id, t.name, k.WindowOf(t.rule).Milliseconds())
-	k.known.SetTime(at)
+	k.enforced.Meet(t.id, t.name, k.WindowOf(t.rule).Milliseconds())
+	k.enforced.SetTime(at)
 	for i, one := range got.Records {
 		place := one.At(index, h.BaseOffset+int64(i))
 		if !got.Whole {
 			place.Offset = -1 // unknown
 		}
 		if one.Key != (keys.Key{}) {
-			k.known.Add(t.id, one.Key, place)
+			k.enforced.Add(t.id, one.Key, place)
 		}
 	}
 	k.mu.Unlock()

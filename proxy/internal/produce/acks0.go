@@ -5,8 +5,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
-// Pass is for a request with acks=0 of so many bytes. It reports whether the request is to be forwarded
-// as it came. If not, it has done nothing, and StoreUnheard has to follow.
+// Pass reports whether a request with acks=0 of so many bytes is to be forwarded as it came. If not, Pass has
+// done nothing, and WriteAcks0 has to follow.
 func (s *Pipeline) Pass(size int) bool {
 	forKeys := s.keying.Memory()
 	hasKeys := forKeys > 0
@@ -14,26 +14,23 @@ func (s *Pipeline) Pass(size int) bool {
 		return false
 	}
 	s.pass()
-	s.keying.NoticePassed(hasKeys)
+	s.keying.NoticeForwarded(hasKeys)
 	return true
 }
 
-// StoreUnheard stores the batches of a request with acks=0 by their keys. It returns a request of the
-// others, which has to be forwarded; nil if there are none.
-// A group learns which of its batches are done.
-func (s *Pipeline) StoreUnheard(request []byte, g *step.Group) (rest []byte, err error) {
+// WriteAcks0 checks the ids of a request with acks=0, and writes its batches. It returns a request with what
+// remains to be forwarded, or nil. If g is set, it learns which of its batches are done.
+func (s *Pipeline) WriteAcks0(request []byte, g *step.Group) (rest []byte, err error) {
 	if err := s.keying.Handover.Await(s.view.Partitions); err != nil {
 		return nil, err
 	}
+	rest, err = s.keying.WriteAcks0(request, g)
 	if g != nil {
-		rest, err = s.keying.Groups().StoreUnheard(request, g)
 		for _, j := range g.Joined {
 			if j.Forwarded { // pass counts it as one batch
 				s.cfg.Stats.Unprotected.Add(uint64(len(j.Counts) - 1))
 			}
 		}
-	} else {
-		rest, err = s.keying.StoreUnheard(request)
 	}
 	if rest != nil {
 		s.pass()

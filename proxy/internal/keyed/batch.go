@@ -1,0 +1,143 @@
+package keyed
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/replay"
+)
+
+// Batch is a batch of a topic with an enforced rule. Its parts are filled in this order.
+type Batch struct {
+	Origin
+	Content
+	Lookup
+	Decision
+}
+
+// Origin says where a batch comes from, and where it goes.
+type Origin struct {
+	Index   int // in the request
+	Topic   string
+	TopicID [16]byte
+	Rule    *Rule
+	Link    uint64 // the client's connection
+	// Parts has the number of records in each of the client's batches, if several were joined into this one.
+	Parts []int32
+
+	// The client's own producer id, epoch and sequences. Producer.ID is −1 if it has none.
+	Producer                   keys.Producer
+	Epoch                      int16
+	BaseSequence, LastSequence int32
+}
+
+// Content is what was read from a batch's records.
+type Content struct {
+	Identity        records.Identity
+	Records         []keys.Record
+	WithoutID       []records.Lacking // the records that have no id
+	RetryCounters   []records.Counter // headers that a notice names if their records are left out
+	ValueDigests    []keys.Record     // see Keys.CountOtherValues; nil unless the rule is about record keys
+	RecordKeys      []keys.Row        // see ReadRecordKeys
+	Compacted       bool              // the topic is compacted, so a repeat may have to be stored again
+	OldestTimestamp int64
+}
+
+// Lookup is what the KeyStore knows of a batch's ids.
+type Lookup struct {
+	// NewSlot is reserved for the batch's new records before each lookup.
+	NewSlot keys.Slot
+	// ReusesClientID says that NewSlot has the client's own producer id and sequence; see keys.Table.Borrow.
+	ReusesClientID bool
+
+	LookedUp   bool        // the next three fields are current
+	LookedUpAt int64       // in milliseconds
+	Table      *keys.Table // knows the batch's ids
+	Claimed    bool        // some ids are pending in NewSlot, in the shared store
+	// UnusedSlots are the slots for which the batch has claimed ids in the shared store, and written nothing yet.
+	UnusedSlots []keys.Slot
+
+	keyless keyless
+}
+
+// Decision is what the core has decided on a batch, and what has come of it.
+type Decision struct {
+	Verdict  keys.Verdict
+	Missing  keys.Lack   // what the core needs before the verdict counts
+	NewClaim *keys.Claim // the last claim that was made for this batch
+	// JoinedBytes is the encoded batch, if it reuses its client's producer id and has several Parts.
+	JoinedBytes    []byte
+	SlotUnreadable bool   // one of its slots could not be read
+	Counted        []bool // for each record, whether an earlier turn has counted it as stored; nil if none has
+
+	replay *replay.Passed // nil if the batch has no RecordKeys
+	end    int64          // see replay.Memory.Stored
+}
+
+// HasPendingWork reports whether the batch's next turn writes into a slot that its table knows. Then it
+// needs no new lookup. If slots can't be read, all old slots come first. Otherwise each turn would leave
+// another slot to be read.
+func (kb *Batch) HasPendingWork() bool {
+	return kb.Table.Continues(kb.Records) || kb.SlotUnreadable && kb.Table.Pending() > 0
+}
+
+// Restart prepares a batch with acks=0 for another attempt, in which it has a new index. If the last attempt
+// may have filled the slot of its verdict (inDoubt), the next one begins there, without a lookup.
+func (kb *Batch) Restart(index int, inDoubt bool) {
+	kb.Index = index
+	kb.Claimed = false
+	kb.LookedUp = inDoubt && !kb.Verdict.Claim.Over() && kb.Table.Continues(kb.Records)
+	kb.NewSlot = keys.Slot{Topic: kb.TopicID, Partition: kb.Producer.Partition, ProducerID: -1}
+	kb.keyless = keyless{recordKeys: kb.RecordKeys}
+}
+
+// UseSlot records that the batch writes into a slot. It reports whether the shared store counts the
+// batch as a writer already, because the batch has claimed ids for that slot.
+func (kb *Batch) UseSlot(slot keys.Slot) (counted bool) {
+	i := slices.Index(kb.UnusedSlots, slot)
+	if i < 0 {
+		return false
+	}
+	kb.UnusedSlots = slices.Delete(kb.UnusedSlots, i, i+1)
+	return true
+}
+
+// LacksID reports whether record i has no id. It may have a keys.Key all the same, which only its own retry shares.
+func (kb *Batch) LacksID(i int) bool {
+	_, lacks := slices.BinarySearchFunc(kb.WithoutID, i, func(l records.Lacking, i int) int { return l.Record - i })
+	return lacks
+}
+
+// ToWrite returns a batch of the records that the verdict wants written. raw is the client's batch.
+// It is decoded again, since the memory budget has no room for decompressed records.
+func (kb *Batch) ToWrite(raw []byte) ([]byte, error) { return subset(raw, kb.Verdict.Write) }
+
+// BatchForSlot is ToWrite for a slot that may be an older one. If isJoined is set, the records come from
+// the joined batch that has claimed the slot; see keys.Verdict.Joined.
+func (kb *Batch) BatchForSlot(k *Keys, raw []byte) (batch []byte, isJoined bool, err error) {
+	k.mu.Lock()
+	joined, indexes := kb.Verdict.Joined(kb.Records)
+	k.mu.Unlock()
+	if joined == nil {
+		batch, err = kb.ToWrite(raw)
+		return batch, false, err
+	}
+	batch, err = subset(joined, indexes)
+	return batch, true, err
+}
+
+// subset returns a batch with some records of another. The indexes are in ascending order.
+func subset(raw []byte, indexes []int) ([]byte, error) {
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	return decoded.Subset(func(i int) bool {
+		if len(indexes) == 0 || indexes[0] != i {
+			return false
+		}
+		indexes = indexes[1:]
+		return true
+	})
+}

@@ -1,0 +1,44 @@
+package keyed
+
+import "time"
+
+// A client with acks=0 drops messages if Oncegate is slow to read them. So after slow or failed attempts, and at
+// the end of a shutdown, its batches are forwarded without a check of their ids.
+
+// Partition names a partition as a request does.
+type Partition struct {
+	Topic   string
+	TopicID [16]byte
+	Index   int32
+}
+
+// Pause stops the checks of a partition's batches with acks=0 until a time.
+func (k *Keys) Pause(of Partition, until time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.paused == nil || len(k.paused) >= maxRemembered {
+		k.paused = make(map[Partition]time.Time)
+	}
+	k.paused[of] = until
+}
+
+// IsPaused reports whether these checks are stopped now.
+func (k *Keys) IsPaused(of Partition, now time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return now.Before(k.paused[of])
+}
+
+// shutdownChecks is for how long a shutdown goes on checking the ids of batches with acks=0.
+const shutdownChecks = time.Second
+
+// IsShutdownLate is called during a shutdown. It reports whether batches with acks=0 must be forwarded unchecked
+// now, so that Kafka gets them before the process ends.
+func (k *Keys) IsShutdownLate(now time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.shutdownAt.IsZero() {
+		k.shutdownAt = now
+	}
+	return now.Sub(k.shutdownAt) > shutdownChecks
+}

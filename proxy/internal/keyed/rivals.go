@@ -1,0 +1,92 @@
+package keyed
+
+import (
+	"context"
+	"maps"
+	"runtime"
+	"sync"
+	"weak"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// A rival is a batch that writes into another batch's slot, because it has some of the same ids. It may get
+// there first. The broker then acknowledges the owner's batch, too, without comparing the two. So the owner
+// can't tell from its success whose records are stored. Only rules with dead-letter= need to know.
+
+// rivals knows the rivals for each claim in memory. The zero value is empty.
+type rivals struct {
+	mu sync.RWMutex
+	// byClaim has the ids that rivals write. An id is true if a rival may overtake the owner, and false if
+	// all rivals follow the owner on its connection. An entry lives as long as its claim.
+	byClaim map[weak.Pointer[keys.Claim]]map[keys.Key]bool
+}
+
+func (all *rivals) add(kb *Batch, followsOwner bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	claim := weak.Make(kb.Verdict.Claim)
+	if all.byClaim == nil {
+		all.byClaim = make(map[weak.Pointer[keys.Claim]]map[keys.Key]bool)
+	}
+	if all.byClaim[claim] == nil {
+		all.byClaim[claim] = make(map[keys.Key]bool)
+		runtime.AddCleanup(kb.Verdict.Claim, all.forget, claim)
+	}
+	ids := all.byClaim[claim]
+	for _, i := range kb.Verdict.Write {
+		id := kb.Records[i].Key
+		ids[id] = ids[id] || !followsOwner
+	}
+}
+
+func (all *rivals) forget(claim weak.Pointer[keys.Claim]) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	delete(all.byClaim, claim)
+}
+
+// idsIn returns a copy of a claim's entry.
+func (all *rivals) idsIn(c *keys.Claim) map[keys.Key]bool {
+	all.mu.RLock()
+	defer all.mu.RUnlock()
+	if len(all.byClaim) == 0 {
+		return nil
+	}
+	return maps.Clone(all.byClaim[weak.Make(c)])
+}
+
+func (m *memoryStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim == kb.NewClaim }
+
+func (m *memoryStore) AddRival(kb *Batch, followsOwner func() bool) { m.rivals.add(kb, followsOwner()) }
+
+func (m *memoryStore) Rivals(_ context.Context, owners []*Batch, resent bool) []func(keys.Key) bool {
+	all := make([]func(keys.Key) bool, len(owners))
+	for n, kb := range owners {
+		ids := m.rivals.idsIn(kb.Verdict.Claim)
+		all[n] = func(id keys.Key) bool {
+			mayOvertake, hasRival := ids[id]
+			return mayOvertake || hasRival && resent
+		}
+	}
+	return all
+}
+
+// OwnsSlot takes a slot that the batch has claimed in an earlier turn for another batch's.
+func (s *sharedStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim.Slot == kb.NewSlot }
+
+// AddRival has nothing to do, since Join tells the server.
+func (s *sharedStore) AddRival(*Batch, func() bool) {}
+
+// Rivals learns only whether a slot has had a rival, so each of its ids counts.
+func (s *sharedStore) Rivals(ctx context.Context, owners []*Batch, _ bool) []func(keys.Key) bool {
+	slots := make([]keys.Slot, len(owners))
+	for n, kb := range owners {
+		slots[n] = kb.Verdict.Claim.Slot
+	}
+	all := make([]func(keys.Key) bool, len(owners))
+	for n, hasRival := range s.server.Joined(ctx, slots) {
+		all[n] = func(keys.Key) bool { return hasRival }
+	}
+	return all
+}

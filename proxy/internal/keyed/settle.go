@@ -1,0 +1,148 @@
+package keyed
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// This file tells the core what has become of the slot of a batch's verdict, and reads the result.
+
+const unknownOffset = -1
+
+// settle calls tell, which tells the core what the slot holds. If that ends the claim, the store saves it.
+// byWriter says that the broker's answer to this batch has shown it.
+func (k *Keys) settle(kb *Batch, byWriter bool, tell func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	c := kb.Verdict.Claim
+	if c.Over() {
+		return
+	}
+	k.store.meet(c.Slot.Topic, kb)
+	k.enforced.SetTime(time.Now().UnixMilli())
+	tell()
+	if c.Over() && len(c.Records()) > 0 {
+		k.store.save(kb, c, byWriter)
+	}
+}
+
+// NoteAcknowledged records that the broker has stored what the batch wrote into the slot.
+func (k *Keys) NoteAcknowledged(kb *Batch, offset int64) {
+	kb.noteEnd(offset, len(kb.Verdict.Write))
+	k.settle(kb, true, func() {
+		kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset)
+		kb.Verdict.Claim.LiesAt(offset)
+	})
+}
+
+// NoteSlotTaken records that the slot may hold another batch.
+func (k *Keys) NoteSlotTaken(kb *Batch) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	kb.Table.Taken(kb.Verdict.Claim)
+}
+
+// NoteSlotMarks records which records the slot holds, by their marks. With no marks, it frees the slot's ids.
+func (k *Keys) NoteSlotMarks(kb *Batch, marks []uint64, offset int64) {
+	kb.noteEnd(offset, len(marks))
+	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, marks, offset) })
+}
+
+// NoteSlotRecords records which records were read from the slot.
+func (k *Keys) NoteSlotRecords(kb *Batch, logged []keys.Record, offset int64) {
+	kb.noteEnd(offset, len(logged))
+	k.settle(kb, false, func() { kb.Table.Holds(kb.Verdict.Claim, logged, offset) })
+}
+
+// NoteFailed records that the client gets no success for a batch that was sent. It never waits. So it leaves
+// the batch's UnusedSlots open.
+func (k *Keys) NoteFailed(kb *Batch) {
+	k.failReplay(kb)
+	kb.UnusedSlots = nil
+}
+
+// GiveUp records that the batch writes nothing more, and that its client gets no success. It may wait for the store.
+func (k *Keys) GiveUp(kb *Batch) {
+	k.failReplay(kb)
+	k.store.leaveUnused(kb)
+	kb.UnusedSlots = nil
+}
+
+// Offset is keys.Verdict.Offset under the lock. Other batches may write into the same slot meanwhile.
+func (k *Keys) Offset(kb *Batch, partition int32, written int64) int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Verdict.Offset(partition, written)
+}
+
+// Offsets returns the offset of each of the Parts of a stored batch. whole is the batch's own offset, or −1.
+func (kb *Batch) Offsets(k *Keys, whole int64) []int64 {
+	if whole < 0 {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+	}
+	offsets := make([]int64, len(kb.Parts))
+	first := 0
+	for i, count := range kb.Parts {
+		if whole < 0 {
+			offsets[i] = kb.Table.Offset(kb.Records[first:first+int(count)], kb.Producer.Partition)
+		} else {
+			offsets[i] = whole + int64(first)
+		}
+		first += int(count)
+	}
+	return offsets
+}
+
+// StoredRecords reports for each record of a batch whether it is known to be stored. It returns nil if none is.
+func (k *Keys) StoredRecords(kb *Batch) (stored []bool) {
+	if kb.Verdict.Claim == nil { // its topic may have been created again
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i, r := range kb.Records {
+		if _, isStored := kb.Table.Place(r.Key); !isStored {
+			continue
+		}
+		if stored == nil {
+			stored = make([]bool, len(kb.Records))
+		}
+		stored[i] = true
+	}
+	return stored
+}
+
+// UnsettledIDs returns the ids that the batch writes into the slot. It returns nil once the slot's content is known.
+func (kb *Batch) UnsettledIDs(k *Keys) map[keys.Key]bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if kb.Verdict.Claim.Over() {
+		return nil
+	}
+	ids := make(map[keys.Key]bool)
+	for _, i := range kb.Verdict.Write {
+		ids[kb.Records[i].Key] = true
+	}
+	return ids
+}
+
+// RepeatOf compares record i of a batch with the stored record that has its id.
+func (k *Keys) RepeatOf(kb *Batch, i int) keys.Repeat {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := &kb.Records[i]
+	at, stored := kb.Table.Place(r.Key)
+	if !stored { // it is forgotten already
+		at = keys.Place{Partition: kb.Producer.Partition, Offset: unknownOffset}
+	}
+	return keys.Repeat{Index: i, Original: at, Conflicts: r.Differs(at)}
+}
+
+// Claims returns the claims in memory in which ids are pending.
+func (k *Keys) Claims() []*keys.Claim {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.table.Claims()
+}

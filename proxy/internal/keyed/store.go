@@ -1,0 +1,80 @@
+package keyed
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// KeyStore keeps the ids of stored and pending records. There are two:
+//
+//   - In memory (store_memory.go), all batches share one keys.Table, and a verdict claims their ids.
+//   - In a shared store (store_shared.go), the lookup claims the ids. Each batch then gets a keys.Table
+//     of its own, which knows only the store's answers.
+//
+// Unless a method names another slot, it is about the slot of the batch's verdict.
+type KeyStore interface {
+	// IsShared reports whether other Oncegates use the same ids.
+	IsShared() bool
+
+	// LookUp sets the Lookup of some batches, which must have their NewSlot. It calls beforeWait before it
+	// waits. With Config.Forward, it returns how many records get stored unchecked because the store is down.
+	// Lookup.Claimed is set after an error, too.
+	LookUp(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error)
+	// BeginTurn is called before a batch is submitted. A batch takes one turn for each slot into which it writes.
+	BeginTurn(kb *Batch)
+	// EndTurn is called after a turn that is not the last. It says in LookedUp whether the next one can do without
+	// a lookup. isStale says that others may have settled the batch's ids meanwhile.
+	EndTurn(kb *Batch, isStale bool)
+
+	// Join counts the batch as a writer of the slot, before it writes there. It reports whether the slot is
+	// still open; see keys.Writers.
+	Join(ctx context.Context, kb *Batch) (open bool, err error)
+	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
+	// must be called before the client gets the error, and it may wait.
+	Refused(kb *Batch)
+	// Withdraw takes back a verdict for which Join was not called.
+	Withdraw(kb *Batch)
+	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
+	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)
+	// Release frees the ids that a rejected batch has claimed for its NewSlot.
+	Release(ctx context.Context, kb *Batch)
+	// Abandon frees the ids that the batch should write into a slot that it can't reach. It returns their number.
+	Abandon(kb *Batch) int
+	// SearchedInVain counts a search that has not shown what the slot holds. It reports whether to give up.
+	SearchedInVain(c *keys.Claim) bool
+	// IsExpired reports whether the slot's ids have been pending for longer than their window. The batch's
+	// records are then new messages.
+	IsExpired(kb *Batch) bool
+
+	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival; see rivals.go.
+	OwnsSlot(kb *Batch) bool
+	// AddRival is called before a rival writes. followsOwner reports whether it comes after the
+	// slot's owner on the same connection.
+	AddRival(kb *Batch, followsOwner func() bool)
+	// Rivals returns a function for each batch that has written into its own slot. The function reports whether the
+	// slot may hold a rival's record for an id. resent says that the owners may have been sent more than once.
+	Rivals(ctx context.Context, owners []*Batch, resent bool) []func(keys.Key) bool
+
+	open() error
+	close()
+	stats() Stats
+	// leaveUnused counts the batch out as a writer of its UnusedSlots.
+	leaveUnused(kb *Batch)
+	// watch is called regularly.
+	watch(now time.Time)
+
+	// The following are called with Keys.mu held.
+
+	// meet tells the store the name and the window of the topic with this id.
+	meet(topicID [16]byte, kb *Batch)
+	// save saves what has become of a claim that is over. byWriter says that the broker's answer has shown it.
+	save(kb *Batch, c *keys.Claim, byWriter bool)
+	// beforeNewRules is called before the rules' shares of the memory change.
+	beforeNewRules(now int64)
+	// completeSince returns the time since which the store itself has lost no id, in milliseconds.
+	completeSince(now int64) int64
+	// checkedSince returns the time since which all writers are known to have checked their ids, in milliseconds.
+	checkedSince() int64
+}

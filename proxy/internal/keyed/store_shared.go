@@ -1,0 +1,176 @@
+package keyed
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/proxy/outcome"
+)
+
+// sharedStore is the KeyStore of several Oncegates. The ids are in a server that speaks the Redis protocol.
+type sharedStore struct {
+	k        *Keys
+	server   *keystore.Store
+	downAt   atomic.Int64               // when the server was last seen down, in milliseconds
+	searches recent.Map[keys.Slot, int] // those that have failed; guarded by Keys.mu
+}
+
+func (s *sharedStore) open() error {
+	s.searches.Min = maxRemembered / 2
+	s.k.makeTable(1) // it holds only the rules' windows
+	for _, share := range s.k.enforced.Shares() {
+		share.AddedSince(0) // others may have had these rules for a long time
+	}
+	return nil
+}
+
+func (s *sharedStore) close() { s.server.Close() }
+
+func (s *sharedStore) IsShared() bool { return true }
+
+func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error) {
+	beforeWait()
+	now := time.Now().UnixMilli()
+	claims := make([]*keystore.Batch, len(all))
+	for i, kb := range all {
+		claims[i] = &keystore.Batch{Records: kb.recordsToClaim(), Slot: kb.NewSlot, At: now, Window: s.k.WindowOf(kb.Rule)}
+	}
+	err = s.server.Claim(ctx, claims)
+	isDown := err != nil
+	if isDown {
+		s.downAt.Store(time.Now().UnixMilli())
+	}
+	if isDown && (!s.k.Forward || ctx.Err() != nil) {
+		for i, kb := range all {
+			kb.Claimed = claims[i].Unsure
+		}
+		return 0, err
+	}
+	for i, kb := range all {
+		held := claims[i].Held
+		kb.addStored(held)
+		if isDown {
+			unchecked += kb.dropUnstoredIDs(held)
+		}
+		kb.LookedUp = true
+		kb.LookedUpAt = now
+		kb.Table, kb.Claimed = keys.Shared(kb.Records, held, kb.NewSlot)
+		kb.Claimed = kb.Claimed || claims[i].Unsure
+		if kb.Claimed {
+			kb.UnusedSlots = append(kb.UnusedSlots, kb.NewSlot)
+		}
+	}
+	return unchecked, nil
+}
+
+func (s *sharedStore) BeginTurn(kb *Batch) { kb.keyless.note(kb) }
+
+func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
+	kb.keyless.reset(s.k, kb)
+	kb.LookedUp = !isStale && kb.HasPendingWork()
+}
+
+func (s *sharedStore) Join(ctx context.Context, kb *Batch) (open bool, err error) {
+	slot := kb.Verdict.Claim.Slot
+	if kb.UseSlot(slot) {
+		return true, nil
+	}
+	isForeign := slot.Partition != kb.NewSlot.Partition
+	writers, err := s.changeWriters(ctx, kb, slot, func(w keys.Writers) keys.Writers { return w.Join(isForeign) })
+	return writers != keys.Closed, err
+}
+
+func (s *sharedStore) Refused(kb *Batch) { s.leave(kb, kb.Verdict.Claim.Slot) }
+
+func (s *sharedStore) leaveUnused(kb *Batch) {
+	for _, slot := range kb.UnusedSlots {
+		s.leave(kb, slot)
+	}
+}
+
+// leave counts a writer out. If the server is down, the slot stays open; package keystore logs that.
+func (s *sharedStore) leave(kb *Batch, slot keys.Slot) {
+	s.changeWriters(context.Background(), kb, slot, keys.Writers.Leave)
+}
+
+func (s *sharedStore) CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error) {
+	writers, err := s.changeWriters(ctx, kb, kb.Verdict.Claim.Slot, keys.Writers.Close)
+	return writers == keys.Closed, err
+}
+
+// Release leaves the ids pending if another batch has begun to write one of them, or if the server is down.
+func (s *sharedStore) Release(ctx context.Context, kb *Batch) {
+	if !kb.UseSlot(kb.NewSlot) {
+		return
+	}
+	writers, _ := s.changeWriters(ctx, kb, kb.NewSlot, func(w keys.Writers) keys.Writers { return w.Leave().Close() })
+	if writers == keys.Closed {
+		s.server.Free(&keystore.Batch{Records: kb.Records, Slot: kb.NewSlot, At: kb.LookedUpAt})
+	}
+}
+
+func (s *sharedStore) changeWriters(ctx context.Context, kb *Batch, slot keys.Slot, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
+	return s.server.CountWriters(ctx, slot, s.k.WindowOf(kb.Rule), change)
+}
+
+// Abandon ends the whole claim, since the batch's table knows only the batch's own ids.
+func (s *sharedStore) Abandon(kb *Batch) int {
+	s.k.NoteSlotMarks(kb, nil, unknownOffset)
+	return len(kb.Verdict.Claim.Records())
+}
+
+// SearchedInVain counts by slot, since each batch has its own claim for that slot.
+func (s *sharedStore) SearchedInVain(c *keys.Claim) bool {
+	s.k.mu.Lock()
+	defer s.k.mu.Unlock()
+	before, _ := s.searches.Get(c.Slot)
+	c.Searches = before + 1
+	s.searches.Put(c.Slot, c.Searches)
+	return c.Searches >= outcome.MostSearches
+}
+
+// IsExpired can be true after a kill. A client gets its success before the server is told. If Oncegate dies
+// in between, the ids stay pending.
+func (s *sharedStore) IsExpired(kb *Batch) bool {
+	return kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.Verdict.Claim.At)) > s.k.WindowOf(kb.Rule)
+}
+
+func (s *sharedStore) stats() Stats {
+	now := s.server.Stats()
+	return Stats{Stored: now.Near, Whole: now.Whole, StoreErrors: now.Errors, StoreDown: now.Down, StoreLost: now.Lost}
+}
+
+func (s *sharedStore) watch(now time.Time) {
+	if s.server.Stats().Down {
+		s.downAt.Store(now.UnixMilli())
+	}
+}
+
+func (s *sharedStore) save(kb *Batch, c *keys.Claim, byWriter bool) {
+	s.server.Settle(kb.Table, c, byWriter, s.k.WindowOf(kb.Rule))
+}
+
+// beforeNewRules notes that the server has forgotten what is older than each window. A longer window does
+// not bring that back.
+func (s *sharedStore) beforeNewRules(now int64) {
+	for _, share := range s.k.enforced.Shares() {
+		share.AddedSince(max(share.Whole(), now-share.Window))
+	}
+}
+
+func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
+
+// checkedSince has to assume the worst. The server does not tell whether a rule was enforced before this
+// process began. And while it is down, others may store records without a check.
+func (s *sharedStore) checkedSince() int64 { return max(s.k.startedAt, s.downAt.Load()) }
+
+// Withdraw has nothing to do. Keys.GiveUp counts the batch out of the slots that it has claimed.
+func (s *sharedStore) Withdraw(*Batch) {}
+
+// meet has nothing to do, since each claim carries its window.
+func (s *sharedStore) meet([16]byte, *Batch) {}

@@ -1,0 +1,90 @@
+package keyed
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// This file asks the core for a verdict on a batch whose ids are looked up.
+
+// HasKnownIDs reports whether some of a batch's records are stored already, or conflict with stored ones.
+func (k *Keys) HasKnownIDs(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.meet(kb.TopicID, kb)
+	return kb.Table.LookUp(kb.Records).Knows()
+}
+
+// Submit decides on a batch, and writes a new claim to the journal. The verdict counts only if Batch.Missing is
+// keys.LacksNothing. isForgotten reports whether the brokers may have forgotten the producer id of a claim's slot.
+func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.meet(kb.TopicID, kb)
+	return k.submit(kb, kb.Table.LookUp(kb.Records), isForgotten)
+}
+
+// SubmitIfAllNew sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it did.
+func (k *Keys) SubmitIfAllNew(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.meet(kb.TopicID, kb)
+	found := kb.Table.LookUp(kb.Records)
+	if found.Knows() {
+		return false
+	}
+	kb.Verdict = k.submit(kb, found, isForgotten)
+	return true
+}
+
+// submit is called with the lock held. found is what the batch's table knows of its ids.
+func (k *Keys) submit(kb *Batch, found keys.Lookup, isForgotten func(*Batch, *keys.Claim) bool) (v keys.Verdict) {
+	kb.Missing = keys.LacksNothing
+	if kb.ReusesClientID {
+		v, kb.Missing = found.Borrow(kb.NewSlot, kb.Link, kb.LookedUpAt)
+	} else {
+		v = found.Submit(kb.NewSlot)
+	}
+	c := v.Claim
+	if c == nil {
+		return v
+	}
+	c.Used = kb.LookedUpAt
+	switch {
+	case c.At == 0: // the claim is new
+		c.At = kb.LookedUpAt
+		kb.NewClaim = c
+		if kb.JoinedBytes != nil {
+			v.KeepJoined(kb.JoinedBytes)
+		}
+		if k.usesJournal() && len(c.Records()) > 0 {
+			k.journal.Claimed(c)
+		}
+	case isForgotten(kb, c):
+		kb.Table.Taken(c) // so that the log is read
+		v = kb.Table.Submit(kb.Records, kb.NewSlot)
+	}
+	return v
+}
+
+// NoteProducerState tells the core what the broker knows of a client whose producer id is to be reused. state is nil
+// if the broker will never tell.
+func (k *Keys) NoteProducerState(kb *Batch, state *keys.ProducerState) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if state == nil {
+		kb.Table.NotTold(kb.NewSlot)
+		return
+	}
+	k.store.meet(kb.NewSlot.Topic, kb)
+	k.enforced.SetTime(time.Now().UnixMilli())
+	kb.Table.Told(kb.NewSlot, *state)
+}
+
+// MayReuseClientID is keys.Table.MayLend under the lock.
+func (kb *Batch) MayReuseClientID(k *Keys) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Table.MayLend(kb.NewSlot)
+}

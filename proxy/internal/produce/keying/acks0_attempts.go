@@ -1,0 +1,96 @@
+package keying
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
+)
+
+// attempts carries what is known of a batch with acks=0 from one attempt to the next, so that no record is
+// stored twice. The shared store can't be relied on for that: it may be down by then, or have lost the ids.
+//
+// A batch with acks has a nil *attempts, which records nothing.
+type attempts struct {
+	last  *keyed.Batch
+	slots map[keys.Slot]progress // those that were reserved for the batch
+}
+
+// progress says how far a batch has come with a slot of its own.
+type progress uint8
+
+const (
+	reserved progress = iota + 1
+	inDoubt           // a write may have filled the slot
+	appended          // the leader has the batch, or it was sent over a connection that broke
+)
+
+// attemptsOn returns the attempts on batch i of the current request.
+func (s *Step) attemptsOn(i int) *attempts {
+	if s.acks0 == nil {
+		return nil
+	}
+	return &s.acks0[i].attempts
+}
+
+// resume returns the batch on which the next attempt decides. With a shared store that is the last attempt's
+// batch, since only its table knows which records are stored. Otherwise it is kb, which was just read.
+func (a *attempts) resume(store keyed.KeyStore, kb *keyed.Batch) *keyed.Batch {
+	if a == nil {
+		return kb
+	}
+	last := a.last
+	if !store.IsShared() || last == nil || last.Table == nil || last.TopicID != kb.TopicID || last.Rule != kb.Rule {
+		a.last = kb
+		return kb
+	}
+	last.Restart(kb.Index, a.hasClaim() && a.mayHaveFilled(last.Verdict.Claim.Slot))
+	return last
+}
+
+// note records the batch's progress with a slot. It ignores the slots of other batches.
+func (a *attempts) note(slot keys.Slot, now progress) {
+	if a == nil || now != reserved && a.slots[slot] == 0 {
+		return
+	}
+	if a.slots == nil {
+		a.slots = make(map[keys.Slot]progress)
+	}
+	a.slots[slot] = max(a.slots[slot], now)
+}
+
+// noteWrite records the result of a write that the resolver has made. m is the meaning of result, unless err is set.
+func (a *attempts) noteWrite(slot keys.Slot, result logs.Appended, m meaning.Meaning, err error) {
+	switch {
+	case !result.Sent:
+	case err != nil, result.Lost, m.Outcome == meaning.Stored, m.Cause == meaning.SlowReplicas, m.Cause == meaning.LostReplicas:
+		a.note(slot, appended)
+	case m.Outcome != meaning.Refused:
+		a.note(slot, inDoubt)
+	}
+}
+
+// mayHaveFilled reports whether a write of the batch may have filled a slot.
+func (a *attempts) mayHaveFilled(slot keys.Slot) bool { return a != nil && a.slots[slot] >= inDoubt }
+
+// hasClaim reports whether the last attempt has got as far as a claim. Otherwise done can't be used: the topic
+// may have been created again.
+func (a *attempts) hasClaim() bool { return a.last != nil && a.last.Verdict.Claim != nil }
+
+// done reports for each record whether it is stored or appended, and so must not be forwarded. It returns nil
+// if none is.
+func (a *attempts) done(k *keyed.Keys) []bool {
+	kb := a.last
+	var written map[keys.Key]bool
+	if a.slots[kb.Verdict.Claim.Slot] == appended {
+		written = kb.UnsettledIDs(k)
+	}
+	done := k.StoredRecords(kb)
+	if done == nil && written != nil {
+		done = make([]bool, len(kb.Records))
+	}
+	for i := range done {
+		done[i] = done[i] || written[kb.Records[i].Key]
+	}
+	return done
+}
