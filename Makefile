@@ -6,7 +6,7 @@ GO ?= go
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube pods release
+.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit exhaustive suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube pods release
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
@@ -16,7 +16,7 @@ test: tools unit ## Oncegate's own packages with the race detector, and the comm
 test-all: test more long ## all that CI runs, except the image; then the long cases
 
 # These only compute, and have no time limits. CI gives them the time in which the others wait.
-SPARE := chart lint
+SPARE := chart lint exhaustive
 # The documentation's tests, in suites, need the chart's tools.
 MORE := compat clusters faults defaults-short suites
 more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
@@ -57,45 +57,36 @@ lint-modules:
 docs-test: more-tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
 	$(GO) test ./test/docs -count=1 -v
 
-# A test that is named in one of these lists runs only in that list's target. `make test` and
-# `make suites` run all others.
-#
-# `make clusters`: tests that start a Kafka of their own, or install client libraries.
-CLUSTER_TESTS := TestKafkaIsMadeAnew TestKafkaIsMadeAnewWhileAConnectionHangs TestStampsOfAFormerKafka \
-	TestRetryAfterTheBrokerStartedAgain TestTransactionsV1 TestUncleanElection TestAnswersAreKafkas TestEqualMessages \
-	TestCheckRealKafka TestAuditOfRealKafka TestAuditLogsInToRealKafka TestRealKafkaAuthenticates TestRealKafkaAnswers TestRealKerberos TestRealKafka
-# `make faults`: the short forms of `make chaos`, `make clients`, `make stamp`, `make keys` and `make moving`.
-FAULT_TESTS := TestMatrix TestRedirect TestKilledWithFramesInFlight TestKeysAtEachStep TestKilledClientsSendAgain \
-	TestLeadersMoveWhileProducing TestFranzTransactions
-# `make long`: tests that take long, and find what others rarely miss. CI does not run them.
-LONG_TESTS := TestWithoutIdempotence TestKafkaWithoutIdempotence TestClientsOwnLogins TestKeysOfClientsOwnLogins TestFrozenBroker TestScenarios TestTroubles \
-	TestLeadersKeepMoving TestPlainProducersSurviveKills TestKilledAtEveryMoment TestKeysOutliveKills TestProduceAndConsume TestRestart \
-	TestDeadLettersOutliveKills TestBrokerKilledWhileProducing TestOncegateEndsWhileProducing TestOldestKafka TestHalfOpenConnections TestModelCheckOfLateAnswers
+# A slow test names its target on its first line, such as tier.Long(t); see test/tier. In any other
+# target, it skips itself. `make test` and `make suites` run the tests without such a line.
+unit stalls: export TEST_TIER := test
+exhaustive: export TEST_TIER := exhaustive
+suites: export TEST_TIER := suites
+clusters: export TEST_TIER := clusters
+faults: export TEST_TIER := faults
+long: export TEST_TIER := long
 
 space := $() $()
-# $(call named,TESTS) is a pattern for exactly these tests.
-named = '^($(subst $(space),|,$(strip $1)))$$'
-# $(call with,TESTS) lists the packages that have one of these tests.
-with = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*_test.go' '^func ($(subst $(space),|,$(strip $1)))\b' .))))
-LISTED = $(CLUSTER_TESTS) $(FAULT_TESTS) $(LONG_TESTS)
+# $(call marked,CALLS,FLAGS) searches for the calls, which are names of functions in test/tier.
+marked = grep -rE $2 --include='*_test.go' '^[[:space:]]tier\.($(subst $(space),|,$1))\(t\)' .
+# $(call tests,CALLS) is a pattern for exactly the tests with one of these calls.
+tests = '^($(subst $(space),|,$(sort $(shell $(call marked,$1,-h -B1) | sed -n 's/^func \(Test[[:alnum:]_]*\).*/\1/p'))))$$'
+# $(call packages,CALLS) lists their packages.
+packages = $(sort $(patsubst %/,%,$(dir $(shell $(call marked,$1,-l)))))
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
-# model checks many times slower. It slows bcrypt down as much.
+# model checks many times slower.
 CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/grouping ./internal/meaning ./internal/numbering ./internal/recent ./internal/replay ./internal/resolver
 # Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
-DECODERS := ./internal/wire ./internal/records ./internal/config
-CONCURRENT_LOGINS := TestGuessingHoldsUpNobodyElse TestManyClientsOfOneUser
-SERIAL_LOGINS := TestLogIn TestRefusalsTakeAsLong
-# The race detector changes what the first test checks. The others have tens of megabytes of batches.
-# While it checks a copy of that size, all tests of the process can stand still for seconds.
-WITHOUT_RACE := TestAllocatesNothing TestRetryOfAVeryLargeBatch TestPartOfARetryInABusyLog TestRetryInABusyLogWithoutTopicIDs \
-	TestRetryOnABusyPartition TestForgottenBatchIsFoundAtOnce TestBatchTooLargeForARuleIsNamed TestBatchTooLargeToReadReplacesValues
+DECODERS := ./internal/wire ./internal/records ./internal/config ./internal/certs
+# These are slow to test, and no record passes through them. They run in `make suites`.
+ACCESSORIES := ./cmd/oncegate/internal/inject ./cmd/oncegate/internal/demo ./cmd/oncegate/internal/ui
 # $(call others,PATTERNS,PACKAGES) lists the packages that match, except these.
 others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(GO) list -e -find $1)))
 # The slowest come first.
-UNITS = ./proxy ./cmd/oncegate $(call others,. ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...,$(CORES) $(DECODERS) ./cmd/oncegate/internal/ui)
-SUITES = ./test/hostile ./test/differential ./test/security \
-	$(call others,./cmd/oncegate/internal/ui ./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
+UNITS = ./cmd/oncegate $(call others,./proxy/... . ./cmd/... ./dedup/... ./internal/... ./upstream/...,$(CORES) $(DECODERS) $(ACCESSORIES))
+SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
+	$(call others,./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
@@ -111,52 +102,53 @@ SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
 unit suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
-.PHONY: unit-kafka unit-race unit-plain suites-race suites-simulation
+.PHONY: unit-race unit-plain suites-race suites-plain
+# Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@$(COMPILE) -race ./cmd/oncegate ./test/gate
-	@$(SIDE_BY_SIDE) unit-kafka unit-race unit-plain
-	@$(NOT_RUN)
-
-unit-kafka:
-	@$(RACE) -parallel 4 -skip $(call named,$(LISTED)) ./test/e2e
+	@code=0; $(SIDE_BY_SIDE) unit-race unit-plain || code=1; \
+		$(RACE) -parallel 4 ./test/e2e || code=1; \
+		$(NOT_RUN); exit $$code
 
 unit-race:
-	@$(RACE) -p 3 -skip $(call named,$(LISTED) $(WITHOUT_RACE) $(SERIAL_LOGINS)) $(UNITS)
+	@$(RACE) -p 3 $(UNITS)
 
 unit-plain:
-	@$(TEST) -short -skip $(call named,$(LISTED) $(CONCURRENT_LOGINS)) $(CORES) $(DECODERS) ./internal/credentials ./test/simulate
-	@$(TEST) -run $(call named,$(WITHOUT_RACE)) ./proxy
+	@$(TEST) -short $(CORES) $(DECODERS) ./test/simulate
 
-suites: more-tools ## the simulation, attacks, logins, the documentation, the status page and the packages
+exhaustive: ## the model checks of small worlds, and other tests that compute for long
+	@$(TEST) -timeout 60m -run $(call tests,Exhaustive) $(call packages,Exhaustive)
+
+suites: more-tools ## the simulation, attacks, logins, the documentation, the injector, the demo, the status page and the packages
 	@rm -f $(NOT_RUN_FILE)
 	@$(COMPILE) ./cmd/oncegate
-	@$(SIDE_BY_SIDE) suites-race suites-simulation
+	@$(SIDE_BY_SIDE) suites-race suites-plain
 	@$(NOT_RUN)
 
 suites-race:
-	@$(RACE) -skip $(call named,$(LISTED)) $(SUITES)
+	@$(RACE) $(SUITES)
 
-suites-simulation:
+suites-plain:
 	$(TEST) -timeout 25m ./test/simulate
 	$(RACE) -short ./test/simulate
-	$(TEST) -run 'TestWrite|TestKilled' ./proxy ./internal/frame # without the race detector, they use other system calls
+	@$(TEST) -run $(call tests,WithoutRace AlsoWithoutRace) $(call packages,WithoutRace AlsoWithoutRace)
 
-clusters: more-tools ## the cases that start a Kafka of their own
+clusters: more-tools ## the cases that start a Kafka of their own, and rare cases on real Kafka
 	@rm -f $(NOT_RUN_FILE)
-	@$(RACE) -p 3 -run $(call named,$(CLUSTER_TESTS)) ./test/e2e ./test/security $(call with,$(CLUSTER_TESTS))
+	@$(COMPILE) -race -test $(call packages,Clusters)
+	@$(RACE) -p 3 -run $(call tests,Clusters) ./test/e2e ./test/security $(call packages,Clusters)
 	@$(NOT_RUN)
 
-faults: more-tools ## a few cells of the matrices of chaos and clients, kills with and without keys, and leaders that move; needs root
+faults: more-tools ## a few cells of the matrices of chaos and clients, kills with and without keys, leaders that move, and emulate; needs root
 	@rm -f $(NOT_RUN_FILE)
-	@$(RACE) -p 1 -run $(call named,$(FAULT_TESTS)) $(call with,$(FAULT_TESTS))
+	@$(RACE) -p 1 -run $(call tests,Faults) $(call packages,Faults)
 	@$(NOT_RUN)
 
 long: more-tools ## the long cases; needs root
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -run $(call named,$(LONG_TESTS)) $(CORES)
-	@$(RACE) -p 2 -run $(call named,$(LONG_TESTS)) $(filter-out $(ALONE) $(CORES),$(call with,$(LONG_TESTS)))
-	@$(RACE) -p 1 -run $(call named,$(LONG_TESTS)) $(ALONE)
+	@$(TEST) -run $(call tests,Long) $(filter $(CORES),$(call packages,Long))
+	@$(RACE) -p 2 -run $(call tests,Long) $(filter-out $(ALONE) $(CORES),$(call packages,Long))
+	@$(RACE) -p 1 -run $(call tests,Long) $(filter $(ALONE),$(call packages,Long))
 	@$(NOT_RUN)
 
 defaults-short: more-tools ## a few libraries of `make defaults`
@@ -185,9 +177,9 @@ pods: tools ## the chart with real pods, on a node of its own or in the cluster 
 
 .PHONY: stalls
 # The delays keep functions from being inlined, which changes what they allocate.
-STALL ?= $(sort $(UNITS) $(DECODERS))
+STALL ?= $(sort $(UNITS) $(DECODERS) $(filter-out %/ui,$(ACCESSORIES)))
 stalls: tools ## delays and suspends each test at random, to find those that depend on luck or on the machine's speed (STALL: flags and packages)
-	$(GO) run ./test/stall -skip $(call named,$(LISTED) .*Alloc.*) $(STALL)
+	$(GO) run ./test/stall -skip Alloc $(STALL)
 
 BATCHES ?= 100000
 differential: ## sends random histories to real Kafka, directly and through Oncegate, and compares every answer
@@ -254,10 +246,8 @@ clients: ## thirteen client libraries, with every codec, while answers get lost 
 
 FUZZTIME ?= 1000000x
 fuzz: ## every parser, and whole connections; FUZZTIME (executions, or a time) each
-	@for f in internal/wire:Produce internal/wire:RequestHeader internal/wire:ProduceResponse internal/wire:Batch internal/wire:Rewrite internal/wire:ApiVersions \
-			internal/identity:Parse internal/identity:JSON internal/identity:Avro internal/identity:Protobuf internal/identity:Framing internal/certs:PKCS12 \
-			internal/config:Rule internal/properties:Read internal/records:Decode internal/journal:Decode internal/audit:Batches test/hostile:Connection; do \
-		$(GO) test ./$${f%:*} -run XXX -fuzz "Fuzz$${f#*:}$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit 1; \
+	@for f in $$(grep -roE --include='*_test.go' '^func Fuzz[[:alnum:]]+' . | sed 's/:func /:/'); do \
+		$(GO) test $${f%/*} -run XXX -fuzz "^$${f#*:}$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x || exit 1; \
 	done
 
 vulncheck: ## known vulnerabilities in the binary's code and modules; the database comes from the Go proxy

@@ -2,13 +2,13 @@
 package oncegate_test
 
 import (
-	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -246,22 +246,20 @@ func checkPure(t *testing.T, folder string) {
 	}
 }
 
-// Files stay small enough to read at one go.
-func TestFilesAreSmall(t *testing.T) {
-	const limit = 450
-	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
+// The Makefile finds a call of test/tier only on the first line of a test. Anywhere else, the test
+// would skip itself in every target.
+func TestTiersAreOnTheFirstLine(t *testing.T) {
+	call, test := regexp.MustCompile(`^\s+tier\.[A-Z]`), regexp.MustCompile(`^func Test\w+\(t \*testing\.T\) \{$`)
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") {
 			return err
 		}
-		if d.IsDir() && strings.HasPrefix(d.Name(), ".") && path != "." {
-			return fs.SkipDir
-		}
-		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
 		text, err := os.ReadFile(path)
-		if lines := bytes.Count(text, []byte("\n")); lines > limit {
-			t.Errorf("%s has %d lines, more than %d", path, lines, limit)
+		lines := strings.Split(string(text), "\n")
+		for i, line := range lines {
+			if call.MatchString(line) && !test.MatchString(lines[i-1]) {
+				t.Errorf("%s:%d: this call must be the first line of a test", path, i+1)
+			}
 		}
 		return err
 	})

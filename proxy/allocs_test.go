@@ -1,8 +1,3 @@
-//go:build !race
-
-// With the race detector, sync.Pool drops memory at random, and this test would count that.
-// `make test` runs this file without it.
-
 package proxy
 
 import (
@@ -19,12 +14,14 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/test/bench/null"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // A Produce request costs no allocation on its way through the proxy, whether its batches are
 // new or duplicates. The client and the broker run in this process, and allocate nothing
 // either.
 func TestAllocatesNothing(t *testing.T) {
+	tier.WithoutRace(t) // with it, sync.Pool drops memory at random
 	const pipelined = 5
 	for _, c := range []struct {
 		name       string

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // fill writes 70 MiB to partition 0, with timestamps within the last minute, and returns the
@@ -22,6 +24,7 @@ func fill(t *testing.T, r *rig) int64 {
 
 // A part of a retry is stored once, and the client doesn't have to try several times.
 func TestPartOfARetryInABusyLog(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	r := errorRig(t, 7, true)
 	end := fill(t, r)
@@ -38,6 +41,7 @@ func TestPartOfARetryInABusyLog(t *testing.T) {
 // The same with brokers that have no topic ids. Here Oncegate reads the log before it answers
 // a retry. It must find the original's offset.
 func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	broker := newBroker(t, kfake.MaxVersions(kversion.V2_6_0()))
 	r := newRigBefore(t, broker, broker.ListenAddrs())

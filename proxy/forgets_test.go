@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // After a restart, a broker remembers only the newest batch of each producer, and calls the
@@ -40,6 +42,7 @@ func TestRetryThatTheBrokerForgot(t *testing.T) {
 // Much has been written to the partition within a minute. Oncegate knows where the batch is,
 // so it must not read the rest while the client waits.
 func TestForgottenBatchIsFoundAtOnce(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	r := newRig(t)
 	c, now := r.dial(t), time.Now().UnixMilli()

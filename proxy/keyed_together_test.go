@@ -345,21 +345,10 @@ func TestCompressedBatchesAreJoined(t *testing.T) {
 	}
 }
 
-// With TLS, each request comes in a record of its own.
+// With TLS, each request comes in a record of its own. Those that wait are joined all the same.
+// Oncegate gives a record only a millisecond to be read, so a busy machine can split a backlog.
 func TestRequestsWaitBehindTLS(t *testing.T) {
 	t.Parallel()
-	// Oncegate gives a TLS record a millisecond to be read, and a busy machine can take longer.
-	var got []uint64
-	for len(got) < 5 && !slices.Contains(got, 2) {
-		got = append(got, requestsBehindTLS(t))
-	}
-	if !slices.Contains(got, 2) {
-		t.Errorf("requests upstream: got %v, want 2", got)
-	}
-}
-
-// requestsBehindTLS sends three requests while the broker holds one, and returns how many go upstream.
-func requestsBehindTLS(t *testing.T) uint64 {
 	dir := t.TempDir()
 	_, _, pair := writePair(t, dir, "gate")
 	r := encrypted(t, dir, "", byHeader)
@@ -367,7 +356,8 @@ func requestsBehindTLS(t *testing.T) uint64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, release := singles(1, c.producerID(), "a b c d"), make(chan struct{})
+	const letters = "a b c d e f g h i j k l m n o p q r s t u"
+	all, release := singles(1, c.producerID(), letters), make(chan struct{})
 	held := r.holdProduce(release)
 	var ids []int32
 	for _, req := range all {
@@ -378,8 +368,10 @@ func requestsBehindTLS(t *testing.T) uint64 {
 	for i, id := range ids {
 		expect(t, "answer", answersOf(c.receive(all[i], id)), []answerOf{{0, 0, int64(i)}})
 	}
-	expect(t, "log", r.values(t), "abcd")
-	return r.Stats().AcksRaised.Load()
+	expect(t, "log", r.values(t), strings.ReplaceAll(letters, " ", ""))
+	if n := int(r.Stats().AcksRaised.Load()); n > len(all)/2 {
+		t.Errorf("%d requests went upstream as %d", len(all), n)
+	}
 }
 
 // A client with acks=0 would fall behind without end if batches without ids had to go alone.

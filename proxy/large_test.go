@@ -1,18 +1,16 @@
-//go:build !race
-
-// With the race detector, decompressing 32 MiB takes longer than clients wait.
-// `make test` runs this file without it.
-
 package proxy
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // A batch is too large to look into. Its retry is stored, whatever became of the original.
 func TestRetryOfAVeryLargeBatch(t *testing.T) {
+	tier.WithoutRace(t) // with it, decompressing 32 MiB takes longer than clients wait
 	t.Parallel()
 	small, large := produceValue(1, "1", -1, 1), produceValue(1, "1", -1, 33<<20)
 	for name, c := range map[string]struct {

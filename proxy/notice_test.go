@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -115,6 +116,7 @@ func TestRulesThatAreNotAppliedAreNamed(t *testing.T) {
 }
 
 func TestBatchTooLargeForARuleIsNamed(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
 		r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = observe })

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // beginShutdown returns once the sessions are told to stop. wait fails the test if the shutdown has to
@@ -110,6 +111,7 @@ func TestShutdownBehindABacklogWithoutAcks(t *testing.T) {
 
 // A client that wants no answers doesn't read, either. After a shutdown its next write must fail.
 func TestWriteWithoutAcksFailsAfterAShutdown(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	r := newRig(t, patient)
 	c, req := r.dial(t), produceRequest(9, 0, plain(0, "a", 7))

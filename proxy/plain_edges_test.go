@@ -9,12 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Oncegate's user may write to a topic but not read it, and Oncegate is killed with a batch in
 // flight. The client goes on without an error. Only a part of a batch may be stored twice.
 func TestKilledWithoutTheRightToRead(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		late        bool // the next process does not send the batch again by itself

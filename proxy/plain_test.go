@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // hangUp sends batches and closes the client's connection before they are answered. It returns
@@ -545,6 +546,7 @@ func (r remote) RemoteAddr() net.Addr { return r.addr }
 // A producer with acks=0 reads no answers. It must learn from a failed write that the broker
 // has closed the connection.
 func TestWritesFailWithoutAcks(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	r := newRig(t)
 	c := r.dial(t)

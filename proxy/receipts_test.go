@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // One partition of a request is a retry of an open copy, and is answered as stored. The broker
@@ -121,6 +122,7 @@ func TestHandleChangesUnderARetry(t *testing.T) {
 // The brokers have no topic ids, and a partition gets 70 MB a minute. A retry is still
 // recognised.
 func TestRetryOnABusyPartition(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	r, release := newHoldingRig(t, kversion.V2_6_0())
 	now, direct := time.Now().UnixMilli(), r.direct(t)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // journaled is a proxy with a journal.
@@ -58,6 +59,7 @@ func (r *journaled) snapshot(t *testing.T) (dir string) {
 // Oncegate is killed before it knows whether a batch is stored. The client sends the records
 // again, in some form. They are stored once.
 func TestKilledWithABatchInFlight(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retry  testBatch
@@ -188,6 +190,7 @@ func TestErrorBesideASuccessOutlivesARestart(t *testing.T) {
 // is killed while it writes that record into the batch's slot. Then the other record is sent
 // again: it isn't stored yet.
 func TestKilledWhileAPartIsStored(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	broker := newBroker(t)
 	first := newJournaled(t, broker, t.TempDir())

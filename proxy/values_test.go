@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // A client gets no answer for k=1, then writes k=2, and then k=1 again. The log must end with k=1,
@@ -28,6 +29,7 @@ func TestOtherBatchesReplaceValues(t *testing.T) {
 }
 
 func TestBatchTooLargeToReadReplacesValues(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	const tooMuch = 33 << 20 // more than Oncegate decompresses
 	replacesValue(t, func(*testClient) *kmsg.ProduceRequest { return produceValue(1, "2", -1, tooMuch) })

@@ -14,12 +14,14 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // Every mechanism works with a real broker. With a wrong secret, the error says who refused
 // what.
 func TestRealKafkaAuthenticates(t *testing.T) {
+	tier.Clusters(t)
 	const sessions = 3 * time.Second
 	ca := secured.NewAuthority(t)
 	k := secured.Start(t, ca, secured.Options{Brokers: 1, Sessions: sessions})
@@ -142,6 +144,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 
 // A real broker answers the questions that only a broker can answer.
 func TestRealKafkaAnswers(t *testing.T) {
+	tier.Clusters(t)
 	k := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 2, Controllers: 1})
 	const topic = "orders"
 	k.CreateTopic(t, topic, 1, nil)

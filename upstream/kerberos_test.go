@@ -6,10 +6,12 @@ import (
 
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Oncegate can log in to a real broker by Kerberos.
 func TestRealKerberos(t *testing.T) {
+	tier.Clusters(t)
 	k := secured.StartKDC(t)
 	client := k.Keytab(user)
 	k.AddUser("bob", secret)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // securedCluster is an embedded cluster with TLS and logins. Its topic "orders" has one record.
@@ -115,6 +116,7 @@ func TestAuditThroughOncegate(t *testing.T) {
 
 // The mechanisms that the embedded cluster lacks.
 func TestAuditLogsInToRealKafka(t *testing.T) {
+	tier.Clusters(t)
 	ca, kdc := secured.NewAuthority(t), secured.StartKDC(t)
 	keytab := kdc.Keytab(secured.User)
 	k := secured.Start(t, ca, secured.Options{Brokers: 1, KDC: kdc})

@@ -22,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/test/docs"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -245,6 +246,7 @@ func TestCheckNamesAKernelThatDoesNotTell(t *testing.T) {
 
 // Real Kafka tells its version, its rights and who it refuses.
 func TestCheckRealKafka(t *testing.T) {
+	tier.Clusters(t)
 	const sasl, user, password = "SASL", "oncegate", "tr0ub4dor&3"
 	k := kafka.Start(t, kafka.Options{
 		Version: kafka.V44, Brokers: 2, Listeners: map[string]string{sasl: "SASL_PLAINTEXT"},

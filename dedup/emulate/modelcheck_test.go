@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")
@@ -37,6 +38,7 @@ func (s small) check(most int) model.Result {
 // assumes that no batch lands after the log was read, and that no answer gets lost while a topic is
 // created again.
 func TestModelCheck(t *testing.T) {
+	tier.Exhaustive(t)
 	worlds := []small{
 		{name: "one producer", batches: []int{3}, faults: 2, deaf: 1},
 		{name: "two producers", batches: []int{2, 1}, faults: 2},
@@ -68,6 +70,7 @@ func TestModelCheck(t *testing.T) {
 
 // The model check finds each planted bug, and the one case that can't be ruled out.
 func TestModelCheckFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	for name, b := range map[string]bug{
 		"a batch lands after the log was read":          landsLate,
 		"a lost answer is taken for a refusal":          lostIsRefused,
@@ -98,6 +101,7 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 
 // The rules hold whichever error follows an append. They no longer hold if one is taken for a refusal.
 func TestModelCheckOfErrors(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	s := small{batches: []int{3}, faults: 2, allErrors: true}
 	r := s.check(100_000)

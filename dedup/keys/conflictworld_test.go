@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // rival is a record with the key of a, and other content. Both have the same Sum.
@@ -97,6 +99,7 @@ func (w *world) giveUp(c *client) {
 
 // A client gets a success only for its own content, and a true repeat is never refused.
 func TestModelCheckOfConflicts(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	worlds := []small{
 		{name: "two contents", clients: []string{"a", "f", "a"}, deaths: 1, refusals: 1, leaders: 1},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/grouping"
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // groupCase describes one connection whose requests are decided together, in whatever groups they arrive. To
@@ -301,6 +302,7 @@ func (c groupCase) check() model.Result {
 
 // However requests are grouped, each gets an answer of its own, and nothing is lost, stored twice or stuck.
 func TestModelCheckOfGroups(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	r := string(rival)
 	for name, c := range map[string]groupCase{
@@ -320,6 +322,7 @@ func TestModelCheckOfGroups(t *testing.T) {
 }
 
 func TestModelCheckOfGroupsFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	r := string(rival)
 	for name, c := range map[string]groupCase{

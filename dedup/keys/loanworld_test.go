@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // loanCase describes a world with one idempotent producer. Its Oncegate keeps keys only in memory,
@@ -289,6 +290,7 @@ func (c loanCase) check(mayRepeat string) model.Result {
 // that others have stored. The retry of such a repeat may need a producer id of Oncegate's, so it can
 // be stored once more after each kill.
 func TestModelCheckOfLoans(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		loanCase
@@ -322,6 +324,7 @@ func TestModelCheckOfLoans(t *testing.T) {
 }
 
 func TestModelCheckOfLoansFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		loanCase

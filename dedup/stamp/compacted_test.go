@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // compaction is the part of a world whose topic is compacted. Producers that don't use this
@@ -89,6 +91,7 @@ func compacted(policy Policy, blind bool, foreign string, programs ...string) sm
 // On a compacted topic, a success makes its value the last one of its key. A record is stored twice
 // only if that needs it.
 func TestModelCheckCompacted(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	restart := compacted(Compacts, false, "k:2", "k:1")
 	restart.boots = 1
@@ -112,6 +115,7 @@ func TestModelCheckCompacted(t *testing.T) {
 }
 
 func TestModelCheckFindsReplacedValues(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	for _, b := range []bug{policyIgnored, blindTrusts} {
 		s := compacted(Compacts, b == blindTrusts, "k:2", "k:1")

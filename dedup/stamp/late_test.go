@@ -1,10 +1,15 @@
 package stamp
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/test/tier"
+)
 
 // A client gives up before the broker has answered. So a batch and its retries are in flight
 // at the same time.
 func TestModelCheckOfLateAnswers(t *testing.T) {
+	tier.Long(t)
 	s := small{name: "grouped anew", programs: []string{"a b", "b"}, faults: 2, ends: 1}
 	if r := s.check(25_000); r.Fault != "" {
 		t.Fatal(r)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")
@@ -40,6 +41,7 @@ func (s small) check(most int) model.Result {
 // copies than messages either, except for messages whose success had reached the client before
 // it sent them again.
 func TestModelCheck(t *testing.T) {
+	tier.Exhaustive(t)
 	worlds := []small{
 		{name: "equal messages", programs: []string{"a", "a", "a"}, faults: 1, ends: 1},
 		{name: "two records, grouped anew", programs: []string{"a b", "a"}, faults: 1, ends: 1, backs: 1},
@@ -72,6 +74,7 @@ func TestModelCheck(t *testing.T) {
 // The same holds whichever error follows an append, and with a broker that answers duplicates with an
 // error. It no longer holds if one of these answers is misread.
 func TestModelCheckOfErrors(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	late := small{programs: []string{"a b"}, faults: 2, dialect: dialect{allErrors: true}}
 	duplicates := small{programs: []string{"a b"}, faults: 2, ends: 1, dialect: dialect{duplicates: true}}
@@ -100,6 +103,7 @@ func TestModelCheckOfErrors(t *testing.T) {
 // are never more successes than copies in the log, even if questions take long to be answered
 // and copies are forgotten at any time.
 func TestLongStories(t *testing.T) {
+	tier.Exhaustive(t)
 	most := 10_000
 	if *full {
 		most = 1_000_000
@@ -122,6 +126,7 @@ func TestLongStories(t *testing.T) {
 
 // The model check finds each planted bug within a few steps.
 func TestModelCheckFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	for name, b := range map[string]bug{
 		"an answer that was delivered is taken for unread":    resetIsUnread,
 		"a claim comes back though its success was delivered": claimsComeBack,

@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 const password = "correct:horse staple" // colons and spaces belong to it
@@ -81,6 +83,7 @@ func logIn(t *testing.T, u *Users, mechanism, user, password, authzID string) (a
 // Each user can log in with the right secret, and only by the mechanisms that the
 // form of the secret allows.
 func TestLogIn(t *testing.T) {
+	tier.WithoutRace(t)
 	text := strings.Join([]string{
 		"# users", "", "alice:" + password, "bob:" + hashed(t, password) + "\r",
 		"carol:" + inKafkasForm(t, ScramSHA256, "carol", password), "dave:" + inKafkasForm(t, ScramSHA512, "dave", password),

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -113,6 +114,7 @@ func TestManyClientsOfOneUser(t *testing.T) {
 // A refusal takes the same time for every name. So the time doesn't reveal which
 // users exist, nor which have logged in.
 func TestRefusalsTakeAsLong(t *testing.T) {
+	tier.WithoutRace(t)
 	u := usersOf(t, "slow:"+withCost(t, 7), "fast:"+withCost(t, 5), "known:"+withCost(t, 7), "plain:"+password)
 	if err := try(u, "host", "known", password); err != nil {
 		t.Fatal(err)

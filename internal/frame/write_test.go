@@ -8,11 +8,14 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Nobody reads, so the kernel takes only a part of the last write. The counts tell exactly what has
 // arrived, also after the Writer has moved on to another connection.
 func TestWriteCountsWhatWasTaken(t *testing.T) {
+	tier.AlsoWithoutRace(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var full = flag.Bool("full", false, "check larger worlds, which takes a minute")
@@ -37,6 +38,7 @@ var (
 // No slot is given to two batches: every success is for the batch's own records. No sequence is
 // skipped. And nobody gets the id of another user.
 func TestModelCheck(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	worlds := map[string]small{"faults": faulty, "two sessions": shared, "lost handles": handles, "names and ids": namings, "other clusters": clusters, "own logins": logins}
 	if *full {
@@ -59,6 +61,7 @@ func TestModelCheck(t *testing.T) {
 
 // The model check finds each planted bug.
 func TestModelCheckFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	with := func(s small, b bug) small { s.bug = b; return s }
 	bugs := map[string]small{

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var full = flag.Bool("full", false, "check larger worlds, which takes a minute")
@@ -34,6 +35,7 @@ var (
 
 // Each result is true, and stays so. No slot is filled twice. Without further faults, each taker comes to an end.
 func TestModelCheck(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	worlds := map[string]small{
 		"equal retries": same, "parts": parts, "overlapping retries": overlap, "counted writers": counted, "expired state": expired,
@@ -53,6 +55,7 @@ func TestModelCheck(t *testing.T) {
 
 // The model check finds each planted bug.
 func TestModelCheckFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
 	t.Parallel()
 	with := func(s small, b bug) small {
 		s.bug = b

@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/sheet"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 const frozenNotes = "Written by `make emulate`, with one broker of Apache Kafka %s.\n" +
@@ -24,6 +25,7 @@ const frozenNotes = "Written by `make emulate`, with one broker of Apache Kafka 
 // Measures how often a broker without idempotence stores a batch after Oncegate has looked for it.
 // Oncegate doesn't promise that this never happens.
 func TestFrozenBroker(t *testing.T) {
+	tier.Long(t)
 	kafka.RequireTools(t, missing())
 	const producers, frozenFor = 8, emulate.Settle * time.Millisecond * 3 / 2
 	freezes := 4

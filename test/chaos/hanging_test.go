@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // trouble is a fault of one broker while clients produce, some directly to Kafka and some
@@ -54,6 +55,7 @@ const (
 // be worse off than producers that use Kafka directly at the same time: no more records
 // fail or are stored twice, and neither running nor new producers wait much longer.
 func TestTroubles(t *testing.T) {
+	tier.Long(t)
 	if *minutes > 0 || *recheck != "" {
 		t.Skip("not with -minutes or -recheck")
 	}

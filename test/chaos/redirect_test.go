@@ -21,6 +21,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // The test's own namespace stands for a pod. These addresses are in another one.
@@ -35,6 +36,7 @@ const (
 // An application without idempotence knows only Kafka's own addresses, and answers get lost. With
 // the rules, each message is stored once. Without them, there are duplicates.
 func TestRedirect(t *testing.T) {
+	tier.Faults(t)
 	kafka.RequireTools(t, missing())
 	options := secured.Faulty(kafka.V44, 2)
 	options.Advertised = []string{firstBroker, secondBroker}

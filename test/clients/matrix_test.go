@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // lost breaks connections around Produce requests, mostly so that the batch is stored but
@@ -49,6 +50,7 @@ const atOnce = 4
 // once, at the offset that the library got. And the library's consumer must read the same
 // records through Oncegate.
 func TestMatrix(t *testing.T) {
+	tier.Faults(t)
 	kafka.Require(t)
 	libraries, versions, codecs := chosen()
 	book := openBook(t)

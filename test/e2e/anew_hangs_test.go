@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // hanging is a Kafka with one broker, and an Oncegate in front of it. The connections
@@ -83,6 +84,7 @@ func oldClient() kgo.Opt { return kgo.MaxVersions(kversion.V2_6_0()) }
 // Like TestKafkaIsMadeAnew, but an idle client's connection still looks open. The new Kafka
 // gives out the same producer ids again, and records with these ids must be stored.
 func TestKafkaIsMadeAnewWhileAConnectionHangs(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	h := newHanging(t)
 	first := h.client(oldClient())
@@ -97,6 +99,7 @@ func TestKafkaIsMadeAnewWhileAConnectionHangs(t *testing.T) {
 // Oncegate must not use it any more: otherwise Kafka would take the client's records for
 // duplicates.
 func TestStampsOfAFormerKafka(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	h := newHanging(t)
 	first := h.client(oldClient(), kgo.DisableIdempotentWrite())

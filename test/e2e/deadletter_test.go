@@ -21,6 +21,7 @@ import (
 	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -176,6 +177,7 @@ func TestUnfitDeadLetterTopics(t *testing.T) {
 // of the dead-letter topic. Each acknowledged message is in one of the two topics. In the control, the rule has
 // no dead-letter topic.
 func TestDeadLettersOutliveKills(t *testing.T) {
+	tier.Long(t)
 	c := mortal.Get(t)
 	for _, name := range []string{"control", "memory", "state", "shared"} {
 		t.Run(name, func(t *testing.T) {

@@ -3,6 +3,8 @@ package e2e
 import (
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // slowAcks delays every answer while brokers or Oncegate are killed. So some
@@ -12,6 +14,7 @@ const slowAcks = "seed=1 delay=40ms delay-ack=1"
 // Leaders move while acknowledgements get lost. The clients of the control run, which use
 // Kafka directly, suffer both too.
 func TestLeadersMoveWhileProducing(t *testing.T) {
+	tier.Faults(t)
 	t.Parallel()
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
@@ -30,6 +33,7 @@ func TestLeadersMoveWhileProducing(t *testing.T) {
 
 // A broker is killed, and starts again after the others have taken over.
 func TestBrokerKilledWhileProducing(t *testing.T) {
+	tier.Long(t)
 	s := scenario{
 		cluster: mortal.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
 		near: slowAcks, far: slowAcks, leadersMove: true,
@@ -49,6 +53,7 @@ func TestBrokerKilledWhileProducing(t *testing.T) {
 // Oncegate is killed or shut down normally, and started again, three times. In the control
 // run, all connections break as often.
 func TestOncegateEndsWhileProducing(t *testing.T) {
+	tier.Long(t)
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
 		near: slowAcks, far: slowAcks,

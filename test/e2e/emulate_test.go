@@ -3,10 +3,23 @@ package e2e
 import (
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
-// Kafka gets no producer ids, so it can't recognise retries. Oncegate does it alone.
+func TestKafkaWithoutIdempotenceWithFranzGo(t *testing.T) {
+	tier.Faults(t)
+	t.Parallel()
+	withoutIdempotence(t, []string{"franz-go"})
+}
+
 func TestKafkaWithoutIdempotence(t *testing.T) {
+	tier.Long(t)
+	withoutIdempotence(t, clients)
+}
+
+// withoutIdempotence gives Kafka no producer ids, so it can't recognise retries. Oncegate does it alone.
+func withoutIdempotence(t *testing.T, clients []string) {
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 500, pace: time.Millisecond, near: lostAcks, far: lostAcks,
 		env: []string{"UPSTREAM_IDEMPOTENCE=none"},

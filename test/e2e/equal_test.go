@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -25,6 +26,7 @@ var clickTime = flag.Duration("clicks", 2*time.Second, "how long TestEqualMessag
 // the processes of one library (in long runs, of all) are killed and started again. Every
 // acknowledged click must be stored, directly with Kafka and through Oncegate.
 func TestEqualMessages(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")

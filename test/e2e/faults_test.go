@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // lostAcks breaks a connection for every sixth Produce request, mostly so that the record is
@@ -49,6 +50,7 @@ func sentAgain(t *testing.T, r *run) {
 // A connection freezes in both directions, but stays open. Clients and Oncegate notice it
 // only by their timeouts.
 func TestHalfOpenConnections(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 1000, pace: time.Millisecond,
@@ -64,6 +66,7 @@ func TestHalfOpenConnections(t *testing.T) {
 
 // The oldest Kafka 4, with acknowledgements lost on both hops.
 func TestOldestKafka(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 3})
 	s := scenario{cluster: c, clients: clients, records: 1500, pace: time.Millisecond, near: lostAcks, far: lostAcks}

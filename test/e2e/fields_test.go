@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -96,6 +97,7 @@ func answerAt(t *testing.T, addr string, req *kmsg.ProduceRequest) *kmsg.Produce
 
 // Answers that Oncegate makes or changes say what Kafka's say.
 func TestAnswersAreKafkas(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	r := newFieldsRig(t)
 	c, direct := r.cluster, r.cluster.Bootstrap()[0]

@@ -3,17 +3,17 @@ package e2e
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // After a restart, a broker remembers only the newest batch of each producer. It refuses the
 // retry of an older one as out of order, and clients then store its records again, or stop
 // for good. Oncegate finds the batch in the log and acknowledges the retry.
 func TestRetryAfterTheBrokerStartedAgain(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")
@@ -51,25 +51,16 @@ func TestRetryAfterTheBrokerStartedAgain(t *testing.T) {
 		}
 	}
 	// A new Oncegate remembers nothing. It still distinguishes a gap from a retry, and
-	// doesn't search the log for it.
-	conn := startOncegate(t, c.Bootstrap(), "127.0.0.1").at(t, 1)
+	// doesn't go on searching until it gives up.
+	conn := startOncegate(t, c.Bootstrap(), "127.0.0.1", "UPSTREAM_GIVE_UP=10m").at(t, 1)
 	metadata(t, conn, "gated")
-	req := raw.Request(one("gated", ways[1].pid, 9, "9"))
-	wait.Quick(t, "the answer to a gap", 300*time.Millisecond, func() time.Duration {
-		begun := time.Now()
-		id, err := conn.Send(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r, err := conn.Receive(req, id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := fmt.Sprint(raw.AnswerOf(r)); got != "{45 -1}" {
-			t.Errorf("a gap is answered %s", got)
-		}
-		return time.Since(begun)
-	})
+	r, err := conn.Ask(raw.Request(one("gated", ways[1].pid, 9, "9")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(raw.AnswerOf(r)); got != "{45 -1}" {
+		t.Errorf("a gap is answered %s", got)
+	}
 }
 
 // pipeline sends five batches at once, and returns their answers.

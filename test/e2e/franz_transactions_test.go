@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -75,6 +76,7 @@ func produceFranzTransactions(ctx context.Context, w workload) error {
 var errAborted = errors.New("aborted")
 
 func TestFranzTransactions(t *testing.T) {
+	tier.Faults(t)
 	t.Parallel()
 	const records = 1200
 	s := scenario{
@@ -88,6 +90,7 @@ func TestFranzTransactions(t *testing.T) {
 // In transactions of version 1, the producer's epoch stays the same, and a separate request
 // adds partitions.
 func TestTransactionsV1(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	const records = 600
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})

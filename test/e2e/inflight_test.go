@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -168,6 +169,7 @@ func check(t *testing.T, log []string, programs []*program) (stored, missing int
 // The broker hangs. Then it and Oncegate are killed, and the clients never come back. The next
 // Oncegate stores what they had sent. Without STATE_DIR nobody does.
 func TestKilledWithFramesInFlight(t *testing.T) {
+	tier.Faults(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	for _, name := range []string{"control", "oncegate"} {
@@ -208,6 +210,7 @@ func TestKilledWithFramesInFlight(t *testing.T) {
 // Oncegate is killed at any moment, again and again, also before it has sent everything that the
 // previous one had left. The clients never come back. Nothing is lost, and nothing is stored twice.
 func TestKilledAtEveryMoment(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	c.Break(t, kafka.Plan(t, "seed=1 delay=30ms delay-ack=0.3"))

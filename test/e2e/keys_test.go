@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Programs are killed at any moment, start again, and send their last messages once more, to any
@@ -20,6 +21,7 @@ import (
 // stored several times. With a shared store, it does not matter through which Oncegate a message
 // comes.
 func TestKeysOutliveKills(t *testing.T) {
+	tier.Long(t)
 	cluster := mortal.Get(t)
 	const rule = "IDEMPOTENCY_KEYS=* header:id enforce"
 	// troubleKafka moves a leader in some rounds, and kills a broker in a few.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/faults"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // The steps of a claim's life. Each is something on its way.
@@ -44,6 +45,7 @@ func (tr *trap) pass(step string) {
 // the restart. Then the held bytes arrive, and a frozen Oncegate goes on. Each message is stored
 // once.
 func TestKeysAtEachStep(t *testing.T) {
+	tier.Faults(t)
 	cluster, store := newest.Get(t), redis.Start(t)
 	var set atomic.Pointer[trap]
 	cluster.Break(t, &faults.Plan{Watch: func(p faults.Passage) {

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -22,6 +23,7 @@ const (
 // starts again and sends the message again, since it got no answer. Some messages are equal
 // to others. Through Oncegate each is stored once; directly with Kafka, twice.
 func TestKilledClientsSendAgain(t *testing.T) {
+	tier.Faults(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	l := foreign.FranzGo

@@ -20,6 +20,7 @@ import (
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -61,6 +62,7 @@ const ownRace = 3 // at most one producer in three may be harmed
 // often refuse all five batches in flight at once. Through Oncegate there must not be more
 // duplicates or failed records than directly with Kafka at the same time.
 func TestLeadersKeepMoving(t *testing.T) {
+	tier.Long(t)
 	c := mortal.Get(t)
 	ways := map[string][]string{direct: c.Bootstrap()}
 	ways[sidecar] = []string{startOncegate(t, c.Bootstrap(), "127.0.0.1").Bootstrap()}

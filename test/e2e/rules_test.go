@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -284,6 +285,7 @@ func transactional(req *kmsg.ProduceRequest, id string) *kmsg.ProduceRequest {
 // duplicate any more: Oncegate forwards it, and the new leader stores it again. The test
 // first checks that Kafka has lost the batch.
 func TestUncleanElection(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 2, Controllers: 1, Config: map[string]string{"min.insync.replicas": "1"}})
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/java"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 func init() {
@@ -213,6 +214,7 @@ const slowBrokers = "seed=1 delay=30ms delay-ack=1"
 // on their way. With its journal, Oncegate still stores each record once. In the control run,
 // all connections break as often.
 func TestPlainProducersSurviveKills(t *testing.T) {
+	tier.Long(t)
 	names := []string{"kafka-go", "java"}
 	if *allClients {
 		// franz-go is missing: with idempotence off and several requests in flight, it

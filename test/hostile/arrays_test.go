@@ -69,20 +69,18 @@ func TestLongArrays(t *testing.T) {
 				g := startGate(t, "MAX_FRAME_BYTES=16MiB", fmt.Sprintf("MEMORY_BUDGET_BYTES=%dMiB", budget))
 				before := usageOf(t, g)
 				most := peak(t, g)
-				wait.Quick(t, "the request", 10*time.Second, func() time.Duration {
-					started := time.Now()
-					conn := dial(t, g)
-					defer conn.Close()
-					conn.SetDeadline(started.Add(wait.Limit))
-					if _, err := conn.Write(c.frame); err != nil {
-						t.Error(err)
-					}
-					_, err := conn.Read(make([]byte, 1))
-					if ne, ok := err.(net.Error); ok && ne.Timeout() || (err == nil) != c.answered {
-						t.Fatalf("want an answer: %v; reading returned %v", c.answered, err)
-					}
-					return time.Since(started)
-				})
+				conn := dial(t, g)
+				conn.SetDeadline(time.Now().Add(wait.Limit))
+				if _, err := conn.Write(c.frame); err != nil {
+					t.Error(err)
+				}
+				_, err := conn.Read(make([]byte, 1))
+				if ne, ok := err.(net.Error); ok && ne.Timeout() || (err == nil) != c.answered {
+					t.Fatalf("want an answer: %v; reading returned %v", c.answered, err)
+				}
+				if seconds := g.Metric(t, "process_cpu_seconds_total"); seconds > 10 {
+					t.Errorf("the request took %d s of processor time", seconds)
+				}
 				return most() - before.rss
 			})
 		})

@@ -2,8 +2,10 @@ package hostile
 
 import (
 	"flag"
+	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,12 +105,14 @@ func settled(t *testing.T, g *gate.Gate, before usage) (u usage) {
 	return u
 }
 
-// Clients that reconnect as fast as they can, and connections beyond the limit,
-// do not keep others from being served.
+// Clients that break off and reconnect as fast as they can do not keep others from being served.
+// Each has one connection at a time, so they reach MAX_CONNECTIONS only if Oncegate goes on counting
+// connections that have ended.
 func TestReconnectStorm(t *testing.T) {
 	g := startGate(t, "MAX_CONNECTIONS=50")
 	stop := make(chan struct{})
 	var storm sync.WaitGroup
+	var ended atomic.Int64
 	for range 8 {
 		storm.Go(func() {
 			for n := 0; ; n++ {
@@ -122,25 +126,21 @@ func TestReconnectStorm(t *testing.T) {
 					continue
 				}
 				conn.Write([]byte{0, 0, 0, 50, 0, 0, 0, 9}[:n%9])
+				conn.(*net.TCPConn).CloseWrite()
+				conn.SetReadDeadline(time.Now().Add(wait.Limit))
+				io.Copy(io.Discard, conn) // until Oncegate has closed its side
 				conn.Close()
+				ended.Add(1)
 			}
 		})
 	}
-	// On a busy machine, closed connections can pile up for a moment and reach the limit.
-	n := 0
-	for round := 0; round < 5 && n < 50; round++ {
-		n = 0
-		for range 100 {
-			if served(g) {
-				n++
-			}
+	defer storm.Wait()
+	defer close(stop)
+	wait.Until(t, "the storm has had ten times MAX_CONNECTIONS", func() bool { return ended.Load() > 500 })
+	for n := range 100 {
+		if !served(g) {
+			t.Fatalf("client %d is not served; %d connections were refused", n, g.Metric(t, "oncegate_connections_refused_total"))
 		}
-		t.Logf("%d of 100 clients were served in the storm; %d connections were refused", n, g.Metric(t, "oncegate_connections_refused_total"))
-	}
-	close(stop)
-	storm.Wait()
-	if n < 50 {
-		t.Errorf("only %d of 100 clients were served", n)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestTooManyConnections(t *testing.T) {
 		open = append(open, dial(t, g))
 	}
 	wait.Until(t, "all are counted", func() bool { return g.Metric(t, "oncegate_connections") == 20 })
-	wait.Quick(t, "closing one too many", 5*time.Second, func() time.Duration { return awaitEnd(t, dial(t, g)) })
+	awaitEnd(t, dial(t, g))
 	open[0].Close()
 	wait.Until(t, "one has left", func() bool { return g.Metric(t, "oncegate_connections") == 19 })
 	if !served(g) {
@@ -164,12 +164,10 @@ func TestTooManyConnections(t *testing.T) {
 // Connections that never send anything can block others only for FRAME_TIMEOUT.
 func TestSilentConnections(t *testing.T) {
 	g := startGate(t, "MAX_CONNECTIONS=20", "FRAME_TIMEOUT=1s")
-	wait.Quick(t, "serving another client", 5*time.Second, func() time.Duration {
-		for range 20 {
-			dial(t, g)
-		}
-		began := time.Now()
-		wait.Until(t, "others are served", func() bool { return served(g) })
-		return time.Since(began)
-	})
+	var silent []net.Conn
+	for range 20 {
+		silent = append(silent, dial(t, g))
+	}
+	awaitEnd(t, silent...)
+	wait.Until(t, "others are served", func() bool { return served(g) })
 }

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/bench/null"
+	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -27,21 +29,23 @@ func TestSlowFrames(t *testing.T) {
 		_, err := idle.Ask(kmsg.NewPtrApiVersionsRequest())
 		return err == nil
 	})
-	wait.Quick(t, "disconnecting them", 3*time.Second, func() time.Duration {
-		var slow []net.Conn
-		for range 100 {
-			conn := dial(t, g)
-			conn.Write([]byte{0, 0, 1})
-			slow = append(slow, conn)
-		}
-		for range 4 {
+	var slow []net.Conn
+	for range 100 {
+		conn := dial(t, g)
+		conn.Write([]byte{0, 0, 1, 0}) // at this pace, 256 bytes take longer than awaitEnd waits
+		slow = append(slow, conn)
+	}
+	var trickle sync.WaitGroup
+	t.Cleanup(trickle.Wait)
+	trickle.Go(func() {
+		for t.Context().Err() == nil {
 			time.Sleep(400 * time.Millisecond)
 			for _, conn := range slow {
 				conn.Write([]byte{0}) // fails once the client is disconnected
 			}
 		}
-		return awaitEnd(t, slow...)
 	})
+	awaitEnd(t, slow...)
 	idle.SetDeadline(time.Now().Add(wait.Limit))
 	if _, err := idle.Ask(kmsg.NewPtrApiVersionsRequest()); err != nil {
 		t.Errorf("the silent client: %v", err)
@@ -51,40 +55,43 @@ func TestSlowFrames(t *testing.T) {
 // Clients announce large frames that never come. Together these are far larger than the memory
 // budget. They must take no memory, and must not keep other clients waiting.
 func TestAnnouncedLengths(t *testing.T) {
-	g := startGate(t, "MEMORY_BUDGET_BYTES=32MiB", "MAX_FRAME_BYTES=16MiB", "FRAME_TIMEOUT=2s")
+	g := startGate(t, "MEMORY_BUDGET_BYTES=32MiB", "MAX_FRAME_BYTES=16MiB", "FRAME_TIMEOUT=10m")
 	before := usageOf(t, g)
 	most := peak(t, g)
+	announceLargeFrames(t, g)
+	wait.Until(t, "all are counted", func() bool { return g.Metric(t, "oncegate_connections") == announcers })
+	other, err := raw.Dial(g.Bootstrap(), wait.Limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
 	large := &raw.Batch{Topic: null.Topic, PID: 1, Values: [][]byte{make([]byte, 1<<20)}}
-	wait.Quick(t, "another client's request", time.Second, func() time.Duration {
-		var conns []net.Conn
-		for range 200 {
-			conn := dial(t, g)
-			header := binary.BigEndian.AppendUint32(nil, 15<<20)
-			conn.Write(append(header, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, 'x'))
-			conns = append(conns, conn)
-		}
-		other, err := raw.Dial(g.Bootstrap(), wait.Limit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer other.Close()
-		began := time.Now()
-		_, err = other.Ask(raw.Request(large))
-		took := time.Since(began)
-		if err != nil && took <= time.Second { // later, FRAME_TIMEOUT may have ended it
-			t.Errorf("another client: %v", err)
-		}
-		large.First++
-		if ended := awaitEnd(t, conns...); ended > 10*time.Second {
-			t.Errorf("the connections stay open for %v", ended)
-		}
-		return took
-	})
+	if _, err := other.Ask(raw.Request(large)); err != nil {
+		t.Errorf("another client: %v", err)
+	}
 	grown := most() - before.rss
 	t.Logf("200 × 15 MiB announced: memory grew by %.1f MiB at most", float64(grown)/1024)
 	if grown > 48<<10 {
 		t.Errorf("memory grew by %d KiB, the budget is 32 MiB", grown)
 	}
+}
+
+func TestAnnouncedFramesTimeOut(t *testing.T) {
+	g := startGate(t, "MEMORY_BUDGET_BYTES=32MiB", "MAX_FRAME_BYTES=16MiB", "FRAME_TIMEOUT=2s")
+	awaitEnd(t, announceLargeFrames(t, g)...)
+}
+
+const announcers = 200
+
+// announceLargeFrames opens connections that each send the first bytes of a request of 15 MiB.
+func announceLargeFrames(t *testing.T, g *gate.Gate) (conns []net.Conn) {
+	for range announcers {
+		conn := dial(t, g)
+		header := binary.BigEndian.AppendUint32(nil, 15<<20)
+		conn.Write(append(header, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, 'x'))
+		conns = append(conns, conn)
+	}
+	return conns
 }
 
 // Some counts are larger than the request can hold. The request is refused before memory is

@@ -120,19 +120,18 @@ func peak(t *testing.T, g *gate.Gate) (stop func() int) {
 	return func() int { close(end); return <-done }
 }
 
-// mustFit fails unless an attempt's memory grows by at most limit KiB. On a busy machine the garbage
-// collector can be late once, but a fault in the code shows every time. So there are up to three
-// attempts. Each starts an Oncegate of its own.
-func mustFit(t *testing.T, limit int, attempt func() (grown int)) {
+// mustFit fails unless the memory of the Oncegate that attack starts grows by at most limit KiB.
+// That Oncegate stands still while it collects garbage. So the collector is never late, however
+// busy the machine is.
+func mustFit(t *testing.T, limit int, attack func() (grown int)) {
 	t.Helper()
-	for range 3 {
-		grown := attempt()
-		t.Logf("memory grew by %.1f MiB at most", float64(grown)/1024)
-		if grown <= limit {
-			return
-		}
+	buildOnce() // the compiler would read GODEBUG too
+	t.Setenv("GODEBUG", "gcstoptheworld=2")
+	grown := attack()
+	t.Logf("memory grew by %.1f MiB at most", float64(grown)/1024)
+	if grown > limit {
+		t.Errorf("memory may grow by %d MiB", limit>>10)
 	}
-	t.Errorf("memory may grow by %d MiB", limit>>10)
 }
 
 func dial(t *testing.T, g *gate.Gate) net.Conn {

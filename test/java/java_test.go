@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var cluster = kafka.SharedCluster{Options: kafka.Options{Version: kafka.V44, Brokers: 1}}
@@ -58,6 +59,7 @@ func mustEqual(t *testing.T, what string, got, want []string) {
 // Each record is acknowledged with its offset, and a consumer reads it, with and
 // without a group. The test runs with the newest client and with the oldest 4.x.
 func TestProduceAndConsume(t *testing.T) {
+	tier.Long(t)
 	c := cluster.Get(t)
 	for _, version := range []string{"", kafka.V40} {
 		topic := "produced" + version

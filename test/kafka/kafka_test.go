@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var three = SharedCluster{Options: Options{Version: V44, Brokers: 3}}
@@ -64,6 +66,7 @@ func read(t *testing.T, bootstrap []string, topic string, n int) (values []strin
 // all its records. This is so with every version of Kafka. The controller is a separate
 // process here.
 func TestRestart(t *testing.T) {
+	tier.Long(t)
 	for _, version := range []string{V40, V44} {
 		t.Run(version, func(t *testing.T) {
 			began := time.Now()

@@ -21,12 +21,14 @@ import (
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Clients log in to Kafka themselves, by SCRAM, and Oncegate has no login. The topics have a rule by header.
 // The users are named by their rights. The control runs without Oncegate.
 func TestKeysOfClientsOwnLogins(t *testing.T) {
+	tier.Long(t)
 	k := secured.Start(t, secured.NewAuthority(t), secured.Options{Brokers: 2, ACLs: true})
 	for user, operations := range map[string][]kadm.ACLOperation{"writer": {kadm.OpWrite}, "reader": {kadm.OpRead}, "both": {kadm.OpWrite, kadm.OpRead}} {
 		acls := kadm.NewACLs().Topics("keyed-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(operations...).Allow("User:" + user).AllowHosts()

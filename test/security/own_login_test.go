@@ -17,12 +17,29 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
-// Clients without idempotence log in to Kafka themselves, and may only write to one topic.
-// Brokers' answers get lost. With Oncegate, each message is stored once, though Oncegate has no
-// login of its own. Without Oncegate, there are duplicates.
+var scramLogin = scram.Auth{User: secured.User, Pass: secured.Secret}
+
+func TestClientsOwnLoginWithSCRAM(t *testing.T) {
+	tier.Clusters(t)
+	checkOwnLogins(t, map[string]sasl.Mechanism{"SCRAM-SHA-512": scramLogin.AsSha512Mechanism()})
+}
+
 func TestClientsOwnLogins(t *testing.T) {
+	tier.Long(t)
+	checkOwnLogins(t, map[string]sasl.Mechanism{
+		"PLAIN":         plain.Auth{User: secured.User, Pass: secured.Secret}.AsMechanism(),
+		"SCRAM-SHA-512": scramLogin.AsSha512Mechanism(),
+		"OAUTHBEARER":   oauth.Auth{Token: unsecured(time.Hour)(t, nil)}.AsMechanism(),
+	})
+}
+
+// checkOwnLogins has clients without idempotence log in to Kafka themselves. They may only write to
+// one topic. Brokers' answers get lost. With Oncegate, each message is stored once, though Oncegate
+// has no login of its own. Without Oncegate, there are duplicates.
+func checkOwnLogins(t *testing.T, logins map[string]sasl.Mechanism) {
 	k := secured.Start(t, secured.NewAuthority(t), secured.Options{Brokers: 1, ACLs: true})
 	const topic = "payments"
 	k.CreateTopic(t, topic, 1, nil)
@@ -30,12 +47,7 @@ func TestClientsOwnLogins(t *testing.T) {
 	if created, err := k.Admin().CreateACLs(t.Context(), write); err != nil || created[0].Err != nil {
 		t.Fatal(err, created)
 	}
-	password := scram.Auth{User: secured.User, Pass: secured.Secret}
-	for name, login := range map[string]sasl.Mechanism{
-		"PLAIN":         plain.Auth{User: secured.User, Pass: secured.Secret}.AsMechanism(),
-		"SCRAM-SHA-512": password.AsSha512Mechanism(),
-		"OAUTHBEARER":   oauth.Auth{Token: unsecured(time.Hour)(t, nil)}.AsMechanism(),
-	} {
+	for name, login := range logins {
 		t.Run(name, func(t *testing.T) {
 			if n := loseAnswers(t, k, topic, name+" direct", login, false); n == 0 {
 				t.Error("without Oncegate, there are no duplicates")

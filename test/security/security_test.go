@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // All tests share one cluster, since a start takes longer than the tests.
 func TestRealKafka(t *testing.T) {
+	tier.Clusters(t)
 	ca := secured.NewAuthority(t)
 	o := secured.Options{Brokers: 2, Sessions: sessions}
 	if *full {

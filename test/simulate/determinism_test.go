@@ -14,17 +14,35 @@ var (
 	compareFlag = flag.String("compare-digests", "", "TestDigests runs the seeds in this `file`, and fails if a trace has another digest")
 )
 
-// tries is how often a seed is run before its traces count as different. On a busy machine the kernel
-// may suspend the process for more than 10 ms, and then Go switches to another goroutine.
+// On a busy machine the kernel may suspend the process for more than 10 ms. Then Go switches to
+// another goroutine, and the trace can differ. tries is how often TestDigests runs a seed for that reason.
 const tries = 3
 
-// Two runs of the same seed have the same trace.
+// Runs of the same seed have the same trace. Each seed runs equally often, and all runs count. A
+// suspended process changes a few traces. Chance in the code, such as the order of a map, changes many.
 func TestDeterminism(t *testing.T) {
+	const runsOfASeed = 4
+	all, odd := 0, 0
 	eachPlace(t, func(t *testing.T, place keyPlace) {
-		for seed := range uint64(tenth(20)) {
-			steadyDigest(t, place.plan(*firstFlag+seed))
+		for seed := range uint64(tenth(20) / 2) {
+			p := place.plan(*firstFlag + seed)
+			runs, most := make(map[uint64]int), 0 // by digest
+			for range runsOfASeed {
+				digest := simulate(t, p, options{loud: true}).digest
+				runs[digest]++
+				most = max(most, runs[digest])
+			}
+			if most == 1 {
+				t.Errorf("seed %d has another trace in each run", p.seed)
+			}
+			all += runsOfASeed
+			odd += runsOfASeed - most
 		}
 	})
+	t.Logf("%d of %d runs differ from the usual trace of their seed", odd, all)
+	if odd > all/10 {
+		t.Error("at most a tenth may differ")
+	}
 }
 
 // steadyDigest returns the digest of a plan's trace, once two runs in a row have the same.

@@ -3,6 +3,7 @@ package wait
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -35,25 +36,21 @@ func For(limit time.Duration, holds func() bool) bool {
 	}
 }
 
-// Quick fails unless something takes at most limit. A busy machine can delay one attempt, but a
-// delay in the code shows in all of them. So attempt is called up to five times. It returns how
-// long it took.
+// Quick fails unless attempt returns a duration of at most limit. It is Undisturbed for a duration,
+// so it suits only code that runs in the test's own process.
 func Quick(tb testing.TB, what string, limit time.Duration, attempt func() time.Duration) {
 	tb.Helper()
-	var all []time.Duration
-	for range 5 {
-		took := attempt()
-		if took <= limit {
-			return
+	Undisturbed(tb, func() error {
+		if took := attempt(); took > limit {
+			return fmt.Errorf("%s took %v, want at most %v", what, took, limit)
 		}
-		all = append(all, took)
-	}
-	tb.Errorf("%s took %v, want at most %v", what, all, limit)
+		return nil
+	})
 }
 
 // Undisturbed is for a check that a limit of a second or more in the code can spoil. It fails if
 // attempt does, unless this process has stood still for over half a second meanwhile. Then it calls attempt
-// again, up to five times. So a fault that shows only sometimes gets no second chance, as it does with Quick.
+// again, up to five times. So a fault that shows only sometimes gets no second chance.
 func Undisturbed(tb testing.TB, attempt func() error) {
 	tb.Helper()
 	for n := 1; ; n++ {

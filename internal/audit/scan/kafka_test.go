@@ -12,12 +12,14 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The embedded broker has no compaction, never forgets producers, and has no
 // transaction index.
 func TestAuditOfRealKafka(t *testing.T) {
+	tier.Clusters(t)
 	for _, version := range []string{kafka.V40, kafka.V44} {
 		t.Run(version, func(t *testing.T) {
 			cluster := kafka.Start(t, kafka.Options{Version: version, Brokers: 1, Config: map[string]string{

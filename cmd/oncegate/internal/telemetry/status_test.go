@@ -14,7 +14,6 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
 )
 
 // newPage is a rig with a status page.
@@ -286,18 +285,12 @@ func TestPagesOfOtherSites(t *testing.T) {
 	}
 }
 
-// A search with very many words takes no longer than others.
+// Each word of a search is compared with each producer. So only the first words count.
 func TestLongSearch(t *testing.T) {
-	all := make([]proxy.ProducerState, 60_000)
-	for i := range all {
-		all[i] = proxy.ProducerState{ClientID: "payments", Host: "10.0.0.7", Topic: "orders", Why: "sends a producer id"}
-	}
 	q := ask(map[string][]string{"q": {strings.Repeat("d ", 4000)}})
-	wait.Quick(t, "the search", 5*time.Second, func() time.Duration {
-		began := time.Now()
-		q.answer(all)
-		return time.Since(began)
-	})
+	if len(q.words) != mostWords {
+		t.Errorf("the search has %d words, want %d", len(q.words), mostWords)
+	}
 }
 
 // Event streams last longer than the server's timeouts. Their number is limited, and all of them

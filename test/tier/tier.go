@@ -1,0 +1,64 @@
+// Package tier lets a test say how slow it is. The call must be the test's first line, where the
+// Makefile finds it:
+//
+//	func TestUncleanElection(t *testing.T) {
+//		tier.Clusters(t)
+//
+// Each tier is a target of the Makefile. A test without a call runs with the rest of its package.
+//
+// A plain go test runs the tests of all tiers, so -run with a name is enough for any test. With
+// -short, it skips them.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// Exhaustive marks a test that computes for long, and has no time limit, such as a model check.
+func Exhaustive(t *testing.T) {
+	t.Helper()
+	belongsTo(t, "exhaustive")
+}
+
+// Clusters marks a test on real Kafka that starts its own cluster, installs client libraries, or
+// is about a rare case.
+func Clusters(t *testing.T) {
+	t.Helper()
+	belongsTo(t, "clusters")
+}
+
+// Faults marks a test on real Kafka whose faults need a machine that does little else.
+func Faults(t *testing.T) {
+	t.Helper()
+	belongsTo(t, "faults")
+}
+
+// Long marks a test that takes minutes, and finds what others rarely miss. CI does not run it.
+func Long(t *testing.T) {
+	t.Helper()
+	belongsTo(t, "long")
+}
+
+// WithoutRace marks a test that the race detector would spoil, or make far too slow. It runs in
+// make suites.
+func WithoutRace(t *testing.T) {
+	t.Helper()
+	if raceDetector {
+		t.Skip("run it without -race")
+	}
+	belongsTo(t, "suites")
+}
+
+// AlsoWithoutRace marks a test that make suites runs a second time. Without the race detector,
+// Oncegate writes with other system calls.
+func AlsoWithoutRace(*testing.T) {}
+
+// belongsTo skips the test if the Makefile runs another target. TEST_TIER names that target.
+func belongsTo(t *testing.T, target string) {
+	t.Helper()
+	running := os.Getenv("TEST_TIER")
+	if testing.Short() || running != "" && running != target {
+		t.Skipf("it runs in make %s", target)
+	}
+}
