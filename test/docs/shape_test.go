@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -61,5 +62,24 @@ func TestResultsAreLinked(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+var commitHash = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
+
+// Pages call releases by their names. Only the table of releases says which commits they are.
+func TestOnlyOneTableNamesCommits(t *testing.T) {
+	t.Parallel()
+	for _, p := range pages(t) {
+		for line := range strings.Lines(p.text) {
+			if p.path == "docs/upgrading.md" && strings.HasPrefix(line, "| 0.") {
+				continue
+			}
+			for _, word := range commitHash.FindAllString(line, -1) {
+				if strings.ContainsAny(word, "0123456789") && strings.ContainsAny(word, "abcdef") {
+					t.Errorf("%s names the commit %s", p.path, word)
+				}
+			}
+		}
 	}
 }
