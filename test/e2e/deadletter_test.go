@@ -65,6 +65,7 @@ func restore(t *testing.T, c *kafka.Cluster, args ...string) string {
 
 // The steps of docs/keys.md: a wrong rule leaves out 180 of 200 messages, is repaired, and they are put back.
 func TestTheWayBack(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	c := newest.Get(t)
 	topic, rules := newTopic(t, c), filepath.Join(t.TempDir(), "rules")
@@ -135,6 +136,7 @@ func TestTheWayBack(t *testing.T) {
 
 // The start names a topic that can't take dead letters. Repeats get no success until it is repaired.
 func TestUnfitDeadLetterTopics(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	c := newest.Get(t)
 	for name, unfit := range map[string]struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/test/java"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // abortedOneIn is how many of produceTransactions' transactions are aborted.
@@ -34,6 +35,7 @@ func produceTransactions(ctx context.Context, w workload) error {
 // Transactions go through Oncegate while acknowledgements get lost on both hops. Committed
 // records must be stored once, and aborted ones must not be visible.
 func TestTransactions(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	const records = 1200
 	s := scenario{
@@ -47,6 +49,7 @@ func TestTransactions(t *testing.T) {
 // A second producer with the same transactional id fences the first. That must also work
 // through Oncegate.
 func TestZombieIsFenced(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

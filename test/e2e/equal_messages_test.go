@@ -101,6 +101,7 @@ func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Jo
 // A program sends five payments, each with the time of its event. It runs three times, and means
 // every payment. So all fifteen must be stored.
 func TestEqualRuns(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
@@ -123,6 +124,7 @@ func TestEqualRuns(t *testing.T) {
 // Each heartbeat has a process of its own. The first one is killed before it has its answer. Its
 // stored copy pays for the next heartbeat, but for no further one.
 func TestEqualHeartbeats(t *testing.T) {
+	tier.Clusters(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	for _, l := range shortLived() {
