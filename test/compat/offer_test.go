@@ -88,12 +88,25 @@ func goNames(t *testing.T, of tree) *apidiff.Module {
 	return m
 }
 
-// Each exported name is a promise for ever. So new code goes under an internal folder.
+// Each exported name is a promise for ever. So new code goes under an internal folder. A name that
+// is exported on purpose must be listed in testdata/new.txt until the next release.
 func TestNoNewGoNames(t *testing.T) {
 	newest := released(t, releases[len(releases)-1])
+	listed := linesOf(t, filepath.Join("testdata", "new.txt"))
+	var added []string
 	for _, c := range changesOf(offerOf(t, newest).api, offerOf(t, current(t)).api) {
 		if c.Compatible {
-			t.Errorf("new outside an internal folder: %s", c.Message)
+			added = append(added, c.Message)
+		}
+	}
+	for _, line := range added {
+		if !slices.Contains(listed, line) {
+			t.Errorf("new outside an internal folder, and not in new.txt: %s", line)
+		}
+	}
+	for _, line := range listed {
+		if !slices.Contains(added, line) {
+			t.Errorf("new.txt has a line that it does not need: %s", line)
 		}
 	}
 }
@@ -118,18 +131,24 @@ func TestOffered(t *testing.T) {
 }
 
 // exceptions returns the facts of a release that are gone on purpose.
-func exceptions(t *testing.T, revision string) (gone []string) {
+func exceptions(t *testing.T, revision string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("testdata", revision, "gone.txt"))
+	return linesOf(t, filepath.Join("testdata", revision, "gone.txt"))
+}
+
+// linesOf returns the lines of a list, without comments. A missing file is an empty list.
+func linesOf(t *testing.T, path string) (lines []string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		must(t, err)
 	}
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			gone = append(gone, line)
+			lines = append(lines, line)
 		}
 	}
-	return gone
+	return lines
 }
 
 // planted has a change of each kind, and the beginning of what must be reported for it. The changes
