@@ -75,7 +75,8 @@ func printAuditJSON(stdout io.Writer, v any) error {
 
 func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_ *scan.Result, err error) {
 	if id := f.options.Identity; id != nil && id.NeedsRegistry() {
-		if f.options.Registry, err = registryFromEnv(os.Environ(), zap.NewNop()); err != nil {
+		f.options.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+		if err != nil {
 			return nil, err
 		}
 		if f.options.Registry == nil {
@@ -98,9 +99,10 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 	}
 	defer auditor.Close()
 
-	// Otherwise the garbage collector lets the heap grow to twice the memory in
-	// use, sorting buffers included.
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(f.options.Memory + f.options.Memory/4 + auditOverhead))
+	// Without a limit, the garbage collector lets the heap grow to twice the memory in use, including
+	// the sort buffers.
+	previous := debug.SetMemoryLimit(f.options.Memory + f.options.Memory/4 + auditOverhead)
+	defer debug.SetMemoryLimit(previous)
 
 	p := newProgress(stderr, topic.Total())
 	defer p.end()
@@ -125,7 +127,6 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 	return result, listDuplicates(ctx, auditor, f, stdout, stderr)
 }
 
-// auditOverhead is the memory for everything but the checks: answers of brokers,
-// decompressors, the program itself. With less, the garbage collector would run
-// all the time.
+// auditOverhead is the memory for everything except the checks: broker responses, decompressors and
+// the program itself. With less, the garbage collector would run all the time.
 const auditOverhead = 64 << 20

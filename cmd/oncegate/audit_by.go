@@ -17,10 +17,10 @@ func (f *auditFlags) parseBy(by string) error {
 	o := &f.options
 	if by == "" {
 		o.Sequence = true
-		o.Plain = o.KeyHeader == "" // otherwise the key shows duplicates
+		o.Plain = o.KeyHeader == "" // otherwise the id shows duplicates
 		return nil
 	}
-	flagged, key := o.KeyHeader != "", false
+	hasHeaderFlag, byHeader := o.KeyHeader != "", false
 	for _, word := range splitChecks(by) {
 		if plain, err := input.Word(word, "sequence", "content", "key"); err == nil {
 			word = plain
@@ -31,12 +31,12 @@ func (f *auditFlags) parseBy(by string) error {
 			o.Sequence = true
 		case word == "content":
 			o.Content = true
-		case word == "key" && (flagged || o.KeyHeader != "" || strings.Contains(by, "header:")):
-			key = true
+		case word == "key" && (hasHeaderFlag || o.KeyHeader != "" || strings.Contains(by, "header:")):
+			byHeader = true
 		case isHeader && o.KeyHeader != "" && o.KeyHeader != header:
 			return fmt.Errorf("--by %s: only one header can be checked; for an id of several, join them by +", by)
 		case isHeader:
-			key, o.KeyHeader = true, header
+			byHeader, o.KeyHeader = true, header
 		default:
 			id, err := identity.Parse(strings.TrimPrefix(word, "rule:"))
 			if err != nil {
@@ -51,15 +51,15 @@ func (f *auditFlags) parseBy(by string) error {
 	switch {
 	case o.Identity != nil && o.KeyHeader != "":
 		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, write %s+header:%s", by, o.Identity, o.KeyHeader)
-	case key && o.KeyHeader == "":
+	case byHeader && o.KeyHeader == "":
 		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, join them by +", by)
-	case !key && flagged:
+	case !byHeader && hasHeaderFlag:
 		return fmt.Errorf("--key-header needs key among the checks: --by %s,key", by)
 	}
 	return nil
 }
 
-// splitChecks cuts the value of --by at its commas. In a path, \, is part of a name.
+// splitChecks splits the value of --by at its commas. In a path, \, is part of a name.
 func splitChecks(by string) (words []string) {
 	for word := range strings.SplitSeq(by, ",") {
 		if last := len(words) - 1; last >= 0 && endsInEscape.MatchString(words[last]) {
@@ -79,7 +79,8 @@ var (
 	anotherPart  = regexp.MustCompile(`(?i)\+\s*((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)\s*(\+|$))`)
 )
 
-// namesHeader reports whether a check is one header alone. Its name may be one that no rule can have.
+// namesHeader reports whether a check is a single header. It also accepts names that a rule can't
+// have.
 func namesHeader(word string) (name string, ok bool) {
 	name, ok = strings.CutPrefix(word, "header:")
 	if id, err := identity.Parse(word); err == nil {
@@ -91,7 +92,8 @@ func namesHeader(word string) (name string, ok bool) {
 // parseDeliveries must be called after parseBy.
 func (f *auditFlags) parseDeliveries(names string) error {
 	from := "--delivery-headers"
-	switch readsIDs := f.options.KeyHeader != "" || f.options.Identity != nil || f.suggest; {
+	readsIDs := f.options.KeyHeader != "" || f.options.Identity != nil || f.suggest
+	switch {
 	case !readsIDs && names != "":
 		return errors.New("--delivery-headers needs --by header:NAME or another identity, or --suggest")
 	case readsIDs && names == "":

@@ -22,9 +22,10 @@ import (
 
 // This file connects oncegate audit to the brokers, with the proxy's settings and its dialer.
 
-// readConnection reads the settings for connections to brokers. Faults in other settings don't matter.
+// readConnection reads the settings for connections to brokers. Errors in other settings are
+// ignored.
 func (f *auditFlags) readConnection(stderr io.Writer) error {
-	cfg, warnings, err := config.Load(slices.DeleteFunc(f.cluster.environ(), func(variable string) bool { return !isForConnections(variable) }))
+	cfg, warnings, err := config.Load(connectionVariables(f.cluster.environ()))
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate audit:", w)
 	}
@@ -47,15 +48,20 @@ func (f *auditFlags) readConnection(stderr io.Writer) error {
 	return err
 }
 
-// namesOtherBrokers reports whether --brokers names other addresses than the environment, and no
-// flag asks for TLS or a login. The environment's settings may then be for another listener.
+// namesOtherBrokers reports whether --brokers names other addresses than the environment does, and
+// no flag asks for TLS or a login. The environment's settings may then belong to another listener.
 func (f *auditFlags) namesOtherBrokers() bool {
 	named, protocol, err := input.Brokers(f.cluster.brokers)
 	if err != nil || f.cluster.brokersBy != "brokers" || f.cluster.properties != "" || protocol != "" && protocol != "PLAINTEXT" {
 		return false
 	}
-	own, _, _ := config.Load(slices.DeleteFunc(os.Environ(), func(variable string) bool { return !isForConnections(variable) }))
+	own, _, _ := config.Load(connectionVariables(os.Environ()))
 	return !slices.ContainsFunc(named, func(addr string) bool { return slices.Contains(own.UpstreamBrokers, addr) })
+}
+
+// connectionVariables removes from environ all variables that don't say how to reach the brokers.
+func connectionVariables(environ []string) []string {
+	return slices.DeleteFunc(environ, func(variable string) bool { return !isForConnections(variable) })
 }
 
 // isForConnections reports whether NAME=value says how to reach the brokers.
@@ -70,12 +76,14 @@ func isForConnections(variable string) bool {
 	}
 }
 
-// auditClient returns a client that a broker has answered. Brokers that the settings may not be meant
-// for are first asked without them. So an open listener gets no secret.
+// auditClient returns a client that has reached a broker. If the settings for TLS and the login may
+// belong to other brokers, it first tries without them. So no secret is sent to an open listener.
 func auditClient(ctx context.Context, f *auditFlags, stderr io.Writer) (client *kgo.Client, err error) {
 	open := (f.unusable != nil || f.isSecured()) && f.namesOtherBrokers() && isOpen(ctx, withoutSecurity(f.up))
-	if err = f.unusable; err == nil && !open {
-		if client, err = connect(ctx, f.up); err == nil {
+	err = f.unusable
+	if err == nil && !open {
+		client, err = connect(ctx, f.up)
+		if err == nil {
 			return client, nil
 		}
 	}
@@ -92,7 +100,8 @@ func auditClient(ctx context.Context, f *auditFlags, stderr io.Writer) (client *
 
 func (f *auditFlags) isSecured() bool { return f.up.TLS != nil || f.up.SASL.Mechanism != "" }
 
-// isOpen reports whether one of the brokers answers a request that needs a login, if it has any.
+// isOpen reports whether one of the brokers needs no login. It sends a request that a broker with
+// SASL would only answer after a login.
 func isOpen(ctx context.Context, plain upstream.Config) bool {
 	plain.ClientID, plain.Idempotence = auditClientID, upstream.ByBrokers
 	dialer := upstream.NewDialer(plain)
@@ -108,8 +117,8 @@ func isOpen(ctx context.Context, plain upstream.Config) bool {
 
 const auditClientID = "oncegate-audit"
 
-// readsThroughOncegate reports whether --brokers names an Oncegate, while the environment has that
-// Oncegate's own settings for Kafka. That is so in its container.
+// readsThroughOncegate reports whether --brokers names an Oncegate, while the environment holds
+// that Oncegate's own settings for Kafka. This happens when the audit runs in Oncegate's container.
 func (f *auditFlags) readsThroughOncegate(ctx context.Context) bool {
 	if f.cluster.brokers == "" || f.cluster.properties != "" || !f.isSecured() {
 		return false
@@ -125,8 +134,8 @@ func withoutSecurity(up upstream.Config) upstream.Config {
 	return up
 }
 
-// connect returns a client whose connections are opened by the proxy's dialer. If a login ends
-// (KIP-368), the broker closes the connection, and the request is sent again on a new one.
+// connect returns a client whose connections are opened by the proxy's dialer. When a SASL session
+// expires (KIP-368), the broker closes the connection, and the client retries on a new one.
 func connect(ctx context.Context, up upstream.Config) (*kgo.Client, error) {
 	up.ClientID, up.Idempotence = auditClientID, upstream.ByBrokers // nothing is written
 	dialer := upstream.NewDialer(up)
@@ -150,8 +159,8 @@ func connect(ctx context.Context, up upstream.Config) (*kgo.Client, error) {
 	return client, nil
 }
 
-// whyUnusable explains why no broker has answered, with the remedy. It returns nil if it finds
-// nothing wrong, since the next request may succeed.
+// whyUnusable returns an error that explains why no broker has answered, and what to do. It returns
+// nil if it finds nothing wrong, because the next request may succeed.
 func whyUnusable(ctx context.Context, dialer *upstream.Dialer, brokers []string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -159,8 +168,10 @@ func whyUnusable(ctx context.Context, dialer *upstream.Dialer, brokers []string,
 	var failed *upstream.DialError
 	if !errors.As(err, &failed) {
 		last := brokers[len(brokers)-1] // the error is that of the last address
-		if _, err = dialer.Greet(ctx, last); err == nil && !dialer.Authenticates() {
-			if offered := dialer.Mechanisms(ctx, last); len(offered) > 0 {
+		_, err = dialer.Greet(ctx, last)
+		if err == nil && !dialer.Authenticates() {
+			offered := dialer.Mechanisms(ctx, last)
+			if len(offered) > 0 {
 				return fmt.Errorf("Kafka asks for a login (%s): add --command-config with your client.properties, or set UPSTREAM_SASL_MECHANISM", strings.Join(offered, ", "))
 			}
 		}

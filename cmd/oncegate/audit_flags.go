@@ -46,7 +46,7 @@ Avro needs SCHEMA_REGISTRY_URL. No content of a record is printed.
 type auditFlags struct {
 	cluster   clusterFlags
 	up        upstream.Config
-	unusable  error // the faults of up, if the brokers may not need it
+	unusable  error // the errors in up; they only matter if the brokers need these settings
 	topic     string
 	topics    []string // all values of --topic, for --suggest
 	selection audit.Selection
@@ -104,10 +104,18 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 		return nil, err
 	}
 	return f, errors.Join(
-		noMore(set), f.readConnection(stderr), f.complete(), f.checkSuggest(set), f.checkList(), f.parseBy(*by), f.parseDeliveries(*deliveries), f.parseFailOn(*failOn))
+		refuseExtraArguments(set),
+		f.readConnection(stderr),
+		f.complete(),
+		f.checkSuggest(set),
+		f.checkList(),
+		f.parseBy(*by),
+		f.parseDeliveries(*deliveries),
+		f.parseFailOn(*failOn),
+	)
 }
 
-func noMore(set *flag.FlagSet) error {
+func refuseExtraArguments(set *flag.FlagSet) error {
 	if set.NArg() > 0 {
 		return fmt.Errorf("%q is not a flag; flags begin with --", set.Arg(0))
 	}
@@ -136,8 +144,8 @@ func parseTime(t *time.Time) func(string) error {
 	}
 }
 
-// readTime reads a date, with or without the time of day, or a duration back from now. A time
-// without a zone is in UTC, as for Kafka's own tools.
+// readTime parses a date, with or without the time of day, or a duration back from now. A time
+// without a zone is in UTC, as in Kafka's own tools.
 func readTime(text string, now time.Time) (time.Time, error) {
 	back, err := input.Duration(text)
 	if err == nil && back >= 0 {

@@ -37,28 +37,32 @@ func (f *auditFlags) checkList() error {
 // listDuplicates prints each duplicate that the auditor has found.
 func listDuplicates(ctx context.Context, auditor *scan.Auditor, f *auditFlags, stdout, stderr io.Writer) error {
 	out, err := export.NewWriter(stdout, export.Options{
-		Topic: f.topic, CSV: f.listsCSV, Content: f.withContent,
-		Identity: f.options.Identity, KeyHeader: f.options.KeyHeader, Registry: f.options.Registry,
+		Topic:     f.topic,
+		CSV:       f.listsCSV,
+		Content:   f.withContent,
+		Identity:  f.options.Identity,
+		KeyHeader: f.options.KeyHeader,
+		Registry:  f.options.Registry,
 	})
 	if err != nil {
 		return err
 	}
-	gone := 0
+	deleted := 0
 	err = auditor.List(ctx, func(d *scan.Duplicate, e *audit.Entry) error {
 		if e == nil {
-			gone++
+			deleted++
 		}
 		return out.Write(ctx, d, e)
 	})
-	flushed := out.Flush()
+	flushErr := out.Flush()
 	if err == nil {
-		err = flushed
+		err = flushErr
 	}
 	if err != nil {
 		return fmt.Errorf("the list is not complete: %w", err)
 	}
-	if gone > 0 {
-		fmt.Fprintf(stderr, "oncegate audit: Kafka has removed %d of the duplicates, so the list has only their places\n", gone)
+	if deleted > 0 {
+		fmt.Fprintf(stderr, "oncegate audit: Kafka has removed %d of the duplicates, so the list has only their places\n", deleted)
 	}
 	return nil
 }

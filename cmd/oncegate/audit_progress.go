@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
-// progress shows how much has been read: a bar on a terminal, elsewhere a line
+// progress shows how much has been read. On a terminal it draws a bar. Elsewhere it prints a line
 // every few seconds.
 type progress struct {
 	out      io.Writer
@@ -24,7 +24,14 @@ type progress struct {
 }
 
 func newProgress(out io.Writer, total int64) *progress {
-	p := &progress{out: out, terminal: isTerminal(out), every: 10 * time.Second, total: total, started: time.Now(), next: make(map[int32]int64)}
+	p := &progress{
+		out:      out,
+		terminal: isTerminal(out),
+		every:    10 * time.Second,
+		total:    total,
+		started:  time.Now(),
+		next:     make(map[int32]int64),
+	}
 	if p.terminal {
 		p.every = 200 * time.Millisecond
 	}

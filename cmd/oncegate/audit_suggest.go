@@ -28,10 +28,11 @@ type suggestions struct {
 	Topics []*suggest.Advice `json:"topics"`
 }
 
-// checkSuggest refuses flags that would have no effect, and reads the window that rules have by default.
+// checkSuggest refuses flags that would have no effect. It also reads the default window of rules.
 func (f *auditFlags) checkSuggest(set *flag.FlagSet) (err error) {
 	set.Visit(func(given *flag.Flag) {
-		switch name := given.Name; {
+		name := given.Name
+		switch {
 		case f.suggest && slices.Contains([]string{"by", "key-header", "fail-on"}, name):
 			err = fmt.Errorf("--%s has no effect with --suggest; leave one of them out", name)
 		case !f.suggest && name == "sample":
@@ -52,18 +53,19 @@ func (f *auditFlags) checkSuggest(set *flag.FlagSet) (err error) {
 		}
 	}
 	if text := input.Clean(os.Getenv("IDEMPOTENCY_WINDOW")); f.options.Window == 0 && text != "" {
-		if f.options.Window, err = input.Duration(text); err != nil {
+		f.options.Window, err = input.Duration(text)
+		if err != nil {
 			return fmt.Errorf("IDEMPOTENCY_WINDOW=%q: %w", text, err)
 		}
 	}
 	if f.options.Window <= 0 {
-		f.options.Window = defaultKeyWindow
+		f.options.Window = defaultIDWindow
 	}
 	return nil
 }
 
-// defaultKeyWindow is the default of IDEMPOTENCY_WINDOW.
-const defaultKeyWindow = 24 * time.Hour
+// defaultIDWindow is the default of IDEMPOTENCY_WINDOW.
+const defaultIDWindow = 24 * time.Hour
 
 func (f *auditFlags) topicList() match.Topics {
 	return match.Topics(strings.Join(input.List(strings.Join(f.topics, ",")), ","))
@@ -81,16 +83,18 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 		return auditFailed, err
 	}
 	o := suggest.Options{Records: f.sample, Memory: f.options.Memory, Deliveries: f.options.Deliveries}
-	if o.Registry, err = registryFromEnv(os.Environ(), zap.NewNop()); err != nil { // the topics may not need it
+	o.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+	if err != nil { // the topics may not need it
 		fmt.Fprintf(stderr, "oncegate audit: Avro is not read: %v\n", err)
 	} else if o.Registry != nil {
 		defer o.Registry.Close()
 	}
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(o.Memory + o.Memory/4 + auditOverhead))
+	previous := debug.SetMemoryLimit(o.Memory + o.Memory/4 + auditOverhead)
+	defer debug.SetMemoryLimit(previous)
 
 	var all suggestions
 	var rules []string
-	gap := ""
+	separator := ""
 	for _, name := range names {
 		advice, err := adviseTopic(ctx, client, name, f, o, stderr)
 		switch {
@@ -104,12 +108,14 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 		default:
 			rules = append(rules, advice.Suggestion.Rule)
 		}
-		if all.Topics = append(all.Topics, advice); err == nil && !f.json {
-			fmt.Fprint(stdout, gap, advice.Text(f.options.Keep))
-			gap = "\n"
+		all.Topics = append(all.Topics, advice)
+		if err == nil && !f.json {
+			fmt.Fprint(stdout, separator, advice.Text(f.options.Keep))
+			separator = "\n"
 		}
 	}
-	if all.Rules = strings.Join(rules, "; "); f.json {
+	all.Rules = strings.Join(rules, "; ")
+	if f.json {
 		return code, printAuditJSON(stdout, all)
 	}
 	if len(rules) > 1 {
@@ -118,11 +124,13 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 	return code, nil
 }
 
-// namedTopics returns the topics of a list. A pattern stands for those that exist, and are not Kafka's own.
+// namedTopics returns the topics in a list. A pattern expands to the existing topics that match it,
+// without Kafka's internal ones.
 func namedTopics(ctx context.Context, client *kgo.Client, list match.Topics) (names []string, err error) {
 	var existing kadm.TopicDetails
 	if strings.Contains(string(list), "*") {
-		if existing, err = kadm.NewClient(client).ListTopics(ctx); err != nil {
+		existing, err = kadm.NewClient(client).ListTopics(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("the list of topics: %w", err)
 		}
 	}

@@ -71,7 +71,7 @@ func TestSuggestCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	if run.code != 2 || got.Rules != "pay-eu json:event_id enforce window=4h" || got.Topics[0].NoRule.Code != "empty" || got.Topics[1].Error == "" ||
-		got.Topics[2].Suggestion.Apart.Most != 2*time.Hour.Milliseconds() {
+		got.Topics[2].Suggestion.Apart.Max != 2*time.Hour.Milliseconds() {
 		t.Errorf("exit code %d\n%s", run.code, run.stdout)
 	}
 
@@ -85,7 +85,7 @@ func TestSuggestCommand(t *testing.T) {
 
 func TestSuggestKnowsTheDefaultWindow(t *testing.T) {
 	t.Parallel()
-	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != defaultKeyWindow {
+	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != defaultIDWindow {
 		t.Errorf("the default is %v (%v)", cfg.IdempotencyWindow, err)
 	}
 }

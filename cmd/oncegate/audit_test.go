@@ -81,8 +81,8 @@ func TestAuditCommand(t *testing.T) {
 	}{
 		{"clean", []string{"--topic", "clean"}, 0, []string{"topic clean: records: 10", "\n\n                         found  records\n  duplicate by sequence      0        0\n                    gap      0        0\n", "records with a sequence number: 10; --by sequence,content shows"}},
 		{"by content", []string{"--topic", "orders", "--by", "content"}, 1, []string{"duplicate by content      1        1", "0/1  first at 0/0"}},
-		{"by key", []string{"--topic", "orders", "--key-header", "order"}, 1, []string{"duplicate by key      1        1", "they were compared by key"}},
-		{"by header", []string{"--topic", "orders", "--by", "header:order"}, 1, []string{"duplicate by key      1        1"}},
+		{"by id", []string{"--topic", "orders", "--key-header", "order"}, 1, []string{"duplicate by id      1        1", "they were compared by id"}},
+		{"by header", []string{"--topic", "orders", "--by", "header:order"}, 1, []string{"duplicate by id      1        1"}},
 		{"without sequences", []string{"--topic", "orders"}, 1, []string{"duplicate by content      1        1", "records without a sequence number: 4", "they were compared by content", "--by sequence ignores it"}},
 		{"sequences say nothing", []string{"--topic", "orders", "--by", "sequence"}, 0, []string{"duplicate by sequence      0", "they were not checked for duplicates"}},
 		{"a partition without", []string{"--topic", "orders", "--by", "content", "--partitions", "1"}, 0, []string{"records: 2, batches: 2"}},

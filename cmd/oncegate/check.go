@@ -25,7 +25,7 @@ producers from writing, such as a broker or a store that is down. That changes t
 code only with --strict: use it after an upgrade, and not for probes.
 
 With --live, it only asks whether Oncegate listens. With --startup, it is enough that
-Oncegate has once been ready for this question, also before a restart with the same
+Oncegate was ready at an earlier --startup check, even before a restart with the same
 STATE_DIR and POD_UID.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
@@ -40,7 +40,7 @@ Exit code 0: ready; 1: not ready; 2: the command could not run.
 
 `
 
-// runCheck checks a running Oncegate, or the Kafka cluster that one is to use.
+// runCheck checks a running Oncegate, or the Kafka cluster that Oncegate will use.
 func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
 		return checkRunning(ctx, false, stdout, stderr)
@@ -104,13 +104,13 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	return 0
 }
 
-// checkKafka checks the settings, and then all that they name: files, the Kafka cluster, the store
-// of keys, ports and STATE_DIR.
+// checkKafka checks the settings, and then everything that they name: files, the Kafka cluster, the
+// shared store, ports and STATE_DIR.
 func checkKafka(ctx context.Context, environ []string) *check.Report {
 	report := check.New()
 	cfg, warnings, err := config.Load(environ)
 	for _, w := range warnings {
-		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // they are judged below
+		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // these are checked below
 			report.Note(w, "")
 		}
 	}
@@ -118,7 +118,7 @@ func checkKafka(ctx context.Context, environ []string) *check.Report {
 	if !errors.As(err, &faults) {
 		note := func(text string) { report.Note(text, "") }
 		faults = fileFaults(&cfg, note)
-		if err := judgeCertificate(&cfg, note); err != nil {
+		if err := checkCertificate(&cfg, note); err != nil {
 			faults = append(faults, err.Error())
 		}
 	}
@@ -149,7 +149,8 @@ func namesPorts(variable string) bool {
 	return input.Clean(value) != "" && slices.Contains([]string{"LISTEN_ADDRESS", "ADMIN_ADDRESS", "QUIT_ADDRESS", "BROKER_LISTEN_BASE"}, name)
 }
 
-// checkStore tries IDEMPOTENCY_STORE. That it fails is a problem if there may be rules.
+// checkStore tries IDEMPOTENCY_STORE. A failure is a problem if there may be rules, and otherwise a
+// warning.
 func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	if cfg.IdempotencyStore.Addresses == nil {
 		return
@@ -157,28 +158,35 @@ func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	shared, err := storeConfig(cfg, zap.NewNop())
 	if err != nil && usesStore(cfg) { // fileFaults has reported it
 		return
-	} else if err == nil {
+	}
+	if err == nil {
 		shared.Doubt = func(text string) { report.Note(text, "") }
 		err = keystore.Probe(ctx, shared)
 	}
-	const do = "check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO"
-	switch report.Store = check.No; {
+	const remedy = "check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO"
+	report.Store = check.No
+	switch {
 	case err == nil:
 		report.Store = check.Yes
 	case usesStore(cfg):
-		report.Problem(fmt.Sprintf("IDEMPOTENCY_STORE at %s: %v", strings.Join(shared.Addresses, ", "), err), do)
+		report.Problem(fmt.Sprintf("IDEMPOTENCY_STORE at %s: %v", strings.Join(shared.Addresses, ", "), err), remedy)
 	default:
-		report.Note(fmt.Sprintf("no rule needs IDEMPOTENCY_STORE now, but it would not work: %v", err), do)
+		report.Note(fmt.Sprintf("no rule needs IDEMPOTENCY_STORE now, but it would not work: %v", err), remedy)
 	}
 }
 
 // machineOf returns what the settings need on this machine.
 func machineOf(cfg *config.Config) check.Machine {
 	m := check.Machine{
-		Listen: string(cfg.ListenAddress), Admin: string(cfg.AdminAddress), Quit: string(cfg.QuitAddress),
-		TLS: cfg.ListenTLSCertFile != "", Redirected: bool(cfg.ListenRedirected),
-		BrokerBase: int(cfg.BrokerListenBase), BrokerCount: cfg.BrokerListenCount,
-		StateDir: cfg.StateDir, Batches: journalConfig(cfg, zap.NewNop()),
+		Listen:      string(cfg.ListenAddress),
+		Admin:       string(cfg.AdminAddress),
+		Quit:        string(cfg.QuitAddress),
+		TLS:         cfg.ListenTLSCertFile != "",
+		Redirected:  bool(cfg.ListenRedirected),
+		BrokerBase:  int(cfg.BrokerListenBase),
+		BrokerCount: cfg.BrokerListenCount,
+		StateDir:    cfg.StateDir,
+		Batches:     journalConfig(cfg, zap.NewNop()),
 	}
 	if cfg.HasKeyRules() && !usesStore(cfg) {
 		m.Keys = keyConfig(cfg, zap.NewNop()).Journal
@@ -186,29 +194,45 @@ func machineOf(cfg *config.Config) check.Machine {
 	return m
 }
 
-// planOf returns what the settings ask of Oncegate. It reports the faults that need no cluster.
+// planOf returns what the settings ask Oncegate to do. It reports the errors that it can find
+// without a cluster.
 func planOf(cfg *config.Config, report *check.Report) check.Plan {
-	plan := check.Plan{Stamp: bool(cfg.Stamp), Window: cfg.IdempotencyWindow, OwnUsers: cfg.ListenSASLFile != "", Rebuild: bool(cfg.IdempotencyRebuild)}
+	plan := check.Plan{
+		Stamp:    bool(cfg.Stamp),
+		Window:   cfg.IdempotencyWindow,
+		OwnUsers: cfg.ListenSASLFile != "",
+		Rebuild:  bool(cfg.IdempotencyRebuild),
+	}
 	plan.Room = check.Room{Bytes: int64(cfg.IdempotencyBytes), Shared: cfg.IdempotencyStore.Addresses != nil}
 	for _, r := range cfg.IdempotencyKeys {
 		id, err := identity.Parse(r.Identity())
-		if err != nil { // Oncegate starts with it, as earlier releases do
+		if err != nil { // Oncegate still starts with this rule, as earlier releases do
 			report.Problem(fmt.Sprintf("the rule for %s finds no ids: %v", r.Topics, err), "")
 		} else if doubt := id.Doubt(); doubt != "" {
 			report.Note(doubt, "")
 		}
 		plan.Rules = append(plan.Rules, check.Rule{
-			Topics: string(r.Topics), Has: r.Topics.Has, By: r.By, Enforce: r.Enforce,
-			Text: r.String(), Identity: id, Window: r.Window, RejectMissing: r.RejectMissing, OnCompacted: r.OnCompacted,
-			RejectConflicts: r.RejectConflicts, DropConflicts: r.DropConflicts, DeadLetter: r.DeadLetter, Deliveries: r.Deliveries,
+			Topics:          string(r.Topics),
+			Has:             r.Topics.Has,
+			By:              r.By,
+			Enforce:         r.Enforce,
+			Text:            r.String(),
+			Identity:        id,
+			Window:          r.Window,
+			RejectMissing:   r.RejectMissing,
+			OnCompacted:     r.OnCompacted,
+			RejectConflicts: r.RejectConflicts,
+			DropConflicts:   r.DropConflicts,
+			DeadLetter:      r.DeadLetter,
+			Deliveries:      r.Deliveries,
 		})
 	}
 	plan.Registry, _ = registryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong
 	return plan
 }
 
-// checkStamps warns if producers without idempotence get less than they could. kernel is what
-// peer.Probe has returned.
+// checkStamps warns if producers without idempotence get less protection than is possible. kernel
+// is the result of peer.Probe.
 func checkStamps(on bool, kernel error, report *check.Report) {
 	switch {
 	case !on:

@@ -16,19 +16,21 @@ import (
 	"github.com/oncegate/oncegate/internal/credentials"
 )
 
-// fileFaults reads the files that the proxy reads at its start, with the proxy's own code. It returns
-// the faults that would stop it. warn gets the others. Nothing is sent or written.
+// fileFaults reads the files that the proxy reads when it starts, with the proxy's own code. It
+// returns the errors that would stop the proxy, and passes the others to warn. It sends and writes
+// nothing.
 func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
 	log, up := zap.NewNop(), upstreamConfig(cfg, zap.NewNop())
-	_, listener := clientNetwork(cfg, log)
-	all := []error{up.Check(), listener}
+	_, listenErr := clientNetwork(cfg, log)
+	all := []error{up.Check(), listenErr}
 	if cas := cfg.TokenCAs(log); cas != nil {
 		_, err := cas.Config("")
 		all = append(all, err)
 	}
 	if cfg.ListenSASLFile != "" {
 		file, err := credentials.Open("LISTEN_SASL_FILE", string(cfg.ListenSASLFile), log)
-		if all = append(all, err); err == nil {
+		all = append(all, err)
+		if err == nil {
 			for _, doubt := range file.Users().Doubts() {
 				warn("LISTEN_SASL_FILE, " + doubt)
 			}
@@ -50,10 +52,10 @@ func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
 	return faults
 }
 
-// judgeCertificate returns an error if the certificate for clients is not valid now. That does not
-// stop the proxy, since the file may be renewed. A certificate for another host is only a matter
-// for warn, since clients may be set up not to check the name.
-func judgeCertificate(cfg *config.Config, warn func(string)) error {
+// checkCertificate returns an error if the certificate for clients is not valid now. That does not
+// stop the proxy, because the file may be renewed. A certificate for another host only causes a
+// call of warn, because clients may be set up not to check the name.
+func checkCertificate(cfg *config.Config, warn func(string)) error {
 	server := cfg.ListenCerts()
 	if server == nil {
 		return nil
@@ -69,7 +71,8 @@ func judgeCertificate(cfg *config.Config, warn func(string)) error {
 	if fits < 0 {
 		warn(fmt.Sprintf("the certificate in LISTEN_TLS_CERT_FILE is not for %s, so clients that check its name can't connect: set ADVERTISED_HOST to a name that it has, or issue one with this name", host))
 	}
-	switch now := time.Now(); {
+	now := time.Now()
+	switch {
 	case now.After(pair.Leaf.NotAfter):
 		return fmt.Errorf("the certificate in LISTEN_TLS_CERT_FILE has expired (%s), so clients refuse it: renew it", pair.Leaf.NotAfter.Format(time.RFC3339))
 	case now.Before(pair.Leaf.NotBefore):

@@ -13,8 +13,9 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 )
 
-// checkRunning asks a running Oncegate with the same environment whether it is ready, and prints what
-// keeps producers from writing. Probes rely on the exit code, so that changes it only if strict is set.
+// checkRunning asks a running Oncegate with the same environment whether it is ready. It prints the
+// problems that keep producers from writing. Probes rely on the exit code, so these problems change
+// it only if strict is set.
 func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) int {
 	cfg, _, err := config.Load(append(os.Environ(), "UPSTREAM_BROKERS=unused:1"))
 	if err != nil {
@@ -49,7 +50,7 @@ func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) in
 	return code
 }
 
-// withProblems adds the route that checkRunning asks to those of admin.
+// withProblems returns admin with one more route: the one that checkRunning requests.
 func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch) http.Handler {
 	running := &check.Running{Cluster: settings.Cluster, Dialer: settings.Dialer, Bootstrap: cfg.UpstreamBrokers}
 	if cfg.IdempotencyKeys.NeedRegistry() {
@@ -59,7 +60,8 @@ func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cf
 		if err := p.Unbound(); err != nil {
 			problems = append(problems, fmt.Sprintf("there are %v", err))
 		}
-		switch ids := p.KeyStats(); {
+		ids := p.KeyStats()
+		switch {
 		case ids.StoreDown && settings.Keys.Forward:
 			problems = append(problems, "IDEMPOTENCY_STORE can't be used, so messages are stored without a check of their ids; the log has the reason")
 		case ids.StoreDown:

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/input"
 )
 
-// clusterFlags name a cluster as Kafka's own tools do. Each stands for a setting, and wins over it.
+// clusterFlags name a cluster as Kafka's own tools do. Each flag overrides one setting.
 type clusterFlags struct {
 	brokers    string // UPSTREAM_BROKERS
 	properties string // UPSTREAM_PROPERTIES_FILE

@@ -27,7 +27,8 @@ func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int
 	set.SetOutput(io.Discard) // errors are printed below
 	asEnv := set.Bool("env", false, "print a line NAME=value for each setting; nothing if the settings have errors")
 	startup := set.Duration("startup", 0, "before a sidecar starts: also try STATE_DIR, and wait this long for files that can't be used yet")
-	switch err := input.ParseFlags(set, args); {
+	err := input.ParseFlags(set, args)
+	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, configUsage)
 		set.SetOutput(stdout)
@@ -73,12 +74,14 @@ func loadWithFiles() (cfg config.Config, warnings []string, err error) {
 	if err != nil {
 		return cfg, warnings, err
 	}
-	loaded := cfg // fileFaults drops a registry that can't be used
+	loaded := cfg // fileFaults removes an unusable registry from its argument
 	warn := func(text string) { warnings = append(warnings, text) }
-	if faults := fileFaults(&loaded, warn); faults != nil {
+	faults := fileFaults(&loaded, warn)
+	if faults != nil {
 		err = faults
 	}
-	if invalid := judgeCertificate(&cfg, warn); invalid != nil {
+	invalid := checkCertificate(&cfg, warn)
+	if invalid != nil {
 		warn(invalid.Error())
 	}
 	return cfg, warnings, err

@@ -13,8 +13,8 @@ import (
 	"github.com/oncegate/oncegate/internal/deadletter"
 )
 
-// deadLetterWatch says what is wrong with the dead-letter topics before the first repeat comes: at the start, and
-// when the rules change.
+// deadLetterWatch reports problems of the dead-letter topics before the first repeat arrives. It
+// checks them at the start, and whenever the rules change.
 type deadLetterWatch struct {
 	kafka deadletter.Kafka
 	page  *telemetry.Warnings
@@ -23,8 +23,9 @@ type deadLetterWatch struct {
 	fatal sync.Map      // by topic: why no dead letter can be written there
 }
 
-// lookAgain is how soon a topic is looked at again that has a problem, or of which Kafka has told nothing.
-const lookAgain = 10 * time.Second
+// recheckInterval is the time until a topic is checked again, if it has a problem or Kafka did not
+// answer.
+const recheckInterval = 10 * time.Second
 
 // watchDeadLetters returns a watch that runs until ctx ends.
 func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, page *telemetry.Warnings, log *zap.Logger) *deadLetterWatch {
@@ -33,7 +34,7 @@ func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, page *telemet
 	return w
 }
 
-// follow names the rules that hold from now on. Only one goroutine may call it at a time.
+// follow sets the rules that apply from now on. Only one goroutine may call it at a time.
 func (w *deadLetterWatch) follow(rules config.KeyRules) {
 	var topics []string
 	for _, r := range rules {
@@ -49,30 +50,30 @@ func (w *deadLetterWatch) follow(rules config.KeyRules) {
 }
 
 func (w *deadLetterWatch) run(ctx context.Context) {
-	var open []string // the topics that are not known to be fit
+	var pending []string // the topics that are not known to be usable
 	for {
-		var again <-chan time.Time
-		if len(open) > 0 {
-			again = time.After(lookAgain)
+		var recheck <-chan time.Time
+		if len(pending) > 0 {
+			recheck = time.After(recheckInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-again:
+		case <-recheck:
 		case topics := <-w.next:
-			for _, old := range open {
+			for _, old := range pending {
 				if !slices.Contains(topics, old) {
 					w.page.End(causeOfDeadLetters(old))
 					w.fatal.Delete(old)
 				}
 			}
-			open = topics
+			pending = topics
 		}
-		open = slices.DeleteFunc(open, func(topic string) bool { return w.isFit(ctx, topic) })
+		pending = slices.DeleteFunc(pending, func(topic string) bool { return w.isUsable(ctx, topic) })
 	}
 }
 
-// problems says which dead-letter topics can't be written.
+// problems returns a line for each dead-letter topic that can't be written.
 func (w *deadLetterWatch) problems() (all []string) {
 	for _, why := range w.fatal.Range {
 		all = append(all, "with enforce, batches with repeats get errors: "+why.(string))
@@ -83,10 +84,10 @@ func (w *deadLetterWatch) problems() (all []string) {
 
 func causeOfDeadLetters(topic string) string { return "dead letters in " + topic }
 
-// isFit looks at a topic, and shows or ends its warning.
-func (w *deadLetterWatch) isFit(ctx context.Context, topic string) bool {
+// isUsable checks a topic, and shows or removes its warning.
+func (w *deadLetterWatch) isUsable(ctx context.Context, topic string) bool {
 	problems, err := w.kafka.Check(ctx, topic)
-	if err != nil { // others report that Kafka can't be reached
+	if err != nil { // other code reports that Kafka can't be reached
 		return false
 	}
 	if len(problems) > 0 && problems[0].Fatal {

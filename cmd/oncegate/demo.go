@@ -21,13 +21,14 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.SetOutput(stderr)
 	asJSON := flags.Bool("json", false, "print the result as one JSON object on the last line")
 	stay := flags.Bool("stay", false, "show the status page, and keep all of it running until Ctrl-C, for producers of your own")
-	switch err := input.ParseFlags(flags, args); {
+	err := input.ParseFlags(flags, args)
+	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
 	case err != nil:
 		return 2
 	}
-	if err := noMore(flags); err != nil {
+	if err := refuseExtraArguments(flags); err != nil {
 		fmt.Fprintf(stderr, "oncegate demo: %v\n", err)
 		return 2
 	}
@@ -52,9 +53,9 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 the network loses some of the acknowledgements.
 `)
 	const limit = 50 * time.Second
-	within, cancel := context.WithTimeout(ctx, limit)
+	runCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	r, err := d.Run(within, demoProgress(stderr))
+	r, err := d.Run(runCtx, demoProgress(stderr))
 	if ctx.Err() != nil { // Ctrl-C
 		fmt.Fprintln(stderr, "\nstopped")
 		return 1
@@ -95,8 +96,8 @@ Ctrl-C ends the demo.
 	return 0
 }
 
-// demoProgress shows a line that moves on a terminal, elsewhere one for each
-// scenario.
+// demoProgress returns a function that shows progress. On a terminal it updates the line in place.
+// Elsewhere it prints one line for each scenario.
 func demoProgress(w io.Writer) demo.Progress {
 	terminal := isTerminal(w)
 	return func(scenario string, acked, total, lost int) {

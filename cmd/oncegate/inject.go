@@ -56,7 +56,8 @@ func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err err
 	set.DurationVar(&c.Validity, "validity", 90*24*time.Hour, "how long a certificate is valid")
 	set.StringVar(&c.Account, "account", "/var/run/secrets/kubernetes.io/serviceaccount", "the `folder` of the service account")
 	set.DurationVar(&c.Linger, "linger", 5*time.Second, "how long the webhook goes on answering after SIGTERM")
-	switch err := input.ParseFlags(set, args); {
+	err = input.ParseFlags(set, args)
+	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, injectUsage)
 		set.SetOutput(stdout)
@@ -79,7 +80,7 @@ func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err err
 	if err != nil {
 		return c, err
 	}
-	// This is no flag, since the chart also runs earlier injectors, and these refuse unknown flags.
+	// This is not a flag, because the chart also runs earlier injectors, which refuse unknown flags.
 	second := os.Getenv("UPGRADE_ADDRESS")
 	if second != "" {
 		c.UpgradeListen, err = httpsAddress("UPGRADE_ADDRESS", second)
@@ -87,8 +88,13 @@ func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err err
 			return c, err
 		}
 	}
-	for name, path := range map[string]*string{"sidecar": &c.Sidecar, "certificates": &c.Certificates, "account": &c.Account} {
-		if *path, err = input.Path(*path); err != nil {
+	for name, path := range map[string]*string{
+		"sidecar":      &c.Sidecar,
+		"certificates": &c.Certificates,
+		"account":      &c.Account,
+	} {
+		*path, err = input.Path(*path)
+		if err != nil {
 			return c, fmt.Errorf("--%s can't be used: %w", name, err)
 		}
 	}

@@ -15,7 +15,11 @@ import (
 )
 
 func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
-	keys := keyed.Config{Window: cfg.IdempotencyWindow, Bytes: int64(cfg.IdempotencyBytes), Rebuild: bool(cfg.IdempotencyRebuild)}
+	keys := keyed.Config{
+		Window:  cfg.IdempotencyWindow,
+		Bytes:   int64(cfg.IdempotencyBytes),
+		Rebuild: bool(cfg.IdempotencyRebuild),
+	}
 	if cfg.StateDir != "" {
 		keys.Journal = journal.Config{Dir: filepath.Join(cfg.StateDir, "keys"), Fsync: bool(cfg.StateFsync), Log: log}
 	}
@@ -27,12 +31,24 @@ func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
 
 // keyRules never returns nil.
 func keyRules(from config.KeyRules) []keyed.Rule {
-	by := map[string]records.By{"header": records.ByHeader, "key": records.ByKey, "content": records.ByContent, "parts": records.ByParts}
+	by := map[string]records.By{
+		"header":  records.ByHeader,
+		"key":     records.ByKey,
+		"content": records.ByContent,
+		"parts":   records.ByParts,
+	}
 	rules := make([]keyed.Rule, len(from))
 	for i, r := range from {
 		rules[i] = keyed.Rule{
-			Topics: string(r.Topics), By: by[r.By], Header: r.Header, Parts: r.Parts, Observe: !r.Enforce, Deliveries: string(r.Deliveries),
-			Window: r.Window, RejectConflicts: r.RejectConflicts, RejectMissing: r.RejectMissing,
+			Topics:          string(r.Topics),
+			By:              by[r.By],
+			Header:          r.Header,
+			Parts:           r.Parts,
+			Observe:         !r.Enforce,
+			Deliveries:      string(r.Deliveries),
+			Window:          r.Window,
+			RejectConflicts: r.RejectConflicts,
+			RejectMissing:   r.RejectMissing,
 		}
 		if r.OnCompacted {
 			rules[i].Parts += records.EnforceCompacted
@@ -54,7 +70,7 @@ func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
 		if r.RejectMissing {
 			missing = "reject"
 		}
-		// The logger limits equal messages, so each has its number.
+		// The logger samples equal messages, so each message includes the rule's number.
 		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), zap.Stringer("rule", r),
 			zap.String("window", config.FormatDuration(cmp.Or(r.Window, window))), zap.String("conflict", conflict), zap.String("missing", missing))
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
-// shareKeys connects to IDEMPOTENCY_STORE, if it is set and topics may have keys.
-func shareKeys(cfg *config.Config, keys *keyed.Config, log *zap.Logger) error {
+// openSharedStore connects to IDEMPOTENCY_STORE, if it is set and there may be rules.
+func openSharedStore(cfg *config.Config, keys *keyed.Config, log *zap.Logger) error {
 	if !usesStore(cfg) {
 		return nil
 	}
@@ -30,13 +30,19 @@ func usesStore(cfg *config.Config) bool {
 
 // storeConfig returns the settings of IDEMPOTENCY_STORE. It reads the files for TLS.
 func storeConfig(cfg *config.Config, log *zap.Logger) (shared keystore.Config, err error) {
-	at := cfg.IdempotencyStore
+	store := cfg.IdempotencyStore
 	shared = keystore.Config{
-		Addresses: at.Addresses, Cluster: at.Cluster, Master: at.Master, Database: at.Database,
-		User: cfg.IdempotencyStoreUser, Password: secret(cfg.IdempotencyStorePassword, cfg.IdempotencyStorePasswordFile),
-		Window: cfg.IdempotencyWindow, Bytes: int64(cfg.IdempotencyBytes), Log: log,
+		Addresses: store.Addresses,
+		Cluster:   store.Cluster,
+		Master:    store.Master,
+		Database:  store.Database,
+		User:      cfg.IdempotencyStoreUser,
+		Password:  secret(cfg.IdempotencyStorePassword, cfg.IdempotencyStorePasswordFile),
+		Window:    cfg.IdempotencyWindow,
+		Bytes:     int64(cfg.IdempotencyBytes),
+		Log:       log,
 	}
-	if at.TLS {
+	if store.TLS {
 		shared.TLS = certs.NewClient("IDEMPOTENCY_STORE_TLS", cfg.StoreCerts(), log)
 		_, err = shared.TLS.Config("")
 	}

@@ -91,7 +91,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 2
 }
 
-// refuseArgument says that a command takes no arguments, and returns the exit code.
+// refuseArgument prints that a command takes no arguments, and returns the exit code.
 func refuseArgument(command, argument string, stderr io.Writer) int {
 	fmt.Fprintf(stderr, "oncegate %s takes no arguments, but got %q; settings are environment variables\n", command, argument)
 	return 2

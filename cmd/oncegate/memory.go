@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// collectorShare is the part of the container's memory limit that Go's garbage
-// collector may use. It does not count the rest, such as the binary itself.
+// collectorShare is the part of the container's memory limit that Go's garbage collector may use.
+// The rest is for memory that the collector does not count, such as the binary itself.
 const collectorShare = 0.9
 
 // limitMemory tells the garbage collector the container's memory limit, so that it
@@ -27,15 +27,15 @@ func limitMemory(root fs.FS) int64 {
 	return limit
 }
 
-// garbageBesideKeys is how much garbage may gather because of the memory for keys.
-const garbageBesideKeys = 32 << 20
+// maxGarbageForIDs limits the garbage that may build up because ids take memory.
+const maxGarbageForIDs = 32 << 20
 
-// limitGarbage makes the garbage collector run earlier if keys take much memory. Usually it waits
-// until there is as much garbage as memory in use, so each key would take twice its size. GOGC has
+// limitGarbage makes the garbage collector run earlier if ids take much memory. By default it waits
+// until there is as much garbage as memory in use, so each id would take twice its size. GOGC has
 // priority.
-func limitGarbage(keyBytes int64) {
-	if keyBytes > 2*garbageBesideKeys && os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(int(max(10, 100*garbageBesideKeys/keyBytes)))
+func limitGarbage(idBytes int64) {
+	if idBytes > 2*maxGarbageForIDs && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(int(max(10, 100*maxGarbageForIDs/idBytes)))
 	}
 }
 
@@ -43,7 +43,7 @@ func limitGarbage(keyBytes int64) {
 // this process is in, in bytes, or 0 if there is none. Control groups of version 2
 // are nested. A container usually sees its own group as the root.
 func containerMemory(root fs.FS) int64 {
-	least := int64(math.MaxInt64)
+	smallest := int64(math.MaxInt64)
 	read := func(file string) {
 		text, err := fs.ReadFile(root, file)
 		if err != nil {
@@ -51,7 +51,7 @@ func containerMemory(root fs.FS) int64 {
 		}
 		// "max" means no limit, and so does more memory than any machine has.
 		if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 && n < 1<<50 {
-			least = min(least, n)
+			smallest = min(smallest, n)
 		}
 	}
 	read("sys/fs/cgroup/memory/memory.limit_in_bytes") // version 1
@@ -65,8 +65,8 @@ func containerMemory(root fs.FS) int64 {
 			read(dir + "/memory.max")
 		}
 	}
-	if least == math.MaxInt64 {
+	if smallest == math.MaxInt64 {
 		return 0
 	}
-	return least
+	return smallest
 }

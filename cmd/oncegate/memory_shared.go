@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// leaveRoomForState lowers the garbage collector's limit by what the container holds in tmpfs,
-// until ctx ends. A STATE_DIR in memory counts towards the container's limit, and it grows while
-// Kafka is slow. limit is what limitMemory has returned.
+// leaveRoomForState lowers the garbage collector's limit by the container's use of tmpfs, until ctx
+// ends. A STATE_DIR in memory counts towards the container's limit, and it grows while Kafka is
+// slow. limit is the result of limitMemory.
 func leaveRoomForState(ctx context.Context, root fs.FS, limit int64) {
 	if limit == 0 {
 		return
@@ -20,7 +20,7 @@ func leaveRoomForState(ctx context.Context, root fs.FS, limit int64) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
-		// With no memory at all, the collector would run without a pause.
+		// With a limit near zero, the collector would run without a pause.
 		debug.SetMemoryLimit(max(limit-sharedMemory(root), limit/8))
 		select {
 		case <-ctx.Done():

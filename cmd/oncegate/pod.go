@@ -19,8 +19,9 @@ const podWarnings = "POD_WARNINGS"
 // warnOfPod repeats the injector's warnings in the log and on the status page.
 func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 	for line := range strings.Lines(os.Getenv(podWarnings)) {
-		// The injector can't look into files and Secrets, so warnOfOwnIDs knows better.
-		if line = strings.TrimSpace(line); line == "" || strings.Contains(line, inject.OwnIDs) {
+		// The injector can't read files and Secrets, so this warning is left to warnOfOwnIDs.
+		line = strings.TrimSpace(line)
+		if line == "" || strings.Contains(line, inject.OwnIDs) {
 			continue
 		}
 		warn(page, log, "pod: "+line, telemetry.Warning{
@@ -31,7 +32,8 @@ func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 	}
 }
 
-// warnOfOwnIDs warns while an injected sidecar enforces ids that the other pods don't know.
+// warnOfOwnIDs warns while an injected sidecar enforces rules without a shared store. The other
+// pods then don't know its ids.
 func warnOfOwnIDs(cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
 	const cause = "own ids"
 	_, injected := os.LookupEnv(podWarnings)

@@ -9,13 +9,13 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// runProtocol prints what Oncegate does with each api key.
+// runProtocol prints what Oncegate does with each API key.
 func runProtocol(stdout io.Writer) int {
 	fmt.Fprint(stdout, protocolTable())
 	return 0
 }
 
-// protocolTable returns one line for each api key. MIN and MAX are the versions
+// protocolTable returns one line for each API key. MIN and MAX are the versions
 // that clients are offered. DECODED are the versions that Oncegate reads.
 func protocolTable() string {
 	const theirs, none = "upstream's", "-"

@@ -13,7 +13,7 @@ import (
 )
 
 const redirectUsage = `oncegate redirect sets firewall rules that send connections to Kafka through
-Oncegate, and ends. The rules hold for the whole network namespace. Oncegate needs
+Oncegate, and exits. The rules apply to the whole network namespace. Oncegate needs
 LISTEN_REDIRECTED=on; see docs/start.md#redirect.
 
 `
@@ -48,7 +48,8 @@ func parseRedirectFlags(args []string, stdout io.Writer) (r redirect.Rules, err 
 	to := set.Uint("to", 9092, "the `port` of LISTEN_ADDRESS")
 	user := set.Int64("user", -1, "the numeric `id` of Oncegate's user, whose connections are not redirected")
 	remove := set.Bool("remove", false, "remove the rules")
-	switch err := input.ParseFlags(set, args); {
+	err = input.ParseFlags(set, args)
+	switch {
 	case errors.Is(err, flag.ErrHelp):
 		fmt.Fprint(stdout, redirectUsage)
 		set.SetOutput(stdout)

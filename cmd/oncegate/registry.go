@@ -18,21 +18,26 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 	if _, err := tls.Config(""); err != nil {
 		return nil, err
 	}
-	at := identity.RegistryConfig{URLs: cfg.SchemaRegistryURL, TLS: tls.Config, Token: secret("", config.File(cfg.SchemaRegistryTokenFile))}
-	at.Bypassed = func() {
+	settings := identity.RegistryConfig{
+		URLs:  cfg.SchemaRegistryURL,
+		TLS:   tls.Config,
+		Token: secret("", config.File(cfg.SchemaRegistryTokenFile)),
+	}
+	settings.Bypassed = func() {
 		log.Warn("the Schema Registry can't be reached through HTTPS_PROXY; Oncegate connects to it directly, so add its host to NO_PROXY")
 	}
 	if password := secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
-		at.Login = func() (string, string, error) {
+		settings.Login = func() (string, string, error) {
 			text, err := password()
 			return cfg.SchemaRegistryUser, text, err
 		}
 	}
-	return identity.NewRegistry(at)
+	return identity.NewRegistry(settings)
 }
 
-// registryForRules is openRegistry if there may be rules. Files that can't be used are an error only
-// if a rule needs the registry. Otherwise warn gets the reason, and cfg no longer names a registry.
+// registryForRules calls openRegistry if there may be rules. Unusable files are an error only if a
+// rule needs the registry. Otherwise it passes the reason to warn, and removes the registry from
+// cfg.
 func registryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*identity.Registry, error) {
 	if !cfg.HasKeyRules() {
 		return nil, nil
@@ -45,7 +50,7 @@ func registryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*
 	return registry, err
 }
 
-// registryFromEnv is openRegistry for a command that needs no other settings.
+// registryFromEnv opens the Schema Registry for a command that needs no other settings.
 func registryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
 	cfg, err := config.LoadRegistry(environ)
 	if err != nil {

@@ -14,16 +14,16 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
-// rulesFile follows IDEMPOTENCY_KEYS_FILE.
+// rulesFile watches IDEMPOTENCY_KEYS_FILE.
 type rulesFile struct {
 	cfg  *config.Config
-	use  func(config.KeyRules) // is called with rules that have changed
+	use  func(config.KeyRules) // is called when the rules have changed
 	page *telemetry.Warnings
 	log  *zap.Logger
 
 	cached  certs.Cached[config.KeyRules]
 	current config.KeyRules
-	fault   string // the last one that was logged
+	fault   string // the last error that was logged
 }
 
 // The causes of the warnings about the file.
@@ -32,8 +32,8 @@ const (
 	noRules     = "no rules"
 )
 
-// followFiles looks at the file of rules once a second, and reads all files again at each hangup,
-// until ctx ends.
+// followFiles checks the rules file once a second, and reads all files again at each SIGHUP. It
+// returns when ctx ends.
 func followFiles(ctx context.Context, hangups <-chan os.Signal, rules *rulesFile) {
 	rules.current = rules.cfg.IdempotencyKeys
 	rules.refresh()
@@ -47,7 +47,7 @@ func followFiles(ctx context.Context, hangups <-chan os.Signal, rules *rulesFile
 			rules.refresh()
 		case <-hangups:
 			certs.ReadAllAgain()
-			rules.fault = "" // whoever asks wants to hear of it again
+			rules.fault = "" // after SIGHUP, log the error again
 			rules.refresh()
 			rules.log.Info("SIGHUP: the files of rules, users and certificates are read again; a changed variable or UPSTREAM_PROPERTIES_FILE needs a restart",
 				zap.Int("rules", len(rules.current)))
@@ -55,7 +55,8 @@ func followFiles(ctx context.Context, hangups <-chan os.Signal, rules *rulesFile
 	}
 }
 
-// refresh passes the rules on if they have changed. As long as the file can't be used, they stay.
+// refresh passes the rules to use if they have changed. While the file is invalid, the old rules
+// stay.
 func (f *rulesFile) refresh() {
 	if f.cfg.IdempotencyKeysFile == "" {
 		return

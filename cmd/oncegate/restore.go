@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 
 	"go.uber.org/zap"
 
@@ -99,7 +98,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	f.deadLetter, f.topic = input.Trim(f.deadLetter), input.Trim(f.topic)
 	switch {
 	case set.NArg() > 0:
-		return nil, noMore(set)
+		return nil, refuseExtraArguments(set)
 	case f.deadLetter == "":
 		return nil, errors.New("--dead-letter is missing")
 	case f.topic == "":
@@ -120,7 +119,8 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		return none, err
 	}
 	job := restore.Job{Send: func([]deadletter.Message) error { return nil }}
-	if job.By, err = f.identity(); err != nil {
+	job.By, err = f.identity()
+	if err != nil {
 		return none, err
 	}
 	if job.By != nil && job.By.Registry != nil {
@@ -131,22 +131,25 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		return none, err
 	}
 	defer client.Close()
-	if job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{}); err != nil {
+	job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{})
+	if err != nil {
 		return none, err
 	}
-	if job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{}); err != nil {
+	job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{})
+	if err != nil {
 		return none, err
 	}
 	if job.Topic.Cleanup == "" && !f.all {
 		return none, fmt.Errorf("Kafka does not tell whether %s is compacted, so a message might replace a newer value: give the user DESCRIBE_CONFIGS on the topic", f.topic)
 	}
 	if !f.dryRun {
-		to, err := deadletter.Kafka{Brokers: up.Brokers, Dialer: upstream.NewDialer(up)}.Producer(ctx, f.topic)
+		kafka := deadletter.Kafka{Brokers: up.Brokers, Dialer: upstream.NewDialer(up)}
+		producer, err := kafka.Producer(ctx, f.topic)
 		if err != nil {
 			return none, err
 		}
-		defer to.Close()
-		job.Send = to.Send
+		defer producer.Close()
+		job.Send = producer.Send
 	}
 	result, err := job.Run(ctx)
 	if errors.Is(err, restore.ErrNoIDs) {
@@ -155,9 +158,9 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 	return result, err
 }
 
-// connection reads the settings for connections to brokers. Faults in other settings don't matter.
+// connection reads the settings for connections to brokers. Errors in other settings are ignored.
 func (f *restoreFlags) connection(stderr io.Writer) (upstream.Config, error) {
-	cfg, warnings, err := config.Load(slices.DeleteFunc(f.cluster.environ(), func(variable string) bool { return !isForConnections(variable) }))
+	cfg, warnings, err := config.Load(connectionVariables(f.cluster.environ()))
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate restore:", w)
 	}
@@ -168,7 +171,7 @@ func (f *restoreFlags) connection(stderr io.Writer) (upstream.Config, error) {
 	return up, up.Check()
 }
 
-// identity returns how ids are read, nil with --all.
+// identity returns how ids are read. It returns nil with --all.
 func (f *restoreFlags) identity() (id *records.Identity, err error) {
 	if f.by == nil {
 		return nil, nil

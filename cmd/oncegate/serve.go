@@ -35,7 +35,9 @@ func runServe(ctx context.Context, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate: %v\n'oncegate config' lists all settings\n", err)
 		return 2
 	}
-	go leaveRoomForState(ctx, os.DirFS("/"), limitMemory(os.DirFS("/")))
+	root := os.DirFS("/")
+	limit := limitMemory(root)
+	go leaveRoomForState(ctx, root, limit)
 	log := newLogger(&cfg, stderr)
 	defer log.Sync()
 	for _, w := range warnings {
@@ -59,37 +61,40 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
-	state, _ := os.ReadDir(cfg.StateDir) // openJournal reports what is wrong with it
-	noted, err := openJournal(cfg, log)
+	stateFiles, _ := os.ReadDir(cfg.StateDir) // openJournal reports what is wrong with it
+	batchJournal, err := openJournal(cfg, log)
 	if err != nil {
 		return err
 	}
-	if noted != nil {
+	if batchJournal != nil {
 		defer func() {
-			if err := noted.Close(); err != nil {
+			if err := batchJournal.Close(); err != nil {
 				log.Warn("closing the journal failed", zap.Error(err))
 			}
 		}()
 	}
 	settings := proxyConfig(cfg, dialer, cluster, log)
-	if err := shareKeys(cfg, &settings.Keys, log); err != nil {
+	if err := openSharedStore(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
-	if settings.Keys.Registry, err = registryForRules(cfg, log, func(text string) { log.Warn(text) }); err != nil {
+	settings.Keys.Registry, err = registryForRules(cfg, log, func(text string) { log.Warn(text) })
+	if err != nil {
 		return err
 	}
 	if keys := &settings.Keys; keys.Rules != nil && keys.Store == nil {
 		limitGarbage(keys.Bytes)
 	}
-	settings.Journal = noted
-	if settings.Network, err = clientNetwork(cfg, log); err != nil {
+	settings.Journal = batchJournal
+	settings.Network, err = clientNetwork(cfg, log)
+	if err != nil {
 		return err
 	}
-	if err := judgeCertificate(cfg, func(text string) { log.Warn(text) }); err != nil {
+	if err := checkCertificate(cfg, func(text string) { log.Warn(text) }); err != nil {
 		log.Warn(err.Error())
 	}
 	if cfg.ListenSASLFile != "" {
-		if settings.Credentials, err = credentials.Open("LISTEN_SASL_FILE", string(cfg.ListenSASLFile), log); err != nil {
+		settings.Credentials, err = credentials.Open("LISTEN_SASL_FILE", string(cfg.ListenSASLFile), log)
+		if err != nil {
 			return err
 		}
 	}
@@ -97,21 +102,25 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err != nil {
 		return err
 	}
-	if noted != nil {
-		p.RememberPorts(cfg.StateDir, len(state) == 0)
+	if batchJournal != nil {
+		p.RememberPorts(cfg.StateDir, len(stateFiles) == 0)
 	}
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
 	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
-	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, machineOf(cfg).Announce(withStartup(withProblems(health, p, &settings, cfg, letters), cfg.StateDir, log)), log)
+	handler := withProblems(health, p, &settings, cfg, letters)
+	handler = withStartup(handler, cfg.StateDir, log)
+	handler = machineOf(cfg).Announce(handler)
+	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, handler, log)
 	if err != nil {
 		p.Shutdown(ctx)
 		return err
 	}
 	defer closeAdmin()
 	if cfg.StatusPage != "off" {
-		defer health.ShowStatus(cfg.StatusPage == "local")()
+		stopStatus := health.ShowStatus(cfg.StatusPage == "local")
+		defer stopStatus()
 	}
 	if cfg.QuitAddress != "" {
 		_, closeQuit, err := serveHTTP("QUIT_ADDRESS", cfg.QuitAddress, telemetry.QuitHandler(quitNow), log)
@@ -121,32 +130,38 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 		}
 		defer closeQuit()
 	}
-	log.Info("listening", zap.Stringer("version", thisBuild()), zap.Stringer("bootstrap", p.Addr()), zap.String("admin", string(cfg.AdminAddress)), zap.Strings("upstream", cfg.UpstreamBrokers))
+	log.Info("listening",
+		zap.Stringer("version", thisBuild()),
+		zap.Stringer("bootstrap", p.Addr()),
+		zap.String("admin", string(cfg.AdminAddress)),
+		zap.Strings("upstream", cfg.UpstreamBrokers),
+	)
 	log.Info(nextSteps(p.Bootstrap(), admin, cfg.StatusPage != "off"))
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
 	warnOfPod(&health.Warnings, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, &health.Warnings, log)
 	letters.follow(cfg.IdempotencyKeys)
-	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: func(rules config.KeyRules) {
+	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
 		warnOfOwnIDs(cfg, rules, &health.Warnings, log)
 		letters.follow(rules)
-	}})
-	if noted == nil && bool(cfg.Stamp) {
+	}
+	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: useRules})
+	if batchJournal == nil && bool(cfg.Stamp) {
 		log.Info("to recognise retries after a restart of Oncegate too, set STATE_DIR")
 	}
-	// Draining needs the upstream, so it runs on after ctx has ended.
+	// Draining needs the upstream, so the cluster keeps running after ctx has ended.
 	running, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		cluster.Run(running)
 	}()
-	// A port that accepts connections but never answers causes no error for a
-	// minute, so say it earlier. By then the cluster has looked for the reason.
-	late := time.AfterFunc(cfg.UpstreamDialTimeout+2*time.Second, func() {
+	// A port that accepts connections but never responds causes no error for a minute, so warn
+	// earlier. By then the cluster has looked for the reason.
+	warnTimer := time.AfterFunc(cfg.UpstreamDialTimeout+2*time.Second, func() {
 		select {
-		case <-cluster.Ready(): // one has, even if it is down now
+		case <-cluster.Ready(): // a broker has answered, even if it is down now
 			return
 		default:
 		}
@@ -154,7 +169,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 			log.Warn("no broker has answered yet, so clients have to wait; check UPSTREAM_BROKERS", zap.Error(err))
 		}
 	})
-	defer late.Stop()
+	defer warnTimer.Stop()
 	<-quit.Done()
 
 	health.Drain()
@@ -163,11 +178,11 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 		time.Sleep(cfg.DrainDelay)
 	}
 	log.Info("draining", zap.Duration("at_most", cfg.DrainTimeout))
-	within, cancel := context.WithTimeout(context.Background(), cfg.DrainTimeout)
+	drainCtx, cancel := context.WithTimeout(context.Background(), cfg.DrainTimeout)
 	defer cancel()
 	// Requests that wait for a hanging broker end at that time, too.
-	context.AfterFunc(within, stop)
-	err = p.Shutdown(within)
+	context.AfterFunc(drainCtx, stop)
+	err = p.Shutdown(drainCtx)
 	stop()
 	<-ended
 	if err == nil {
@@ -200,27 +215,38 @@ func serveHTTP(setting string, address config.Address, h http.Handler, log *zap.
 
 func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.Cluster, log *zap.Logger) proxy.Config {
 	return proxy.Config{
-		Dialer: dialer, Cluster: cluster, Bootstrap: cfg.UpstreamBrokers,
-		Listen: string(cfg.ListenAddress), BrokerBase: int(cfg.BrokerListenBase), BrokerCount: cfg.BrokerListenCount,
-		AdvertisedHost: cfg.AdvertisedHost, Redirected: bool(cfg.ListenRedirected),
-		MaxFrame: int(cfg.MaxFrameBytes), MemoryBudget: int64(cfg.MemoryBudgetBytes), MaxConnections: cfg.MaxConnections,
-		FrameTimeout: cfg.FrameTimeout, MaxIdle: cfg.ConnectionsMaxIdle, GiveUp: cfg.UpstreamGiveUp,
-		AdminRequests: cfg.ListenAdminRequests,
-		CacheBytes:    int64(cfg.DedupCacheBytes),
-		Idle:          cfg.DedupIdle,
-		ClientIDs:     cfg.MetricsClientIDs,
-		RaiseAcks:     bool(cfg.RaiseAcks), Stamp: bool(cfg.Stamp), InDoubtTTL: cfg.InDoubtTTL,
-		Keys: keyConfig(cfg, log),
-		Log:  log,
+		Dialer:         dialer,
+		Cluster:        cluster,
+		Bootstrap:      cfg.UpstreamBrokers,
+		Listen:         string(cfg.ListenAddress),
+		BrokerBase:     int(cfg.BrokerListenBase),
+		BrokerCount:    cfg.BrokerListenCount,
+		AdvertisedHost: cfg.AdvertisedHost,
+		Redirected:     bool(cfg.ListenRedirected),
+		MaxFrame:       int(cfg.MaxFrameBytes),
+		MemoryBudget:   int64(cfg.MemoryBudgetBytes),
+		MaxConnections: cfg.MaxConnections,
+		FrameTimeout:   cfg.FrameTimeout,
+		MaxIdle:        cfg.ConnectionsMaxIdle,
+		GiveUp:         cfg.UpstreamGiveUp,
+		AdminRequests:  cfg.ListenAdminRequests,
+		CacheBytes:     int64(cfg.DedupCacheBytes),
+		Idle:           cfg.DedupIdle,
+		ClientIDs:      cfg.MetricsClientIDs,
+		RaiseAcks:      bool(cfg.RaiseAcks),
+		Stamp:          bool(cfg.Stamp),
+		InDoubtTTL:     cfg.InDoubtTTL,
+		Keys:           keyConfig(cfg, log),
+		Log:            log,
 	}
 }
 
-// journalConfig returns the settings of the journal. They have no Dir if there is to be none.
+// journalConfig returns the settings of the journal. Dir is empty if no journal is wanted.
 func journalConfig(cfg *config.Config, log *zap.Logger) journal.Config {
 	if !cfg.Stamp {
 		return journal.Config{}
 	}
-	// Requests stay in memory until their answers have arrived. That takes up to an eighth more.
+	// Requests stay in memory until their responses have arrived. That takes up to an eighth more.
 	return journal.Config{Dir: cfg.StateDir, Size: int64(cfg.MemoryBudgetBytes + cfg.MemoryBudgetBytes/8), Log: log}
 }
 
@@ -248,6 +274,7 @@ func newLogger(cfg *config.Config, w io.Writer) *zap.Logger {
 	}
 	// An error that hits every connection is logged a few times a second, not
 	// once for each.
-	core := zapcore.NewSamplerWithOptions(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(telemetry.PrintableLines(w))), level), time.Second, 20, 1000)
+	sink := zapcore.Lock(zapcore.AddSync(telemetry.PrintableLines(w)))
+	core := zapcore.NewSamplerWithOptions(zapcore.NewCore(encoder, sink, level), time.Second, 20, 1000)
 	return zap.New(core)
 }

@@ -10,15 +10,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// startedFile in STATE_DIR says that a startup probe has succeeded. It holds the pod's UID,
-// since a volume may outlive its pod.
+// startedFile is a file in STATE_DIR that records that a startup probe has succeeded. It holds the
+// pod's UID, because a volume may outlive its pod.
 const startedFile = "started"
 
-// startup answers /readyz?startup, the startup probe of a sidecar. The answer is that of /readyz
-// until it has once been yes, also in an earlier process of this pod.
+// startup serves /readyz?startup, the startup probe of a sidecar. It responds like /readyz until
+// the first success. After that it always succeeds, also in later processes of this pod.
 //
-// Kubernetes asks again after each restart of the sidecar, and keeps the pod out of its Service
-// meanwhile. But the application runs by then, and may have work that needs no Kafka.
+// Kubernetes repeats the probe after each restart of the sidecar, and keeps the pod out of its
+// Service until it succeeds. But the application is running by then, and may have work that needs
+// no Kafka.
 type startup struct {
 	admin   http.Handler
 	file    string // empty without STATE_DIR
@@ -45,10 +46,10 @@ func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.started.Load():
 		fmt.Fprintln(w, "started")
 	default:
-		// The answer is small, so it is sent only when this handler returns.
-		answer := &statusWriter{w, http.StatusOK}
-		s.admin.ServeHTTP(answer, r)
-		if answer.status == http.StatusOK {
+		// The response is small, so it is sent only when this handler returns.
+		resp := &statusWriter{w, http.StatusOK}
+		s.admin.ServeHTTP(resp, r)
+		if resp.status == http.StatusOK {
 			s.remember()
 		}
 	}
@@ -63,7 +64,7 @@ func (s *startup) remember() {
 	}
 }
 
-// statusWriter notes the status of an answer.
+// statusWriter records the status of a response.
 type statusWriter struct {
 	http.ResponseWriter
 	status int

@@ -15,9 +15,13 @@ func upstreamConfig(cfg *config.Config, log *zap.Logger) upstream.Config {
 		ClientID:        "oncegate",
 		DialTimeout:     cfg.UpstreamDialTimeout,
 		RefreshInterval: cfg.UpstreamRefresh,
-		Idempotence:     map[config.Choice]upstream.Idempotence{"auto": upstream.AskBrokers, "broker": upstream.ByBrokers, "none": upstream.ByOncegate}[cfg.UpstreamIdempotence],
-		FailAmbiguous:   cfg.UpstreamAmbiguous == "fail",
-		Log:             log,
+		Idempotence: map[config.Choice]upstream.Idempotence{
+			"auto":   upstream.AskBrokers,
+			"broker": upstream.ByBrokers,
+			"none":   upstream.ByOncegate,
+		}[cfg.UpstreamIdempotence],
+		FailAmbiguous: cfg.UpstreamAmbiguous == "fail",
+		Log:           log,
 		SASL: upstream.SASL{
 			Mechanism:  upstream.Mechanism(cfg.UpstreamSASLMechanism),
 			User:       cfg.UpstreamSASLUser,
@@ -58,8 +62,12 @@ func token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
 		return upstream.TokenFromCommand(string(cfg.UpstreamSASLTokenCommand))
 	case cfg.UpstreamSASLTokenURL != "":
 		endpoint := oauth.Endpoint{
-			URL: string(cfg.UpstreamSASLTokenURL), ClientID: cfg.UpstreamSASLClientID, ClientSecret: secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
-			Scopes: cfg.UpstreamSASLScopes, Audience: cfg.UpstreamSASLAudience, TLS: cfg.TokenCAs(log),
+			URL:          string(cfg.UpstreamSASLTokenURL),
+			ClientID:     cfg.UpstreamSASLClientID,
+			ClientSecret: secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
+			Scopes:       cfg.UpstreamSASLScopes,
+			Audience:     cfg.UpstreamSASLAudience,
+			TLS:          cfg.TokenCAs(log),
 		}
 		return endpoint.Token
 	}

@@ -9,7 +9,7 @@ import (
 // The linker sets these in releases (packaging/release.sh) and images.
 var version, commit string
 
-// build says which Oncegate this is.
+// build identifies this binary.
 type build struct{ version, commit string }
 
 // thisBuild fills in what the linker has not set. 'go install' records the

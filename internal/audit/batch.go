@@ -52,8 +52,8 @@ const (
 	magicAt         = 16
 )
 
-// cutBatch splits off the first batch of an answer. ok is false if the batch is
-// incomplete, as the last one of an answer may be.
+// cutBatch splits off the first batch of a Fetch response. ok is false if the batch is incomplete,
+// as the last one of a response may be.
 func cutBatch(raw []byte) (batch, rest []byte, ok bool) {
 	if len(raw) <= magicAt {
 		return nil, nil, false
@@ -77,17 +77,24 @@ func lastOffset(batch []byte) int64 {
 
 // decoder decodes the batches of one partition.
 type decoder struct {
-	r       Range
-	topic   string
-	plain   kgo.Decompressor
-	aborted map[int64][]int64 // first offsets of aborted transactions by producer, rising
-	decided bool              // the broker has said which transactions are aborted
-	entries []Entry
+	r        Range
+	topic    string
+	plain    kgo.Decompressor
+	aborted  map[int64][]int64 // first offsets of aborted transactions by producer, rising
+	belowLSO bool              // below the last stable offset, the broker says which transactions are aborted
+	entries  []Entry
 }
 
 // decode checks the CRC and reads the records.
 func (d *decoder) decode(raw []byte) (*Batch, error) {
-	b := &Batch{Partition: d.r.Partition, LastOffset: lastOffset(raw), ProducerID: -1, Epoch: -1, BaseSequence: -1, LastSequence: -1}
+	b := &Batch{
+		Partition:    d.r.Partition,
+		LastOffset:   lastOffset(raw),
+		ProducerID:   -1,
+		Epoch:        -1,
+		BaseSequence: -1,
+		LastSequence: -1,
+	}
 	b.BaseOffset = b.LastOffset
 	control := false
 	if raw[magicAt] >= 2 {
@@ -113,7 +120,7 @@ func (d *decoder) decode(raw []byte) (*Batch, error) {
 	case control:
 		b.Marker = marker(records)
 		d.endTransaction(b)
-	case b.Transactional && !d.decided:
+	case b.Transactional && !d.belowLSO:
 		b.Open = true
 	case b.Transactional:
 		first := d.aborted[b.ProducerID]
@@ -172,10 +179,17 @@ func (d *decoder) add(b *Batch, r *kgo.Record) {
 		return
 	}
 	e := Entry{
-		Partition: d.r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
-		LogTime: r.Attrs.TimestampType() == 1, Key: r.Key, Value: r.Value,
-		ProducerID: b.ProducerID, Epoch: b.Epoch, Sequence: -1,
-		Aborted: b.Aborted, Open: b.Open,
+		Partition:  d.r.Partition,
+		Offset:     r.Offset,
+		Timestamp:  r.Timestamp.UnixMilli(),
+		LogTime:    r.Attrs.TimestampType() == 1,
+		Key:        r.Key,
+		Value:      r.Value,
+		ProducerID: b.ProducerID,
+		Epoch:      b.Epoch,
+		Sequence:   -1,
+		Aborted:    b.Aborted,
+		Open:       b.Open,
 	}
 	if b.BaseSequence >= 0 {
 		// 0 follows 2147483647.

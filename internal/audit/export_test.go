@@ -8,7 +8,7 @@ const MagicAt = magicAt
 
 // ExpectAtOnce makes the first partition seem to end at an offset. No fetch is repeated.
 func (t *Topic) ExpectAtOnce(end int64) {
-	t.Ranges[0].End, t.Ranges[0].stable, t.patience = end, end, 0
+	t.Ranges[0].End, t.Ranges[0].stable, t.retryTimeout = end, end, 0
 }
 
 // FirstAnswer returns the batches at the start of the first partition.

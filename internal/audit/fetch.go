@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// fetchBytes is the size of one answer. Up to three of them are in memory. A broker
-// sends more if a single batch is larger.
+// fetchBytes is the size of one Fetch response. Up to three of them are in memory. A broker sends
+// more if a single batch is larger.
 const fetchBytes = 2 << 20
 
 // Batches reads partition after partition, each in the order of its offsets.
@@ -51,15 +51,15 @@ func (t *Topic) Entries(ctx context.Context) iter.Seq2[Entry, error] {
 	}
 }
 
-// chunk is one answer of a broker.
+// chunk is one Fetch response.
 type chunk struct {
-	raw     []byte
-	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
-	decided bool
-	err     error
+	raw      []byte
+	aborted  []kmsg.FetchResponseTopicPartitionAbortedTransaction
+	belowLSO bool
+	err      error
 }
 
-// readRange reads a range. It decodes one answer while it fetches the next.
+// readRange reads a range. It decodes one response while it fetches the next.
 func (t *Topic) readRange(ctx context.Context, r Range, yield func(*Batch, error) bool) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	chunks := make(chan chunk, 1)
@@ -75,7 +75,7 @@ func (t *Topic) readRange(ctx context.Context, r Range, yield func(*Batch, error
 			yield(nil, c.err)
 			return false
 		}
-		d.decided = c.decided
+		d.belowLSO = c.belowLSO
 		d.aborted = make(map[int64][]int64)
 		for _, a := range c.aborted {
 			d.aborted[a.ProducerID] = append(d.aborted[a.ProducerID], a.FirstOffset)
@@ -109,8 +109,8 @@ func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 	for at := r.Start; at < r.End; {
 		// Below the last stable offset, the broker returns all records and says
 		// which transactions were aborted.
-		decided := at < r.stable
-		p, err := t.fetch(ctx, r, at, decided)
+		belowLSO := at < r.stable
+		p, err := t.fetch(ctx, r, at, belowLSO)
 		if errors.Is(err, kerr.OffsetOutOfRange) {
 			at, err = t.skipRemoved(ctx, r, at)
 			if err == nil {
@@ -121,8 +121,8 @@ func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 		if err != nil {
 			c.err = fmt.Errorf("topic %q partition %d offset %d: %w", t.Name, r.Partition, at, explain(err))
 		} else {
-			c = chunk{raw: p.RecordBatches, aborted: p.AbortedTransactions, decided: decided}
-			at = after(p, at)
+			c = chunk{raw: p.RecordBatches, aborted: p.AbortedTransactions, belowLSO: belowLSO}
+			at = nextOffset(p, at)
 			if len(c.raw) == 0 {
 				at = r.End // see tryFetch
 			}
@@ -138,15 +138,15 @@ func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 	}
 }
 
-// after returns the offset after the last whole batch of an answer.
-func after(p *kmsg.FetchResponseTopicPartition, at int64) int64 {
+// nextOffset returns the offset after the last whole batch of a response.
+func nextOffset(p *kmsg.FetchResponseTopicPartition, at int64) int64 {
 	for raw, rest, ok := cutBatch(p.RecordBatches); ok; raw, rest, ok = cutBatch(rest) {
 		at = max(at, lastOffset(raw)+1)
 	}
 	return at
 }
 
-// skipRemoved returns the offset to go on from after retention has removed one.
+// skipRemoved returns the offset to continue from, after retention has removed the offset at.
 func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, error) {
 	start, err := t.offsets(kadm.NewClient(t.client).ListStartOffsets(ctx, t.Name))
 	if err != nil {
@@ -160,13 +160,13 @@ func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, erro
 	return to, nil
 }
 
-// fetch asks the partition's leader. It tries for a while, because leaders move, and
-// a new leader doesn't know the high watermark at first.
+// fetch sends a Fetch request to the partition's leader. It retries for a while, because leaders
+// move, and a new leader doesn't know the high watermark at first.
 func (t *Topic) fetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
-	giveUp := time.Now().Add(t.patience)
+	deadline := time.Now().Add(t.retryTimeout)
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		p, err := t.tryFetch(ctx, r, at, committed)
-		if err == nil || errors.Is(err, kerr.OffsetOutOfRange) || !passes(err) || time.Now().After(giveUp) {
+		if err == nil || errors.Is(err, kerr.OffsetOutOfRange) || !isRetriable(err) || time.Now().After(deadline) {
 			return p, err
 		}
 		select {
@@ -174,15 +174,16 @@ func (t *Topic) fetch(ctx context.Context, r Range, at int64, committed bool) (*
 			return nil, ctx.Err()
 		case <-time.After(wait):
 		}
-		if again := t.lookUp(ctx); again != nil && !passes(again) {
-			return nil, again
+		metadataErr := t.fetchMetadata(ctx)
+		if metadataErr != nil && !isRetriable(metadataErr) {
+			return nil, metadataErr
 		}
 	}
 }
 
-// passes reports whether an error may go away by itself.
-func passes(err error) bool {
-	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) || errors.Is(err, errForGood) {
+// isRetriable reports whether an error may go away by itself.
+func isRetriable(err error) bool {
+	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) || errors.Is(err, errPermanent) {
 		return false
 	}
 	var code *kerr.Error
@@ -208,11 +209,11 @@ func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool)
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
-	answer, err := t.client.Broker(int(leader)).Request(ctx, req)
+	raw, err := t.client.Broker(int(leader)).Request(ctx, req)
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
-	resp := answer.(*kmsg.FetchResponse)
+	resp := raw.(*kmsg.FetchResponse)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
@@ -224,7 +225,7 @@ func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool)
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
 	switch {
-	case after(got, at) > at:
+	case nextOffset(got, at) > at:
 		return got, nil
 	case got.HighWatermark < r.End:
 		return nil, fmt.Errorf("the log was cut off: broker %d has a high watermark of %d, it was %d or more", leader, got.HighWatermark, r.End)

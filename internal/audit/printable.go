@@ -6,7 +6,7 @@ import (
 	"unicode"
 )
 
-// Printable returns a text in which the characters that a terminal would obey are escaped.
+// Printable escapes the characters in text that a terminal would interpret.
 func Printable(text string) string {
 	var b strings.Builder
 	for _, c := range text { // bytes that are not UTF-8 become U+FFFD

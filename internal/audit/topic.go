@@ -55,10 +55,10 @@ type Topic struct {
 	id       [16]byte
 	selected Selection
 	leaders  map[int32]int32
-	// patience is how long a broker may fail before reading stops with an error.
-	patience time.Duration
-	decoder  kgo.Decompressor
-	moved    atomic.Int64
+	// retryTimeout is how long a broker may fail before reading stops with an error.
+	retryTimeout time.Duration
+	decoder      kgo.Decompressor
+	moved        atomic.Int64
 }
 
 // Compacted reports whether compaction may have removed records.
@@ -80,26 +80,32 @@ func (t *Topic) Moved() int64 { return t.moved.Load() }
 // OpenTopic opens a topic for reading. The client needs the permissions Describe
 // and Read on it. With DescribeConfigs, compaction is recognised too.
 func OpenTopic(ctx context.Context, client *kgo.Client, name string, s Selection) (*Topic, error) {
-	t := &Topic{Name: name, client: client, selected: s, decoder: kgo.DefaultDecompressor(), patience: 30 * time.Second}
-	if err := t.lookUp(ctx); err != nil {
+	t := &Topic{
+		Name:         name,
+		client:       client,
+		selected:     s,
+		decoder:      kgo.DefaultDecompressor(),
+		retryTimeout: 30 * time.Second,
+	}
+	if err := t.fetchMetadata(ctx); err != nil {
 		return nil, err
 	}
 	if err := t.choose(s.Partitions); err != nil {
 		return nil, err
 	}
-	if err := t.bound(ctx, s); err != nil {
+	if err := t.setBounds(ctx, s); err != nil {
 		return nil, err
 	}
 	t.Cleanup = cleanupPolicy(ctx, client, name)
 	return t, nil
 }
 
-// errForGood marks errors that a retry can't solve.
-var errForGood = errors.New("")
+// errPermanent marks errors that a retry can't solve.
+var errPermanent = errors.New("")
 
-// lookUp asks for the topic's id, its partitions and their leaders. kadm might
-// return an old answer from its cache.
-func (t *Topic) lookUp(ctx context.Context) error {
+// fetchMetadata requests the topic's id, its partitions and their leaders. It does not use kadm,
+// which might return an old response from its cache.
+func (t *Topic) fetchMetadata(ctx context.Context) error {
 	req := kmsg.NewPtrMetadataRequest()
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = &t.Name
@@ -118,7 +124,7 @@ func (t *Topic) lookUp(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("topic %q: %w", t.Name, explain(err))
 	case t.leaders != nil && t.id != got.TopicID:
-		return fmt.Errorf("topic %q was deleted and created again while it was read%w", t.Name, errForGood)
+		return fmt.Errorf("topic %q was deleted and created again while it was read%w", t.Name, errPermanent)
 	}
 	t.id = got.TopicID
 	t.leaders = make(map[int32]int32)
@@ -147,14 +153,14 @@ func (t *Topic) choose(partitions []int32) error {
 	return nil
 }
 
-// electionPatience is how long brokers may take after an election until they know
+// electionTimeout is how long brokers may take after an election until they know
 // the offsets.
-const electionPatience = 15 * time.Second
+const electionTimeout = 15 * time.Second
 
-// bound sets the first and last offsets of the ranges.
-func (t *Topic) bound(ctx context.Context, s Selection) error {
-	for until := time.Now().Add(electionPatience); ; {
-		err := t.boundNow(ctx, s)
+// setBounds sets the first and last offsets of the ranges.
+func (t *Topic) setBounds(ctx context.Context, s Selection) error {
+	for until := time.Now().Add(electionTimeout); ; {
+		err := t.trySetBounds(ctx, s)
 		var code *kerr.Error
 		if err == nil || !errors.As(err, &code) || !code.Retriable || time.Now().After(until) {
 			return err
@@ -167,7 +173,7 @@ func (t *Topic) bound(ctx context.Context, s Selection) error {
 	}
 }
 
-func (t *Topic) boundNow(ctx context.Context, s Selection) error {
+func (t *Topic) trySetBounds(ctx context.Context, s Selection) error {
 	admin := kadm.NewClient(t.client)
 	start, err := t.offsets(admin.ListStartOffsets(ctx, t.Name))
 	if err != nil {
@@ -183,12 +189,14 @@ func (t *Topic) boundNow(ctx context.Context, s Selection) error {
 	}
 	var since, until map[int32]int64
 	if !s.Since.IsZero() {
-		if since, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Since.UnixMilli(), t.Name)); err != nil {
+		since, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Since.UnixMilli(), t.Name))
+		if err != nil {
 			return err
 		}
 	}
 	if !s.Until.IsZero() {
-		if until, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Until.UnixMilli(), t.Name)); err != nil {
+		until, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Until.UnixMilli(), t.Name))
+		if err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,9 @@ func (c *Cached[T]) Refresh(read func() (T, error), files ...string) error {
 	if err != nil {
 		return err
 	}
-	c.Value, c.seen, c.round = value, infos, now
+	c.Value = value
+	c.seen = infos
+	c.round = now
 	return nil
 }
 

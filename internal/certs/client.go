@@ -16,17 +16,17 @@ import (
 type Files struct {
 	CAFile     string // the certificates to trust; empty for the system's
 	CertFile   string // the client certificate and its chain; empty for none
-	KeyFile    string // the client certificate's key
+	KeyFile    string // the client certificate's private key
 	ServerName string // the name that the server's certificate must contain; empty for the host in the address
 	MinVersion uint16 // tls.VersionTLS12 (also for 0) or tls.VersionTLS13
 	AnyName    bool   // the server's certificate must come from a trusted CA, but may be for any name
-	ForTokens  bool   // if CAFile has Kafka's properties, those for the token endpoint count
+	ForTokens  bool   // if CAFile is a Kafka properties file, use its CAs for the token endpoint
 	Passwords  Passwords
 }
 
 // Client holds the contents of a client's files as they were last read.
 type Client struct {
-	BesideSystem bool // the system's CAs count, too; set it before the first use
+	BesideSystem bool // also trust the system's CAs; set it before the first use
 
 	files  Files
 	prefix string
@@ -71,8 +71,9 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 		cfg.Certificates = c.pair.Value
 	}
 	if f.AnyName {
-		// crypto/tls can leave out the name only together with the chain, so the chain is checked here.
-		cfg.InsecureSkipVerify, cfg.VerifyConnection = true, verifyChain(cfg.RootCAs)
+		// crypto/tls can't skip only the check of the name, so the chain is checked here.
+		cfg.InsecureSkipVerify = true
+		cfg.VerifyConnection = verifyChain(cfg.RootCAs)
 	}
 	err := errors.Join(stale...)
 	if err == nil {

@@ -28,8 +28,8 @@ func jksDigest(content []byte, password Password) []byte {
 	return h.Sum(nil)
 }
 
-// loadJKS reads the entries of a store. Its password encrypts nothing, and is only part of a
-// checksum. Like Java, loadJKS does not check that if there is no password.
+// loadJKS reads the entries of a store. The store's password encrypts nothing, and is only part of
+// a checksum. Like Java, loadJKS does not verify the checksum if there is no password.
 func loadJKS(raw []byte, password Password) (keystore.KeyStore, error) {
 	entries := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	content := raw[:max(0, len(raw)-sha1.Size)]
@@ -68,7 +68,7 @@ func keysInJKS(raw []byte, p Passwords) (s store, _ error) {
 	if len(aliases) == 0 {
 		return s, nil
 	}
-	var latin1 []byte // the library takes each byte for a character
+	var latin1 []byte // the library treats each byte as a character
 	for _, c := range cmp.Or(p.Key, p.Store) {
 		if c > 0xff {
 			return s, errors.New("its password has a character that is not in Latin-1: change it with keytool -keypasswd")
@@ -87,6 +87,6 @@ func keysInJKS(raw []byte, p Passwords) (s store, _ error) {
 	if s.keys == nil {
 		return s, errPassword
 	}
-	s.closed = len(aliases) - len(s.keys)
+	s.locked = len(aliases) - len(s.keys)
 	return s, nil
 }

@@ -26,9 +26,9 @@ var (
 	pemHeader    = regexp.MustCompile(`Proc-Type: *4,ENCRYPTED|DEK-Info: *((?:DES[A-Z0-9-]*,[0-9A-Fa-f]{16})|(?:[A-Z0-9-]+,[0-9A-Fa-f]{32}))`)
 )
 
-// pemBlocks returns the blocks of a PEM text. Unlike encoding/pem, it takes lines that are indented
-// or joined, as in YAML and in Kafka's properties. Like it, it skips blocks that are damaged, and
-// those that are commented out.
+// pemBlocks returns the blocks of a PEM text. Unlike encoding/pem, it accepts lines that are
+// indented or joined, as in YAML and in Kafka's properties. Like encoding/pem, it skips blocks that
+// are damaged or commented out.
 func pemBlocks(text []byte) (blocks []*pem.Block) {
 	lines := joinedBlocks.ReplaceAllString(strings.ReplaceAll(string(text), `\n`, "\n"), "-----\n-----BEGIN")
 	for _, m := range pemBlock.FindAllStringSubmatch(lines, -1) {
@@ -66,10 +66,10 @@ func derBlock(raw []byte) *pem.Block {
 }
 
 func isKey(der []byte) bool {
-	_, notPKCS8 := x509.ParsePKCS8PrivateKey(der)
-	_, notRSA := x509.ParsePKCS1PrivateKey(der)
-	_, notEC := x509.ParseECPrivateKey(der)
-	return notPKCS8 == nil || notRSA == nil || notEC == nil
+	_, pkcs8Err := x509.ParsePKCS8PrivateKey(der)
+	_, rsaErr := x509.ParsePKCS1PrivateKey(der)
+	_, ecErr := x509.ParseECPrivateKey(der)
+	return pkcs8Err == nil || rsaErr == nil || ecErr == nil
 }
 
 func certificates(blocks []*pem.Block) (all [][]byte) { return trustedFor(nil, blocks) }
@@ -152,7 +152,7 @@ func decryptPKCS8(der []byte, password Password, cert []byte) (_ []byte, err err
 			err = errCipher
 		}
 	}()
-	if roundsIn(der, 0) > mostRounds {
+	if roundsIn(der, 0) > maxRounds {
 		return nil, errRounds
 	}
 	key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))

@@ -25,8 +25,8 @@ type pfx struct {
 	MAC asn1.RawValue `asn1:"optional"`
 }
 
-// isPKCS12 looks only at the first bytes, so that a damaged store is still called one: a
-// sequence, version 3, and another sequence.
+// isPKCS12 reports whether raw begins like a PKCS12 store: a sequence, version 3, and another
+// sequence. It checks only these bytes, so that a damaged store is still recognised.
 func isPKCS12(raw []byte) bool {
 	if len(raw) < 2 || raw[0] != 0x30 || raw[1] < 0x80 {
 		return false
@@ -37,7 +37,7 @@ func isPKCS12(raw []byte) bool {
 // readPKCS12 reads a store. If it has no key, all its certificates are trusted. In Java, a key may have
 // a password of its own.
 func readPKCS12(raw []byte, password, ofKey Password) (store, error) {
-	if roundsIn(raw, 0) > mostRounds {
+	if roundsIn(raw, 0) > maxRounds {
 		return store{}, errRounds
 	}
 	s, err := decodePKCS12(raw, password, ofKey)
@@ -57,20 +57,22 @@ func decodePKCS12(raw []byte, password, ofKey Password) (s store, _ error) {
 		return s, errors.New("it is damaged, or is not DER: " + convertStore)
 	}
 	key, first, others, err := pkcs12.DecodeChain(raw, string(password))
-	keys, all, unchecked := []any{key}, append([]*x509.Certificate{first}, others...), len(envelope.MAC.FullBytes) == 0
-	// The library finds these after it has checked the checksum.
+	keys := []any{key}
+	all := append([]*x509.Certificate{first}, others...)
+	unchecked := len(envelope.MAC.FullBytes) == 0
+	// The library returns these errors after it has verified the checksum.
 	late := []string{"private key missing", "exactly one key", "items in the authenticated safe", "decrypting PKCS#8", "decrypted private key"}
-	if unchecked && err != nil || slices.ContainsFunc(late, func(text string) bool { return says(err, text) }) {
+	if unchecked && err != nil || slices.ContainsFunc(late, func(text string) bool { return errContains(err, text) }) {
 		keys, all, err = decodeInPieces(envelope, password, ofKey)
 	}
 	switch {
 	case errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, pkcs12.ErrDecryption):
 		return s, errPassword
-	case unchecked && (says(err, "asn1:") || says(err, "trailing data")): // a wrong password may give a valid padding
+	case unchecked && (errContains(err, "asn1:") || errContains(err, "trailing data")): // a wrong password may give a valid padding
 		return s, errPassword
 	case errors.As(err, new(pkcs12.NotImplementedError)):
 		return s, fmt.Errorf("%w: %s", err, convertStore)
-	case says(err, "x509:"):
+	case errContains(err, "x509:"):
 		return s, fmt.Errorf("%w: remove that entry, or convert the store with keytool -importkeystore -deststoretype JKS", err)
 	case err != nil:
 		return s, err
@@ -83,8 +85,9 @@ func decodePKCS12(raw []byte, password, ofKey Password) (s store, _ error) {
 		if err != nil || len(chain) == 0 {
 			return s, cmp.Or(err, errNoCertificate)
 		}
-		s.keys, s.trusted = append(s.keys, entry{der, ders(chain)}), append(s.trusted, chain[0].Raw)
-		for _, c := range chain { // a CA that is also an entry of its own is there once more
+		s.keys = append(s.keys, entry{der, ders(chain)})
+		s.trusted = append(s.trusted, chain[0].Raw)
+		for _, c := range chain { // a CA that also has its own entry occurs a second time
 			if i := slices.IndexFunc(further, c.Equal); i >= 0 {
 				further = slices.Delete(further, i, i+1)
 			}
@@ -94,34 +97,39 @@ func decodePKCS12(raw []byte, password, ofKey Password) (s store, _ error) {
 	return s, nil
 }
 
-// mostRounds limits the rounds in which a password becomes a key. OpenSSL and Java can't write more. A
-// damaged file can ask for so many that they take days.
-const mostRounds = math.MaxInt32
+// maxRounds limits the iterations that derive a key from a password. OpenSSL and Java can't write
+// more. A damaged file can ask for so many that they take days.
+const maxRounds = math.MaxInt32
 
 var errRounds = errors.New("it is damaged, or its password takes more than 2,147,483,647 rounds")
 
-// roundsIn returns the most rounds that some DER asks for. Wherever they are, they follow a salt.
-func roundsIn(der []byte, depth int) (most int64) {
-	const deepest = 32
-	for salted := false; len(der) > 0 && depth < deepest; {
+// roundsIn returns the highest iteration count in some DER. Such a count always follows a salt.
+func roundsIn(der []byte, depth int) (highest int64) {
+	const maxDepth = 32
+	for salted := false; len(der) > 0 && depth < maxDepth; {
 		var v asn1.RawValue
 		var err error
-		if der, err = asn1.Unmarshal(der, &v); err != nil {
+		der, err = asn1.Unmarshal(der, &v)
+		if err != nil {
 			break
 		}
 		var rounds int64
 		if v.IsCompound || v.Tag == asn1.TagOctetString {
 			rounds = roundsIn(v.Bytes, depth+1)
 		} else if salted {
-			asn1.Unmarshal(v.FullBytes, &rounds) // it may be no number
+			asn1.Unmarshal(v.FullBytes, &rounds) // it may not be a number
 		}
-		most, salted = max(most, rounds), v.Tag == asn1.TagOctetString
+		highest = max(highest, rounds)
+		salted = v.Tag == asn1.TagOctetString
 	}
-	return most
+	return highest
 }
 
-// says reports whether err has this text. The library has no values for most of its errors.
-func says(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
+// errContains reports whether err contains this text. The library has no values for most of its
+// errors.
+func errContains(err error, text string) bool {
+	return err != nil && strings.Contains(err.Error(), text)
+}
 
 func ders(certs []*x509.Certificate) (all [][]byte) {
 	for _, c := range certs {

@@ -76,21 +76,21 @@ func decodeInPieces(envelope pfx, password, ofKey Password) (keys []any, certs [
 	spare, _ := x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
 	for _, p := range parts {
 		_, first, others, err := pkcs12.DecodeChain(seal(password, p, part(typed(oidKeyBag, spare))), string(password))
-		if says(err, "exactly one key") {
+		if errContains(err, "exactly one key") {
 			var key any
 			key, first, others, err = pkcs12.DecodeChain(seal(password, p), string(password))
 			keys = append(keys, key)
 		}
 		if err == nil {
 			certs = slices.Concat(certs, []*x509.Certificate{first}, others)
-		} else if !says(err, "certificate missing") {
+		} else if !errContains(err, "certificate missing") {
 			return nil, nil, err
 		}
 	}
 	if len(certs) == 0 {
 		return nil, nil, errNoCertificate
 	}
-	closed := 0
+	locked := 0
 	for _, bag := range bags {
 		key, err := decodeKeyBag(bag, ofKey, certs[0].Raw)
 		if err == errPassword && ofKey != password {
@@ -100,24 +100,24 @@ func decodeInPieces(envelope pfx, password, ofKey Password) (keys []any, certs [
 		case nil:
 			keys = append(keys, key)
 		case errPassword:
-			closed++
+			locked++
 		default:
 			return nil, nil, err
 		}
 	}
 	switch {
-	case closed == 0:
+	case locked == 0:
 		return keys, certs, nil
 	case len(keys) == 0:
 		return nil, nil, errPassword
 	}
-	return nil, nil, fmt.Errorf("the password does not open %d of its %d keys: give all keys one password, or remove the others with keytool -delete", closed, closed+len(keys))
+	return nil, nil, fmt.Errorf("the password does not open %d of its %d keys: give all keys one password, or remove the others with keytool -delete", locked, locked+len(keys))
 }
 
 // decodeKeyBag returns the key in a bag. cert is any certificate.
 func decodeKeyBag(bag any, password Password, cert []byte) (any, error) {
 	key, _, _, err := pkcs12.DecodeChain(seal(password, part(bag, typed(oidCertBag, marshal(typed(oidCertificate, marshal(cert)))))), string(password))
-	if says(err, pkcs12.ErrDecryption.Error()) || says(err, "decrypted private key") {
+	if errContains(err, pkcs12.ErrDecryption.Error()) || errContains(err, "decrypted private key") {
 		return nil, errPassword
 	}
 	return key, err
@@ -135,7 +135,7 @@ func decryptAsPKCS12(key []byte, password Password, cert []byte) ([]byte, error)
 	return nil, errCipher
 }
 
-// marshal is for values whose types asn1 always takes. A slice becomes a sequence.
+// marshal encodes values whose types asn1 always accepts. A slice becomes a sequence.
 func marshal(v any) []byte {
 	der, _ := asn1.Marshal(v)
 	return der
@@ -151,7 +151,9 @@ func part(bags ...any) any { return typed(oidData, marshal(marshal(bags))) }
 
 // seal returns a store with these parts, and a checksum by PBMAC1 (RFC 9579).
 func seal(password Password, parts ...any) []byte {
-	content, salt, hash := marshal(parts), make([]byte, 16), pkix.AlgorithmIdentifier{Algorithm: oidHMACSHA256}
+	content := marshal(parts)
+	salt := make([]byte, 16)
+	hash := pkix.AlgorithmIdentifier{Algorithm: oidHMACSHA256}
 	key, _ := pbkdf2.Key(sha256.New, string(password), salt, 1, sha256.Size)
 	mac := hmac.New(sha256.New, key)
 	mac.Write(content)

@@ -109,7 +109,7 @@ func FuzzPKCS12(f *testing.F) {
 		f.Add(bytes.Clone(envelope.Content.Parts))
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		if rounds := roundsIn(raw, 0); quick < rounds && rounds <= mostRounds {
+		if rounds := roundsIn(raw, 0); quick < rounds && rounds <= maxRounds {
 			return
 		}
 		var parts asn1.RawValue

@@ -65,17 +65,19 @@ type file struct {
 	path, format string
 	raw          []byte
 	blocks       []*pem.Block // of PEM and DER
-	closed       int          // see store; entries sets it
+	locked       int          // see store; entries sets it
 }
 
-// open reads a file, and finds its format. A file of Kafka's properties counts as the PEM text in
-// the first of inline that it has.
+// open reads a file, and detects its format. For a Kafka properties file, it reads the PEM text in
+// the first property of inline that the file has.
 func open(path string, inline []string) (f file, err error) {
 	f.path = path
-	if f.raw, err = input.ReadFile(path); err != nil {
+	f.raw, err = input.ReadFile(path)
+	if err != nil {
 		return f, err
 	}
-	switch block := derBlock(f.raw); {
+	block := derBlock(f.raw)
+	switch {
 	case bytes.HasPrefix(f.raw, jksMagic):
 		f.format = formatJKS
 	case bytes.HasPrefix(f.raw, jceksMagic):
@@ -87,7 +89,7 @@ func open(path string, inline []string) (f file, err error) {
 	default:
 		text, err := input.Text(f.raw)
 		if err != nil {
-			text = f.raw // PEM may stand among other bytes
+			text = f.raw // PEM may be surrounded by other bytes
 		}
 		if all, err := properties.Parse(text); err == nil {
 			if value := all.Inline(inline...); value != "" {
@@ -101,11 +103,11 @@ func open(path string, inline []string) (f file, err error) {
 
 const convertStore = "convert it with keytool -importkeystore -deststoretype PKCS12"
 
-// A store is what JKS and PKCS12 hold. All is DER.
+// A store is the content of a JKS or PKCS12 file. All values are DER.
 type store struct {
 	trusted [][]byte
 	keys    []entry
-	closed  int // keys of a JKS store that the password does not open
+	locked  int // keys of a JKS store that the password does not open
 }
 
 // entry is a key in a store.
@@ -118,7 +120,8 @@ var errPassword = errors.New("the password is wrong")
 
 // explain adds the file and its format to an error. variable is the setting for its password.
 func (f *file) explain(err error, what, variable string, tried Password) error {
-	switch doubt := secrets.Doubt(string(tried)); {
+	doubt := secrets.Doubt(string(tried))
+	switch {
 	case !errors.Is(err, errPassword):
 		return fmt.Errorf("%s is %s that can't be used: %w", f.path, what, err)
 	case tried == "":
@@ -147,8 +150,8 @@ func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
 	return addTrusted(x509.NewCertPool(), forServers, prefix, path, Passwords{CA: password}, properties.InlineCA)
 }
 
-// addTrusted is Pool for the certificates of servers, or for those of clients. It adds them to pool, and
-// returns that. inline is as in open.
+// addTrusted is like Pool, for the certificates of either servers or clients. It adds them to pool,
+// and returns pool. inline is as in open.
 func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path string, p Passwords, inline []string) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
@@ -169,8 +172,9 @@ func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path
 	case formatJKS:
 		s.trusted, err = trustedInJKS(f.raw, p.CA)
 	case formatPKCS12:
-		// The store may also be the key's. Which certificates are trusted shows only once the key is open.
-		ofKey, _ := p.ofKey() // a fault shows when the key is needed
+		// The store may also hold the private key. Which certificates are trusted is known only after
+		// that key is decrypted.
+		ofKey, _ := p.ofKey() // an error is reported when the key is needed
 		s, err = readPKCS12(f.raw, p.CA, cmp.Or(ofKey, p.CA))
 	}
 	if err != nil {
@@ -178,7 +182,7 @@ func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path
 	}
 	empty := true
 	for _, der := range s.trusted {
-		// Bundles of many CAs have some that crypto/x509 does not take.
+		// Bundles of many CAs have some that crypto/x509 does not accept.
 		if c, err := x509.ParseCertificate(der); err == nil {
 			pool.AddCert(c)
 			empty = false
@@ -200,7 +204,7 @@ func Pairs(prefix, cert, key string, p Passwords) ([]tls.Certificate, error) {
 	return loggedPairs(prefix, cert, key, p, zap.NewNop())
 }
 
-// loggedPairs is Pairs, but warns of keys that it leaves out.
+// loggedPairs is like Pairs, but warns of keys that it skips.
 func loggedPairs(prefix, cert, key string, p Passwords, log *zap.Logger) (pairs []tls.Certificate, err error) {
 	if cert == "" || key == "" {
 		err = errors.New("one is set without the other")
@@ -213,7 +217,8 @@ func loggedPairs(prefix, cert, key string, p Passwords, log *zap.Logger) (pairs 
 	return pairs, nil
 }
 
-// meantFor leaves out the pairs whose certificates are for other purposes, unless all are.
+// meantFor removes the pairs whose certificates are for other purposes, unless that would remove
+// all.
 func meantFor(purpose x509.ExtKeyUsage, pairs []tls.Certificate) []tls.Certificate {
 	isForOthers := func(p tls.Certificate) bool {
 		return p.Leaf != nil && len(p.Leaf.ExtKeyUsage) > 0 && !slices.Contains(p.Leaf.ExtKeyUsage, purpose) && !slices.Contains(p.Leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
@@ -250,10 +255,12 @@ func readPairs(cert, key string, p Passwords, variable string, log *zap.Logger) 
 	}
 	keyFile, keys := certFile, chains
 	if key != cert || certFile.format == formatPEM {
-		if keyFile, err = open(key, properties.InlineKey); err != nil {
+		keyFile, err = open(key, properties.InlineKey)
+		if err != nil {
 			return nil, err
 		}
-		if keys, err = keyFile.entries(p, variable); err != nil {
+		keys, err = keyFile.entries(p, variable)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -265,15 +272,16 @@ func readPairs(cert, key string, p Passwords, variable string, log *zap.Logger) 
 		if block == nil {
 			return nil, keyFile.lacks("private key")
 		}
-		if block, err = decrypted(block, password, chains[0].chain[0]); err != nil {
+		block, err = decrypted(block, password, chains[0].chain[0])
+		if err != nil {
 			return nil, keyFile.explain(err, "an encrypted "+keyFile.format+" key", variable, password)
 		}
 		keys = []entry{{key: block.Bytes}}
 	}
 	pairs, err := matching(chains, keys)
-	if err == nil && certFile.closed > 0 {
+	if err == nil && certFile.locked > 0 {
 		log.Warn("a key store has keys that its password does not open, so they are not used; give all keys one password with keytool -keypasswd, or remove the others",
-			zap.String("file", cert), zap.Int("keys", certFile.closed))
+			zap.String("file", cert), zap.Int("keys", certFile.locked))
 	}
 	return pairs, err
 }
@@ -292,7 +300,8 @@ func matching(chains, keys []entry) (_ []tls.Certificate, err error) {
 			}
 			return err == nil
 		})
-		switch now := time.Now(); {
+		now := time.Now()
+		switch {
 		case !found:
 		case pair.Leaf != nil && (now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter)):
 			others = append(others, pair)
@@ -322,7 +331,8 @@ func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 	case formatJKS:
 		s, err = keysInJKS(f.raw, p)
 	case formatPKCS12:
-		if s, err = readPKCS12(f.raw, cmp.Or(p.Store, p.Key), cmp.Or(p.Key, p.Store)); errors.Is(err, errPassword) && p.Store != "" && p.Key != "" {
+		s, err = readPKCS12(f.raw, cmp.Or(p.Store, p.Key), cmp.Or(p.Key, p.Store))
+		if errors.Is(err, errPassword) && p.Store != "" && p.Key != "" {
 			s, err = readPKCS12(f.raw, p.Key, p.Key)
 		}
 	default:
@@ -334,7 +344,7 @@ func (f *file) entries(p Passwords, variable string) (_ []entry, err error) {
 	if s.keys == nil {
 		return nil, fmt.Errorf("%w: %w", f.lacks("private key"), errTrustStore)
 	}
-	f.closed = s.closed
+	f.locked = s.locked
 	return s.keys, nil
 }
 

@@ -28,20 +28,29 @@ func (c *Config) UpstreamCerts() *certs.Files {
 		return nil
 	}
 	f := &certs.Files{
-		CAFile: string(c.UpstreamTLSCAFile), CertFile: string(c.UpstreamTLSCertFile), KeyFile: string(c.UpstreamTLSKeyFile),
-		ServerName: c.UpstreamTLSServerName, MinVersion: tlsVersion(c.UpstreamTLSMinVersion), AnyName: c.UpstreamTLSVerify == "chain",
-		Passwords: passwords(c.UpstreamTLSCAPassword, c.UpstreamTLSKeyPassword, c.UpstreamTLSKeyPasswordFile),
+		CAFile:     string(c.UpstreamTLSCAFile),
+		CertFile:   string(c.UpstreamTLSCertFile),
+		KeyFile:    string(c.UpstreamTLSKeyFile),
+		ServerName: c.UpstreamTLSServerName,
+		MinVersion: tlsVersion(c.UpstreamTLSMinVersion),
+		AnyName:    c.UpstreamTLSVerify == "chain",
+		Passwords:  passwords(c.UpstreamTLSCAPassword, c.UpstreamTLSKeyPassword, c.UpstreamTLSKeyPasswordFile),
 	}
 	f.Passwords.Store = certs.Password(c.UpstreamTLSStorePassword)
 	return f
 }
 
-// TokenCAs returns the CAs for UPSTREAM_SASL_TOKEN_URL. It is nil if only the system's count.
+// TokenCAs returns the CAs for UPSTREAM_SASL_TOKEN_URL. It returns nil if only the system's CAs are
+// used.
 func (c *Config) TokenCAs(log *zap.Logger) *certs.Client {
 	if c.UpstreamSASLOAuthCAFile == "" {
 		return nil
 	}
-	files := certs.Files{CAFile: string(c.UpstreamSASLOAuthCAFile), ForTokens: true, Passwords: passwords(c.UpstreamSASLOAuthCAPassword, "", "")}
+	files := certs.Files{
+		CAFile:    string(c.UpstreamSASLOAuthCAFile),
+		ForTokens: true,
+		Passwords: passwords(c.UpstreamSASLOAuthCAPassword, "", ""),
+	}
 	client := certs.NewClient("UPSTREAM_SASL_OAUTH", files, log)
 	client.BesideSystem = c.extraTokenCAs
 	return client
@@ -53,16 +62,20 @@ func (c *Config) ListenCerts() *certs.Server {
 		return nil
 	}
 	return &certs.Server{
-		CertFile: string(c.ListenTLSCertFile), KeyFile: string(c.ListenTLSKeyFile), ClientCAFile: string(c.ListenTLSClientCAFile),
-		MinVersion: tlsVersion(c.ListenTLSMinVersion),
-		Passwords:  passwords(c.ListenTLSClientCAPassword, c.ListenTLSKeyPassword, c.ListenTLSKeyPasswordFile),
+		CertFile:     string(c.ListenTLSCertFile),
+		KeyFile:      string(c.ListenTLSKeyFile),
+		ClientCAFile: string(c.ListenTLSClientCAFile),
+		MinVersion:   tlsVersion(c.ListenTLSMinVersion),
+		Passwords:    passwords(c.ListenTLSClientCAPassword, c.ListenTLSKeyPassword, c.ListenTLSKeyPasswordFile),
 	}
 }
 
 // StoreCerts says how connections to IDEMPOTENCY_STORE are secured, if they are.
 func (c *Config) StoreCerts() certs.Files {
 	return certs.Files{
-		CAFile: string(c.IdempotencyStoreTLSCAFile), CertFile: string(c.IdempotencyStoreTLSCertFile), KeyFile: string(c.IdempotencyStoreTLSKeyFile),
+		CAFile:     string(c.IdempotencyStoreTLSCAFile),
+		CertFile:   string(c.IdempotencyStoreTLSCertFile),
+		KeyFile:    string(c.IdempotencyStoreTLSKeyFile),
 		ServerName: c.IdempotencyStoreTLSServerName,
 		Passwords:  passwords(c.IdempotencyStoreTLSCAPassword, c.IdempotencyStoreTLSKeyPassword, c.IdempotencyStoreTLSKeyPasswordFile),
 	}
@@ -71,7 +84,9 @@ func (c *Config) StoreCerts() certs.Files {
 // RegistryCerts says how connections to the Schema Registry are secured, if they are.
 func (c *Config) RegistryCerts() certs.Files {
 	return certs.Files{
-		CAFile: string(c.SchemaRegistryTLSCAFile), CertFile: string(c.SchemaRegistryTLSCertFile), KeyFile: string(c.SchemaRegistryTLSKeyFile),
+		CAFile:     string(c.SchemaRegistryTLSCAFile),
+		CertFile:   string(c.SchemaRegistryTLSCertFile),
+		KeyFile:    string(c.SchemaRegistryTLSKeyFile),
 		ServerName: c.SchemaRegistryTLSServerName,
 		Passwords:  passwords(c.SchemaRegistryTLSCAPassword, c.SchemaRegistryTLSKeyPassword, c.SchemaRegistryTLSKeyPasswordFile),
 	}

@@ -11,7 +11,7 @@ import (
 // from the doc tags.
 type Config struct {
 	UpstreamBrokers     Addresses     `env:"UPSTREAM_BROKERS" doc:"bootstrap addresses of the Kafka cluster; required, here or in UPSTREAM_PROPERTIES_FILE"`
-	UpstreamProperties  File          `env:"UPSTREAM_PROPERTIES_FILE" doc:"a client.properties of Java or librdkafka, for the brokers, TLS and the login; variables win over it"`
+	UpstreamProperties  File          `env:"UPSTREAM_PROPERTIES_FILE" doc:"a client.properties of Java or librdkafka, for the brokers, TLS and the login; variables override it"`
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
 	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate tries to repair a broken connection or searches the log; also how long it waits for a silent broker once the client has gone"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
@@ -22,10 +22,10 @@ type Config struct {
 	UpstreamTLSCAFile          File   `env:"UPSTREAM_TLS_CA_FILE" unset:"the system's" doc:"CA certificates to check the brokers' certificates with"`
 	UpstreamTLSCAPassword      Secret `env:"UPSTREAM_TLS_CA_PASSWORD" doc:"that file's password"`
 	UpstreamTLSCertFile        File   `env:"UPSTREAM_TLS_CERT_FILE" doc:"Oncegate's client certificate and its chain"`
-	UpstreamTLSKeyFile         File   `env:"UPSTREAM_TLS_KEY_FILE" doc:"its key, unless that file has it"`
-	UpstreamTLSKeyPassword     Secret `env:"UPSTREAM_TLS_KEY_PASSWORD" doc:"the key's password"`
+	UpstreamTLSKeyFile         File   `env:"UPSTREAM_TLS_KEY_FILE" doc:"its private key, unless that file has it"`
+	UpstreamTLSKeyPassword     Secret `env:"UPSTREAM_TLS_KEY_PASSWORD" doc:"the private key's password"`
 	UpstreamTLSKeyPasswordFile File   `env:"UPSTREAM_TLS_KEY_PASSWORD_FILE" doc:"a file that holds it"`
-	UpstreamTLSStorePassword   Secret `env:"UPSTREAM_TLS_STORE_PASSWORD" doc:"the key store's password, if it is not the key's"`
+	UpstreamTLSStorePassword   Secret `env:"UPSTREAM_TLS_STORE_PASSWORD" doc:"the key store's password, if it is not the private key's"`
 	UpstreamTLSServerName      string `env:"UPSTREAM_TLS_SERVER_NAME" is:"host" unset:"the broker's host" doc:"the name that must be in the brokers' certificates"`
 	UpstreamTLSVerify          Choice `env:"UPSTREAM_TLS_VERIFY" envDefault:"name" accept:"name,chain" doc:"chain: a broker's certificate must come from a trusted CA, but may be for any name"`
 	UpstreamTLSMinVersion      Choice `env:"UPSTREAM_TLS_MIN_VERSION" envDefault:"1.2" accept:"1.2,1.3" doc:"the oldest TLS version that is accepted"`
@@ -49,8 +49,8 @@ type Config struct {
 	UpstreamSASLKerberosService    string `env:"UPSTREAM_SASL_KERBEROS_SERVICE" envDefault:"kafka" doc:"GSSAPI: the first part of the brokers' principals"`
 	UpstreamSASLKerberosRealm      string `env:"UPSTREAM_SASL_KERBEROS_REALM" doc:"GSSAPI: the realm of UPSTREAM_SASL_USER"`
 	UpstreamSASLKerberosConfigFile File   `env:"UPSTREAM_SASL_KERBEROS_CONFIG_FILE" unset:"/etc/krb5.conf" doc:"GSSAPI: Kerberos' settings"`
-	UpstreamSASLKerberosKeytabFile File   `env:"UPSTREAM_SASL_KERBEROS_KEYTAB_FILE" doc:"GSSAPI: the key of UPSTREAM_SASL_USER"`
-	UpstreamSASLKerberosCCacheFile File   `env:"UPSTREAM_SASL_KERBEROS_CCACHE_FILE" doc:"GSSAPI: a credential cache, instead of a key"`
+	UpstreamSASLKerberosKeytabFile File   `env:"UPSTREAM_SASL_KERBEROS_KEYTAB_FILE" doc:"GSSAPI: the keytab of UPSTREAM_SASL_USER"`
+	UpstreamSASLKerberosCCacheFile File   `env:"UPSTREAM_SASL_KERBEROS_CCACHE_FILE" doc:"GSSAPI: a credential cache, instead of a keytab"`
 
 	ListenAddress             Address  `env:"LISTEN_ADDRESS" envDefault:"127.0.0.1:9092" doc:"the address that clients use as bootstrap server"`
 	BrokerListenBase          Port     `env:"BROKER_LISTEN_BASE" unset:"LISTEN_ADDRESS's port + 1" doc:"first port for the brokers; a broker whose node id is below BROKER_LISTEN_COUNT gets this port + its id"`
@@ -58,8 +58,8 @@ type Config struct {
 	AdvertisedHost            string   `env:"ADVERTISED_HOST" is:"host" unset:"LISTEN_ADDRESS's host" doc:"the host that clients are told to connect to"`
 	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](start.md#redirect) to it"`
 	ListenTLSCertFile         File     `env:"LISTEN_TLS_CERT_FILE" unset:"plaintext" doc:"clients connect with TLS: the certificate for ADVERTISED_HOST and its chain"`
-	ListenTLSKeyFile          File     `env:"LISTEN_TLS_KEY_FILE" doc:"its key, unless that file has it"`
-	ListenTLSKeyPassword      Secret   `env:"LISTEN_TLS_KEY_PASSWORD" doc:"the key's password"`
+	ListenTLSKeyFile          File     `env:"LISTEN_TLS_KEY_FILE" doc:"its private key, unless that file has it"`
+	ListenTLSKeyPassword      Secret   `env:"LISTEN_TLS_KEY_PASSWORD" doc:"the private key's password"`
 	ListenTLSKeyPasswordFile  File     `env:"LISTEN_TLS_KEY_PASSWORD_FILE" doc:"a file that holds it"`
 	ListenTLSClientCAFile     File     `env:"LISTEN_TLS_CLIENT_CA_FILE" unset:"clients need no certificate" doc:"clients need a certificate from one of these CAs (mTLS)"`
 	ListenTLSClientCAPassword Secret   `env:"LISTEN_TLS_CLIENT_CA_PASSWORD" doc:"that file's password"`
@@ -72,7 +72,7 @@ type Config struct {
 
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; one other machine may have half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
-	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, clients have to wait for answers to others; at least MAX_FRAME_BYTES"`
+	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, clients have to wait until other requests are answered; at least MAX_FRAME_BYTES"`
 	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 
@@ -83,24 +83,24 @@ type Config struct {
 	Stamp      Switch        `env:"STAMP" envDefault:"on" doc:"adds a producer id to batches that have none, so that they can be sent again without being stored twice"`
 	InDoubtTTL time.Duration `env:"IN_DOUBT_TTL" envDefault:"10m" doc:"how long Oncegate remembers a batch without a producer id if its client got no success"`
 
-	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"topics whose records are stored once by a key, whoever sends them; see [keys](keys.md)"`
+	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"rules that name topics and say where their messages have an id; each id is stored once, whoever sends it; see [ids](keys.md)"`
 	IdempotencyKeysFile File          `env:"IDEMPOTENCY_KEYS_FILE" doc:"a file with such rules; Oncegate reads it again when it changes"`
-	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers a key, unless its rule has window="`
-	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for keys, 40 bytes each; if it is full, the oldest are forgotten early"`
-	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if STATE_DIR has no keys, reads them from the topics before their producers may go on"`
+	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers an id, unless its rule has window="`
+	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for ids, 40 bytes each; if it is full, the oldest are forgotten early"`
+	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if STATE_DIR has no ids, reads them from the topics before their producers may go on"`
 
-	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [key](keys.md)"`
+	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [id](keys.md)"`
 
-	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their keys](keys.md#several-oncegates)"`
-	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"while IDEMPOTENCY_STORE can't be used: reject: clients get a retriable error; forward: records are stored without looking for their keys"`
+	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their ids](keys.md#several-oncegates)"`
+	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"while IDEMPOTENCY_STORE can't be used: reject: clients get a retriable error; forward: records are stored without a check of their ids"`
 	IdempotencyStoreUser               string   `env:"IDEMPOTENCY_STORE_USER" unset:"the default user" doc:"the user for IDEMPOTENCY_STORE"`
 	IdempotencyStorePassword           Secret   `env:"IDEMPOTENCY_STORE_PASSWORD" doc:"its password"`
 	IdempotencyStorePasswordFile       File     `env:"IDEMPOTENCY_STORE_PASSWORD_FILE" doc:"a file that holds the password; read for each connection"`
 	IdempotencyStoreTLSCAFile          File     `env:"IDEMPOTENCY_STORE_TLS_CA_FILE" unset:"the system's" doc:"rediss: CA certificates to check the server's certificate with"`
 	IdempotencyStoreTLSCAPassword      Secret   `env:"IDEMPOTENCY_STORE_TLS_CA_PASSWORD" doc:"that file's password"`
 	IdempotencyStoreTLSCertFile        File     `env:"IDEMPOTENCY_STORE_TLS_CERT_FILE" doc:"rediss: Oncegate's client certificate and its chain"`
-	IdempotencyStoreTLSKeyFile         File     `env:"IDEMPOTENCY_STORE_TLS_KEY_FILE" doc:"its key, unless that file has it"`
-	IdempotencyStoreTLSKeyPassword     Secret   `env:"IDEMPOTENCY_STORE_TLS_KEY_PASSWORD" doc:"the key's password"`
+	IdempotencyStoreTLSKeyFile         File     `env:"IDEMPOTENCY_STORE_TLS_KEY_FILE" doc:"its private key, unless that file has it"`
+	IdempotencyStoreTLSKeyPassword     Secret   `env:"IDEMPOTENCY_STORE_TLS_KEY_PASSWORD" doc:"the private key's password"`
 	IdempotencyStoreTLSKeyPasswordFile File     `env:"IDEMPOTENCY_STORE_TLS_KEY_PASSWORD_FILE" doc:"a file that holds it"`
 	IdempotencyStoreTLSServerName      string   `env:"IDEMPOTENCY_STORE_TLS_SERVER_NAME" is:"host" unset:"the server's host" doc:"the name that must be in the server's certificate"`
 
@@ -112,19 +112,19 @@ type Config struct {
 	SchemaRegistryTLSCAFile          File   `env:"SCHEMA_REGISTRY_TLS_CA_FILE" unset:"the system's" doc:"https: CA certificates to check the registry's certificate with"`
 	SchemaRegistryTLSCAPassword      Secret `env:"SCHEMA_REGISTRY_TLS_CA_PASSWORD" doc:"that file's password"`
 	SchemaRegistryTLSCertFile        File   `env:"SCHEMA_REGISTRY_TLS_CERT_FILE" doc:"https: Oncegate's client certificate and its chain"`
-	SchemaRegistryTLSKeyFile         File   `env:"SCHEMA_REGISTRY_TLS_KEY_FILE" doc:"its key, unless that file has it"`
-	SchemaRegistryTLSKeyPassword     Secret `env:"SCHEMA_REGISTRY_TLS_KEY_PASSWORD" doc:"the key's password"`
+	SchemaRegistryTLSKeyFile         File   `env:"SCHEMA_REGISTRY_TLS_KEY_FILE" doc:"its private key, unless that file has it"`
+	SchemaRegistryTLSKeyPassword     Secret `env:"SCHEMA_REGISTRY_TLS_KEY_PASSWORD" doc:"the private key's password"`
 	SchemaRegistryTLSKeyPasswordFile File   `env:"SCHEMA_REGISTRY_TLS_KEY_PASSWORD_FILE" doc:"a file that holds it"`
 	SchemaRegistryTLSServerName      string `env:"SCHEMA_REGISTRY_TLS_SERVER_NAME" is:"host" unset:"the registry's host" doc:"the name that must be in the registry's certificate"`
 
 	MetricsClientIDs int    `env:"METRICS_CLIENT_IDS" envDefault:"100" min:"0" max:"10000" doc:"how many client ids have their own metrics of retries and errors; the rest are counted as other"`
 	StateDir         string `env:"STATE_DIR" is:"directory" unset:"memory only" doc:"a directory for what is in flight; with it, Oncegate sends unanswered batches without a producer id again after it was killed, and still recognises their retries; each Oncegate needs its own"`
-	StateFsync       Switch `env:"STATE_FSYNC" envDefault:"off" doc:"the keys of records in STATE_DIR also survive a crash of the machine; each request with keys then waits for the disk"`
+	StateFsync       Switch `env:"STATE_FSYNC" envDefault:"off" doc:"the ids in STATE_DIR also survive a crash of the machine; each request with ids then waits for the disk"`
 
-	DrainDelay   time.Duration `env:"DRAIN_DELAY" unset:"none" doc:"how long a shutdown still accepts connections while /readyz fails, so that a load balancer can turn away first"`
+	DrainDelay   time.Duration `env:"DRAIN_DELAY" unset:"none" doc:"how long a shutdown still accepts connections while /readyz fails, so that a load balancer can stop sending clients first"`
 	DrainTimeout time.Duration `env:"DRAIN_TIMEOUT" envDefault:"20s" doc:"how long a shutdown waits for unanswered requests"`
 	LogLevel     Choice        `env:"LOG_LEVEL" envDefault:"info" accept:"debug,info,warn,error" doc:"log messages of this level and above"`
 	LogFormat    Choice        `env:"LOG_FORMAT" envDefault:"json" accept:"json,console" doc:"the format of the log"`
 
-	extraTokenCAs bool // the CAs in UpstreamSASLOAuthCAFile count beside the system's
+	extraTokenCAs bool // the CAs in UpstreamSASLOAuthCAFile are trusted in addition to the system's
 }

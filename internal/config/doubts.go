@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/internal/secrets"
 )
 
-// prefixFaults checks what the prefixes of the addresses to listen at ask for.
+// prefixFaults checks prefixes such as SSL:// in the listen addresses against the other settings.
 func prefixFaults(values map[string]string) (faults Faults) {
 	for _, name := range []string{"ADMIN_ADDRESS", "QUIT_ADDRESS"} {
 		if prefix, address, _ := input.Address(values[name], 0); prefix != "" {
@@ -29,7 +29,8 @@ func prefixFaults(values map[string]string) (faults Faults) {
 	case strings.HasSuffix(protocol, "PLAINTEXT") && hasTLS:
 		fault("asks for no TLS: remove LISTEN_TLS_CERT_FILE")
 	}
-	switch asks := strings.HasPrefix(protocol, "SASL_"); {
+	asks := strings.HasPrefix(protocol, "SASL_")
+	switch {
 	case asks && values["LISTEN_SASL_FILE"] == "":
 		fault("asks for a login: set LISTEN_SASL_FILE")
 	case !asks && protocol != "" && values["LISTEN_SASL_FILE"] != "":
@@ -38,13 +39,13 @@ func prefixFaults(values map[string]string) (faults Faults) {
 	return faults
 }
 
-// doubts returns a warning for each value that is used as given, but can hardly be meant.
+// doubts returns a warning for each value that is used as given, but is probably a mistake.
 func (c *Config) doubts() (warnings []string) {
-	_, notSwitch := input.Switch(c.StateDir)
-	_, notWord := input.Word(c.StateDir, "none", "memory", "null")
+	_, switchErr := input.Switch(c.StateDir)
+	_, wordErr := input.Word(c.StateDir, "none", "memory", "null")
 	if clean, err := input.CleanPath(c.StateDir); err == nil && clean != c.StateDir && find("STATE_DIR").literalDoubt(c.StateDir) == "" {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR: a folder with the exact name %q exists, so Oncegate uses it; to use %q, stop Oncegate and move the folder there", c.StateDir, clean))
-	} else if notSwitch == nil || notWord == nil {
+	} else if switchErr == nil || wordErr == nil {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR=%s is a folder of that name, not a switch: write a path, or remove the setting to keep nothing on disk", c.StateDir))
 	}
 	if c.AdvertisedHost != "" && unspecified(c.AdvertisedHost) {
@@ -60,13 +61,13 @@ func (c *Config) doubts() (warnings []string) {
 	return warnings
 }
 
-// secretDoubts warns of a secret that looks as if more than the secret was copied. It is in the
+// secretDoubts warns if a secret looks as if other text was copied with it. The secret is in the
 // setting of that name, or in a file.
 func secretDoubts(name string, secret Secret, file File) []string {
 	text := string(secret)
 	if file != "" {
 		name += "_FILE"
-		text, _ = secrets.Read(string(file)) // whoever needs the secret reports the error
+		text, _ = secrets.Read(string(file)) // the code that uses the secret reports the error
 	}
 	if doubt := secrets.Doubt(text); doubt != "" {
 		return []string{fmt.Sprintf("the secret in %s is sent as given; if it is refused, note that it %s", name, doubt)}

@@ -8,8 +8,8 @@ import (
 
 const day = input.Day
 
-// ParseDuration reads a time as the settings have it. Its error says what to write.
+// ParseDuration parses a duration in the format of the settings. Its error says what to write.
 func ParseDuration(text string) (time.Duration, error) { return input.Duration(text) }
 
-// FormatDuration writes a time above zero as people do: 7d, 1d12h, 10m.
+// FormatDuration formats a positive duration as people write it: 7d, 1d12h, 10m.
 func FormatDuration(d time.Duration) string { return input.FormatDuration(d) }

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// FaultsElsewhere returns faults that are sure to stop an Oncegate on another machine. given are its
-// variables by name. If complete is false, it may have more. No file that they name is opened.
+// FaultsElsewhere returns the faults that will certainly stop an Oncegate on another machine. given
+// holds its variables by name. If complete is false, that Oncegate may have more variables.
+// FaultsElsewhere opens none of the files that they name.
 func FaultsElsewhere(given map[string]string, complete bool) Faults {
 	// Kubernetes replaces $(VARIABLE), so such a value may stand for anything.
 	values := maps.Clone(given)
@@ -18,7 +19,7 @@ func FaultsElsewhere(given map[string]string, complete bool) Faults {
 	if len(faults) > 0 || !complete || len(values) < len(given) {
 		return faults
 	}
-	values = tidy(values)
+	values = cleanAll(values)
 	environ := []string{"AWS_REGION=elsewhere"} // EKS adds it to pods
 	for name := range values {
 		switch {
@@ -34,7 +35,8 @@ func FaultsElsewhere(given map[string]string, complete bool) Faults {
 	// One file may hold both a certificate and its key.
 	var added []string
 	for _, prefix := range tlsPrefixes {
-		switch cert, key := prefix+"_CERT_FILE", prefix+"_KEY_FILE"; {
+		cert, key := prefix+"_CERT_FILE", prefix+"_KEY_FILE"
+		switch {
 		case values[cert] != "" && values[key] == "":
 			added = append(added, key)
 		case values[cert] == "" && values[key] != "":

@@ -24,7 +24,7 @@ func (c *Config) Env(environ []string) string {
 	return b.String()
 }
 
-// plain returns a value in one form, however the environment has written it.
+// plain returns a value in its canonical form, however it was written in the environment.
 func (s *setting) plain(v reflect.Value, given string) string {
 	if given != "" && s.mayBeSecret(given) {
 		return redacted

@@ -10,7 +10,7 @@ import (
 
 // setIdentity reads a rule's second word.
 //
-// Earlier releases take any text behind header: for a name. In a rule without options, such a name
+// Earlier releases accept any text after header: as a name. In a rule without options, such a name
 // is still accepted, unless another part follows. HeaderDoubt then says what is wrong with it.
 func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 	pieces := strings.Split(word, "+")
@@ -19,25 +19,29 @@ func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 	for i := range pieces {
 		inName := inHeader && strings.EqualFold(pieces[i], "timestamp") // see identity.Parse
 		if kind.MatchString(pieces[i]) && !inName && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
-			pieces[i], joins = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower), i > 0
+			pieces[i] = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower)
+			joins = i > 0
 			inHeader = strings.HasPrefix(pieces[i], "header:")
 		}
 	}
 	id, err := identity.Of(strings.Join(pieces, "+"))
 	if err != nil {
 		if name, ok := strings.CutPrefix(word, "header:"); ok && name != "" && !joins && !hasOptions {
-			r.By, r.Header, err = "header", name, nil
+			r.By = "header"
+			r.Header = name
+			return nil
 		}
 		return err
 	}
 	var simple bool
-	if r.By, r.Header, simple = id.Simple(); !simple {
+	r.By, r.Header, simple = id.Simple()
+	if !simple {
 		r.By, r.Parts = "parts", id.String()
 	}
 	return nil
 }
 
-// HeaderDoubt returns a warning if the rule names a header that can hardly be meant.
+// HeaderDoubt returns a warning if the rule's header name is probably a mistake.
 func (r KeyRule) HeaderDoubt() string {
 	id, err := identity.Of(r.Identity())
 	switch {

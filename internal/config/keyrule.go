@@ -24,12 +24,12 @@ type KeyRule struct {
 
 	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
 	RejectConflicts bool          // conflict=reject
-	DropConflicts   bool          // it says conflict=drop, although that is the default
+	DropConflicts   bool          // the rule says conflict=drop, although that is the default
 	RejectMissing   bool          // missing=reject
 	OnCompacted     bool          // compacted=enforce
-	DeadLetter      string        // dead-letter=: the topic that gets what the rule leaves out; "" for none
+	DeadLetter      string        // dead-letter=: the topic for the records that the rule skips; "" for none
 
-	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which holds for all rules.
+	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which applies to all rules.
 	Deliveries match.Deliveries
 }
 
@@ -52,7 +52,8 @@ func (r KeyRule) Mode() string {
 	return "observe"
 }
 
-// String returns the rule as the setting has it, without the options that have their defaults.
+// String returns the rule as it is written in the setting, without the options that have their
+// defaults.
 func (r KeyRule) String() string {
 	text := string(r.Topics) + " " + r.Identity() + " " + r.Mode()
 	if r.Window > 0 {
@@ -91,7 +92,8 @@ func parseRule(text string) (r KeyRule, err error) {
 	if err := checkOrder(words); err != nil {
 		return r, err
 	}
-	r.Topics, r.Enforce = match.Topics(words[0]), strings.EqualFold(words[2], "enforce")
+	r.Topics = match.Topics(words[0])
+	r.Enforce = strings.EqualFold(words[2], "enforce")
 	if err := checkTopics(r.Topics); err != nil {
 		return r, err
 	}
@@ -108,12 +110,13 @@ func isMode(word string) bool {
 	return strings.EqualFold(word, "observe") || strings.EqualFold(word, "enforce")
 }
 
-// checkQuotes refuses words in quotes. Quotes inside an identity are its own business.
+// checkQuotes refuses words in quotes. It leaves quotes inside an identity to identity.Parse.
 func checkQuotes(words []string) error {
 	bare := make([]string, len(words))
 	for i, word := range words {
 		bare[i] = strings.Trim(word, quotes)
-		switch name, value, isOption := strings.Cut(bare[i], "="); {
+		name, value, isOption := strings.Cut(bare[i], "=")
+		switch {
 		case i == 1 && strings.TrimLeft(word, quotes) == word:
 			bare[i] = word
 		case i == 0:
@@ -144,12 +147,13 @@ func joinParts(words []string) []string {
 func checkOrder(words []string) error {
 	if len(words) > 2 {
 		if mode, _, comma := strings.Cut(words[2], ","); comma && isMode(mode) {
-			return fmt.Errorf("%s has a comma behind it: separate options by spaces, and rules by semicolons", mode)
+			return fmt.Errorf("%s has a comma after it: separate options by spaces, and rules by semicolons", mode)
 		}
 	}
 	var options, modes, others []string
 	for _, word := range words {
-		switch name, _, has := strings.Cut(word, "="); {
+		name, _, has := strings.Cut(word, "=")
+		switch {
 		case has && !strings.Contains(name, ":"):
 			options = append(options, word)
 		case isMode(word):
@@ -174,19 +178,20 @@ func checkOrder(words []string) error {
 }
 
 func checkTopics(topics match.Topics) error {
-	switch meant, is := topics.FromRegexp(); {
-	case meant != "":
-		return fmt.Errorf("%s looks like a regular expression, but topics are a list of names, with * for any characters: write for example %s", topics, meant)
-	case is:
+	suggestion, isRegexp := topics.FromRegexp()
+	switch {
+	case suggestion != "":
+		return fmt.Errorf("%s looks like a regular expression, but topics are a list of names, with * for any characters: write for example %s", topics, suggestion)
+	case isRegexp:
 		return fmt.Errorf("%s looks like a regular expression, but topics are a list of names, with * for any characters and ! to exclude, as in orders,payments-*,!*-retry*", topics)
 	}
 	return topics.Check()
 }
 
-// longestWindow keeps the sums of times far from an overflow.
-const longestWindow = 3650 * day
+// maxWindow keeps sums of times far from an overflow.
+const maxWindow = 3650 * day
 
-// setOptions reads the words behind the mode. They may have spaces around =, and commas between them.
+// setOptions reads the words after the mode. They may have spaces around =, and commas between them.
 func (r *KeyRule) setOptions(words []string) error {
 	text := regexp.MustCompile(` ?= ?`).ReplaceAllString(strings.Join(words, " "), "=")
 	hasMode := slices.ContainsFunc(strings.Fields(text), isMode)
@@ -194,7 +199,8 @@ func (r *KeyRule) setOptions(words []string) error {
 	var given []string
 	for _, option := range strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' }) {
 		name, value, has := strings.Cut(option, "=")
-		if name = strings.ToLower(name); !has && hasMode {
+		name = strings.ToLower(name)
+		if !has && hasMode {
 			return errors.New("it has observe or enforce twice: separate rules by semicolons or new lines")
 		}
 		if slices.Contains(given, name) {
@@ -211,11 +217,12 @@ func (r *KeyRule) setOptions(words []string) error {
 func (r *KeyRule) setOption(name, value string) (err error) {
 	switch name {
 	case "window":
-		if r.Window, err = ParseDuration(value); err != nil {
+		r.Window, err = ParseDuration(value)
+		if err != nil {
 			return fmt.Errorf("window=%s can't be used: %w", value, err)
 		}
-		if r.Window < time.Millisecond || r.Window > longestWindow {
-			return fmt.Errorf("window=%s can't be used: it must be from 1ms to %s, such as 7d", value, FormatDuration(longestWindow))
+		if r.Window < time.Millisecond || r.Window > maxWindow {
+			return fmt.Errorf("window=%s can't be used: it must be from 1ms to %s, such as 7d", value, FormatDuration(maxWindow))
 		}
 	case "conflict":
 		if r.hasContent() {
@@ -230,7 +237,7 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 		r.RejectMissing, err = rejects(name, value, "store")
 	case "compacted":
 		if !r.onlyKeyOrContent() {
-			return fmt.Errorf("compacted= has no effect, since %s holds on compacted topics anyway: remove the option", r.Identity())
+			return fmt.Errorf("compacted= has no effect, since %s applies to compacted topics anyway: remove the option", r.Identity())
 		}
 		word, err := input.Word(value, "enforce", "skip")
 		if err != nil {
@@ -255,14 +262,14 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 // topicName matches the names that Kafka accepts, and "." and "..".
 var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
-// kafkasTopics are those that only the brokers write.
-var kafkasTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}
+// internalTopics are the topics that only the brokers write to.
+var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}
 
 func (r *KeyRule) setDeadLetter(topic string) error {
 	switch {
 	case !topicName.MatchString(topic), topic == ".", topic == "..":
 		return fmt.Errorf("dead-letter=%s can't be used: name one topic, with up to 249 letters, digits, dots, hyphens and underscores, as in dead-letter=left-out", topic)
-	case slices.Contains(kafkasTopics, topic):
+	case slices.Contains(internalTopics, topic):
 		return fmt.Errorf("dead-letter=%s can't be used: that topic belongs to Kafka; name one of your own", topic)
 	case slices.Contains(strings.Split(string(r.Topics), ","), topic):
 		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, such as %[1]s.left-out", topic)
@@ -274,10 +281,10 @@ func (r *KeyRule) setDeadLetter(topic string) error {
 }
 
 // rejects reads an option that is either reject or its default.
-func rejects(name, value, usual string) (bool, error) {
-	word, err := input.Word(value, "reject", usual)
+func rejects(name, value, byDefault string) (bool, error) {
+	word, err := input.Word(value, "reject", byDefault)
 	if err != nil {
-		return false, fmt.Errorf("%s=%s can't be used: write %[1]s=%[3]s or %[1]s=reject", name, value, usual)
+		return false, fmt.Errorf("%s=%s can't be used: write %[1]s=%[3]s or %[1]s=reject", name, value, byDefault)
 	}
 	return word == "reject", nil
 }

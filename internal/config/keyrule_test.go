@@ -99,7 +99,7 @@ func TestAWrongRuleIsToldWhatToWrite(t *testing.T) {
 		`a content enforce window=1m missing=reject`:   "every record has content",
 		`a content enforce`:                            "or window= in the rule",
 		`a timestamp enforce`:                          "as in timestamp+content",
-		`a json:id enforce compacted=enforce`:          "holds on compacted topics anyway",
+		`a json:id enforce compacted=enforce`:          "applies to compacted topics anyway",
 		`a key enforce dead-letter=`:                   "name one topic",
 		`a key enforce dead-letter`:                    "name one topic",
 		`a key enforce dead-letter=b-*`:                "name one topic",

@@ -15,11 +15,11 @@ import (
 // which ends with the line.
 type KeyRules []KeyRule
 
-// UnmarshalText implements encoding.TextUnmarshaler. It takes any text and reads nothing, since
-// rules depend on other settings. readKeyRules reads them.
+// UnmarshalText implements encoding.TextUnmarshaler. It accepts any text and parses nothing,
+// because rules depend on other settings. readKeyRules parses them.
 func (*KeyRules) UnmarshalText([]byte) error { return nil }
 
-// String returns the rules as the setting has them.
+// String returns the rules as they are written in the setting.
 func (all KeyRules) String() string {
 	texts := make([]string, len(all))
 	for i, r := range all {
@@ -28,10 +28,10 @@ func (all KeyRules) String() string {
 	return strings.Join(texts, "; ")
 }
 
-// areRead reports whether there are rules, and each could be read.
-func (all KeyRules) areRead() bool { return len(all) > 0 && !slices.Contains(all, KeyRule{}) }
+// allValid reports whether there are rules, and all of them could be parsed.
+func (all KeyRules) allValid() bool { return len(all) > 0 && !slices.Contains(all, KeyRule{}) }
 
-// Warnings names what is accepted in the rules, but can hardly be meant.
+// Warnings returns what is accepted in the rules, but is probably a mistake.
 func (all KeyRules) Warnings() (warnings []string) {
 	for i, r := range all {
 		for _, doubt := range r.Topics.Doubts() {
@@ -82,8 +82,8 @@ func readRulesFile(values map[string]string) (KeyRules, Faults) {
 	return parseRules("IDEMPOTENCY_KEYS_FILE", string(text), values)
 }
 
-// parseRules reads rules, and says what is wrong with each. setting is where they come from. A rule
-// that can't be read is zero.
+// parseRules parses rules, and returns a fault for each wrong one. setting names their source. A
+// rule that can't be parsed is the zero KeyRule.
 func parseRules(setting, text string, values map[string]string) (all KeyRules, faults Faults) {
 	if text == "" {
 		return nil, nil
@@ -107,7 +107,8 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 				err = all.admit(r, &earlier, values)
 			}
 			earlier.Add(r.Topics)
-			if all = append(all, r); err != nil {
+			all = append(all, r)
+			if err != nil {
 				at := fmt.Sprintf("%s, rule %d", setting, len(all))
 				if len(lines) > 1 && i+1 != len(all) {
 					at += fmt.Sprintf(" in line %d", i+1)
@@ -119,8 +120,8 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 	return all, faults
 }
 
-// admit returns why a rule can't follow those in all, or why it does not fit the other settings.
-// earlier holds the topics of all.
+// admit returns an error if a rule can't follow the rules in all, or does not fit the other
+// settings. earlier holds the topics of all.
 func (all KeyRules) admit(r KeyRule, earlier *match.Earlier, values map[string]string) error {
 	switch {
 	case r.By == "content" && r.Window == 0 && values["IDEMPOTENCY_WINDOW"] == "":

@@ -12,7 +12,8 @@ import (
 	"github.com/oncegate/oncegate/internal/input"
 )
 
-// KeyStore says which servers keep the keys of records. It is zero if Oncegate keeps them itself.
+// KeyStore names the servers that keep the ids of records. It is zero if Oncegate keeps them
+// itself.
 //
 //	redis://host:port/database           one server; rediss with TLS
 //	redis://host:port,host:port          a cluster
@@ -32,7 +33,7 @@ var storeScheme = regexp.MustCompile(`^(?:redis|valkey|tcp)(s|\+tls|\+ssl)?(?:[+
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (k *KeyStore) UnmarshalText(b []byte) error { return k.read(string(b), func(string) {}) }
 
-// read reads the setting. If its option cluster does not count, ignored gets the reason.
+// read parses the setting. If it ignores the option cluster, it passes the reason to ignored.
 func (k *KeyStore) read(given string, ignored func(why string)) error {
 	text := input.Clean(given)
 	if strings.EqualFold(text, "memory") {
@@ -63,17 +64,19 @@ func (k *KeyStore) read(given string, ignored func(why string)) error {
 	if err != nil {
 		return err
 	}
-	usualPort := 6379
+	defaultPort := 6379
 	if k.Master != "" {
-		usualPort = 26379
+		defaultPort = 26379
 	} else if kind[2] == "sentinel" {
 		return input.Doubtf("Sentinels need the name of the master: write redis://%s?master=NAME", hosts)
 	}
-	if k.Addresses, _, err = input.Servers(hosts, usualPort); err != nil {
+	k.Addresses, _, err = input.Servers(hosts, defaultPort)
+	if err != nil {
 		return err
 	}
 	if database != "" {
-		if k.Database, err = strconv.Atoi(database); err != nil || k.Database < 0 {
+		k.Database, err = strconv.Atoi(database)
+		if err != nil || k.Database < 0 {
 			return input.Doubtf("%q is not the number of a database", database)
 		}
 	}
@@ -156,21 +159,22 @@ func (k KeyStore) text() string {
 	return text
 }
 
-// storeFaults checks the settings of the store of keys against each other.
+// storeFaults checks the settings of the shared store against each other.
 func (c *Config) storeFaults(values map[string]string) (faults Faults) {
 	const store = "IDEMPOTENCY_STORE"
 	for i := range settings {
 		name := settings[i].name
-		switch part, ok := strings.CutPrefix(name, store+"_"); {
+		part, ok := strings.CutPrefix(name, store+"_")
+		switch {
 		case !ok || values[name] == "" || values[store] != "" && c.IdempotencyStore.Addresses == nil && values[store] != "memory": // that has a fault of its own
 		case c.IdempotencyStore.Addresses == nil:
-			faults = append(faults, fmt.Sprintf("%s is set, but %s is not: Oncegate keeps the keys itself", name, store))
+			faults = append(faults, fmt.Sprintf("%s is set, but %s is not: Oncegate keeps the ids itself", name, store))
 		case strings.HasPrefix(part, "TLS_") && !c.IdempotencyStore.TLS:
 			faults = append(faults, fmt.Sprintf("%s is set, but %s=%s is not encrypted: use rediss://", name, store, values[store]))
 		}
 	}
 	if c.IdempotencyStore.Addresses != nil && bool(c.IdempotencyRebuild) {
-		faults = append(faults, "IDEMPOTENCY_REBUILD=on reads keys for one Oncegate, and can't fill "+store+": remove one of them")
+		faults = append(faults, "IDEMPOTENCY_REBUILD=on reads ids for one Oncegate, and can't fill "+store+": remove one of them")
 	}
 	if (values[store+"_TLS_CERT_FILE"] == "") != (values[store+"_TLS_KEY_FILE"] == "") {
 		faults = append(faults, store+"_TLS_CERT_FILE and "+store+"_TLS_KEY_FILE: one is set without the other")

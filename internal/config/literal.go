@@ -9,13 +9,14 @@ import (
 	"github.com/oncegate/oncegate/internal/input"
 )
 
-// This file has the values that look like a mistake, but can work as they are. They are used as
+// This file handles values that look like a mistake, but can work as they are. They are used as
 // given, with a warning.
 
-// notLiteral matches a value that asks to be read: it has quotes, or is in the home folder, or is a URL.
+// notLiteral matches a value that needs interpreting: it has quotes, starts in the home folder, or
+// is a URL.
 var notLiteral = regexp.MustCompile(`^(["'“‘]|(~|\$HOME|\$\{HOME\})(/|$|\s)|(?i:file):/)`)
 
-// isFreeText reports whether each text is a possible value of the setting.
+// isFreeText reports whether any text is a possible value of the setting.
 func (s *setting) isFreeText() bool {
 	return s.field.Tag.Get("is") == "directory" || s.field.Type == reflect.TypeFor[Pairs]() ||
 		strings.HasSuffix(s.name, "_USER") || strings.HasSuffix(s.name, "_CLIENT_ID")

@@ -15,9 +15,9 @@ func (f Faults) Error() string {
 	return "errors in Oncegate's environment variables:\n  " + strings.Join(f, "\n  ")
 }
 
-// Load reads the settings from environ, which has the form of os.Environ. An
-// error is always of type Faults; c then has the settings without errors. Warnings name variables that look like
-// misspelt settings, and settings that are not safe.
+// Load reads the settings from environ, which has the form of os.Environ. An error is always of
+// type Faults, and c then holds the settings that are valid. The warnings name variables that look
+// like misspelt settings, and settings that are not safe.
 func Load(environ []string) (c Config, warnings []string, err error) {
 	values, added := complete(environ)
 	faults, warnings := protocolFaults(values)
@@ -28,22 +28,31 @@ func Load(environ []string) (c Config, warnings []string, err error) {
 	}
 	c.derive(values)
 	c.extraTokenCAs = added.extraTokenCAs
-	faults = append(faults, c.together(values)...)
+	faults = append(faults, c.conflictFaults(values)...)
 	faults = append(faults, tlsFaults(values)...)
 	faults = append(faults, saslFaults(&c, values)...)
 	faults = append(faults, c.readKeyRules(values)...)
 	faults = append(faults, c.storeFaults(values)...)
-	warnings = slices.Concat(unknown(values), added.warnings, added.traced(warnings), literalDoubts(asGiven(environ)))
+	warnings = slices.Concat(unknown(values), added.warnings, added.withSources(warnings), literalDoubts(asGiven(environ)))
 	// Other programs have variables of these names, too. They stop Oncegate only if it needs them.
-	if unusable := c.readRegistry(values); c.IdempotencyKeys.NeedRegistry() {
+	unusable := c.readRegistry(values)
+	if c.IdempotencyKeys.NeedRegistry() {
 		faults = append(faults, unusable...)
 	} else if len(unusable) > 0 {
 		warnings = append(warnings, UnusedRegistry+strings.Join(unusable, "; "))
 	}
-	if faults = append(added.faults, added.traced(faults)...); len(faults) > 0 {
+	faults = append(added.faults, added.withSources(faults)...)
+	if len(faults) > 0 {
 		return c, warnings, faults
 	}
-	return c, slices.Concat(warnings, added.traced(c.unsafe()), added.traced(c.uncheckedNames()), c.unsafeRegistry(), c.IdempotencyKeys.Warnings()), nil
+	warnings = slices.Concat(
+		warnings,
+		added.withSources(c.unsafe()),
+		added.withSources(c.uncheckedNames()),
+		c.unsafeRegistry(),
+		c.IdempotencyKeys.Warnings(),
+	)
+	return c, warnings, nil
 }
 
 // valuesOf returns the variables of environ by name, and what their files add.
@@ -53,7 +62,7 @@ func valuesOf(environ []string) map[string]string {
 }
 
 // variables returns the variables of environ by name, in their clean form.
-func variables(environ []string) map[string]string { return tidy(asGiven(environ)) }
+func variables(environ []string) map[string]string { return cleanAll(asGiven(environ)) }
 
 // asGiven returns the variables of environ by name. An empty variable counts as
 // unset, because charts and shells often can't tell the two apart.
@@ -76,7 +85,7 @@ func (c *Config) derive(values map[string]string) {
 			switch n, _ := strconv.Atoi(port); n {
 			case 0: // any free port for the bootstrap listener
 				c.BrokerListenBase = 9093
-			case 65535: // together reports it
+			case 65535: // conflictFaults reports it
 			default:
 				c.BrokerListenBase = Port(n + 1)
 			}

@@ -12,19 +12,18 @@ import (
 	"github.com/oncegate/oncegate/internal/input"
 )
 
-// unknown returns a warning for each variable that looks like a setting but is
-// none. It is no error, because other programs set variables too. For the same
-// reason a name has to be very close to a setting, or start with a word that
-// only Oncegate uses.
+// unknown returns a warning for each variable that looks like a setting, but is not one. That is
+// not an error, because other programs set variables too. For the same reason, a name must be very
+// close to a setting, or start with a word that only Oncegate uses.
 func unknown(values map[string]string) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		// Kubernetes gives NAME_PORT a URL. A number there is from a person.
-		_, notNumber := strconv.Atoi(values[name])
-		ownPort := notNumber == nil && strings.HasSuffix(name, "_PORT") && !strings.Contains(name, "_PORT_") && !strings.HasSuffix(name, "_SERVICE_PORT")
+		// Kubernetes sets NAME_PORT to a URL. If it is a number, a person has set it.
+		_, numberErr := strconv.Atoi(values[name])
+		ownPort := numberErr == nil && strings.HasSuffix(name, "_PORT") && !strings.Contains(name, "_PORT_") && !strings.HasSuffix(name, "_SERVICE_PORT")
 		if isSetting(name) || kubernetesService(name) && !ownPort || name == "STATE_DIRECTORY" { // systemd sets that
 			continue
 		}
-		// Other tools write names in lower case or with points. An env file may leave more around them.
+		// Other tools write names in lower case or with dots. An env file may leave more around them.
 		plain := strings.NewReplacer(".", "_", "-", "_").Replace(strings.ToUpper(input.Trim(name)))
 		plain = strings.TrimPrefix(strings.TrimPrefix(plain, "EXPORT "), "ONCEGATE_")
 		if strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' }) {
@@ -32,7 +31,7 @@ func unknown(values map[string]string) (warnings []string) {
 		}
 		if meant := Nearest(plain); meant != "" {
 			warnings = append(warnings, fmt.Sprintf("%s is not a setting; did you mean %s?", name, meant))
-		} else if ourFamily.MatchString(plain) {
+		} else if ownPrefix.MatchString(plain) {
 			warnings = append(warnings, name+" is not a setting; 'oncegate config' lists all settings")
 		}
 	}
@@ -47,11 +46,11 @@ func kubernetesService(name string) bool {
 		strings.Contains(name, "_SERVICE_PORT") || strings.Contains(name, "_PORT_")
 }
 
-// ourFamily matches the beginnings of names that other programs hardly use.
-var ourFamily = regexp.MustCompile(`^(UPSTREAM|DEDUP[A-Z]*|IDEMPOTEN[A-Z]*|IN_DOUBT|BROKER_LISTEN|LISTEN_(TLS|SSL|SASL|ADMIN))_`)
+// ownPrefix matches the prefixes of names that other programs rarely use.
+var ownPrefix = regexp.MustCompile(`^(UPSTREAM|DEDUP[A-Z]*|IDEMPOTEN[A-Z]*|IN_DOUBT|BROKER_LISTEN|LISTEN_(TLS|SSL|SASL|ADMIN))_`)
 
-// sameWords has words that people use for each other in names. The first of a line stands for all.
-var sameWords = func() map[string]string {
+// synonyms maps words that people mix up in names to the first word of their line.
+var synonyms = func() map[string]string {
 	same := make(map[string]string)
 	for _, line := range []string{
 		"ADDRESS ADDR ADDRESSES HOST HOSTNAME PORT URL URLS URI ENDPOINT LISTENERS",
@@ -74,7 +73,7 @@ var sameWords = func() map[string]string {
 // wordsOf returns the words of a name, each once, and in their usual spelling.
 func wordsOf(name string) (words []string) {
 	for word := range strings.SplitSeq(name, "_") {
-		if usual, ok := sameWords[word]; ok {
+		if usual, ok := synonyms[word]; ok {
 			word = usual
 		}
 		if word != "" && !slices.Contains(words, word) {
@@ -92,8 +91,8 @@ var settingWords = sync.OnceValue(func() (all [][]string) {
 	return all
 })
 
-// isWithin reports whether at most so many edits make b of a. Most names differ too much in their
-// length or their letters, which is quicker to see.
+// isWithin reports whether the edit distance of a and b is at most edits. It first compares their
+// lengths and letters, which is faster and rules out most names.
 func isWithin(edits int, a, b string) bool {
 	if max(len(a)-len(b), len(b)-len(a)) > edits {
 		return false
@@ -104,20 +103,22 @@ func isWithin(edits int, a, b string) bool {
 	}
 	added := 0
 	for i := range len(b) {
-		if letters[b[i]]--; letters[b[i]] < 0 {
+		letters[b[i]]--
+		if letters[b[i]] < 0 {
 			added++
 		}
 	}
 	return added <= edits && input.Edits(a, b) <= edits
 }
 
-// Nearest returns the setting that was probably meant, or "". The surest signs come first.
+// Nearest returns the setting that was probably meant, or "". It tries the most reliable signs
+// first.
 func Nearest(name string) string {
 	if isSetting(name) {
 		return name
 	}
-	words, ours := wordsOf(name), ourFamily.MatchString(name)
-	// For each setting: the words that it shares with the name, and those that only it has.
+	words, ours := wordsOf(name), ownPrefix.MatchString(name)
+	// For each setting, count the words that it shares with the name, and those that only it has.
 	shared, more := make([]int, len(settings)), make([]int, len(settings))
 	for i, theirs := range settingWords() {
 		for _, word := range theirs {
@@ -131,32 +132,32 @@ func Nearest(name string) string {
 	edits := func(i int) int { return input.Edits(name, settings[i].name) }
 	same := func(int) int { return 0 }
 	other := func(i int) int { return more[i] + len(words) - shared[i] }
-	// Each sign says whether a setting is near enough, and how far it is from the name. Every variable
-	// of the environment comes here, so edits are counted only where they matter.
+	// Each sign says whether a setting is near enough, and how far it is from the name. This runs for
+	// every variable of the environment, so edits are counted only where they matter.
 	for _, sign := range []struct {
 		near func(i int) bool
 		far  func(i int) int
 	}{
 		{func(i int) bool { return other(i) == 0 }, edits},                                        // the same words
-		{func(i int) bool { return len(name) >= 6 && isWithin(1, name, settings[i].name) }, same}, // one slip
+		{func(i int) bool { return len(name) >= 6 && isWithin(1, name, settings[i].name) }, same}, // one typo
 		{func(i int) bool { // cut short
 			return len(name) >= 8 && strings.Contains(name, "_") && strings.HasPrefix(settings[i].name, name)
 		}, same},
 		{func(i int) bool { // a word is missing
 			return shared[i] == len(words) && more[i] == 1 && (shared[i] > 2 || ours && shared[i] > 1) && settingWords()[i][0] == words[0]
 		}, edits},
-		{func(i int) bool { return isWithin(len(name)/6, name, settings[i].name) }, edits}, // several slips
+		{func(i int) bool { return isWithin(len(name)/6, name, settings[i].name) }, edits}, // several typos
 		{func(i int) bool { // most words agree
 			return ours && shared[i] > 1 && shared[i] >= other(i)
 		}, func(i int) int { return 100*(other(i)-shared[i]) + edits(i) }},
 	} {
-		best, least := "", 0
+		best, bestDistance := "", 0
 		for i := range settings {
 			if !sign.near(i) {
 				continue
 			}
-			if far := sign.far(i); best == "" || far < least {
-				best, least = settings[i].name, far
+			if far := sign.far(i); best == "" || far < bestDistance {
+				best, bestDistance = settings[i].name, far
 			}
 		}
 		if best != "" {
@@ -166,8 +167,8 @@ func Nearest(name string) string {
 	return ""
 }
 
-// otherBootstrap ends the message that UPSTREAM_BROKERS is missing. It names a variable that holds
-// the brokers for other programs, if one is set.
+// otherBootstrap returns the end of the message that UPSTREAM_BROKERS is missing. It names a
+// variable that holds the brokers for other programs, if one is set.
 func otherBootstrap(values map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if words := wordsOf(name); !strings.HasPrefix(name, "UPSTREAM_") && len(words) > 0 && words[len(words)-1] == "BROKERS" &&

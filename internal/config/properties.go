@@ -33,16 +33,18 @@ type additions struct {
 func complete(environ []string) (values map[string]string, a additions) {
 	values = variables(environ)
 	a.from = make(map[string]string)
-	// A store in a variable replaces both the certificate and the key of the properties.
-	a.addHalves(values)
+	// A key store in a variable replaces both the certificate and the private key of the properties
+	// file.
+	a.fillPairs(values)
 	path := values[propertiesFile]
 	if path == "" || len(find(propertiesFile).parse(new(Config), values)) > 0 { // Load reports that
 		return values, a
 	}
 	given := maps.Clone(values)
-	// A word such as none leaves the setting unset, but wins over the file like any other value.
+	// A word such as none leaves the setting unset, but overrides the file like any other value.
 	if find(saslMechanism).meansUnset(input.Clean(asGiven(environ)[saslMechanism])) {
-		given[saslMechanism], a.from[saslMechanism] = properties.NoLogin, "environment"
+		given[saslMechanism] = properties.NoLogin
+		a.from[saslMechanism] = "environment"
 	}
 	read := properties.Read(path, given)
 	if hasEmptyKeyStore(read.Values) {
@@ -50,7 +52,7 @@ func complete(environ []string) (values map[string]string, a additions) {
 			delete(read.Values, "UPSTREAM_TLS_"+name)
 			delete(read.From, "UPSTREAM_TLS_"+name)
 		}
-		read.Warnings = append(read.Warnings, "its key store holds no key, so Oncegate shows the brokers no certificate, as in Java")
+		read.Warnings = append(read.Warnings, "its key store holds no private key, so Oncegate shows the brokers no certificate, as in Java")
 	}
 	a.extraTokenCAs = slices.Contains(properties.ExtraTokenCAs, read.From[tokenCAFile])
 	if a.extraTokenCAs && !holdsTokenCAs(read.Values[tokenCAFile]) {
@@ -68,11 +70,11 @@ func complete(environ []string) (values map[string]string, a additions) {
 	for _, warning := range read.Warnings {
 		a.warnings = append(a.warnings, fmt.Sprintf("%s=%s: %s", propertiesFile, path, warning))
 	}
-	a.addHalves(values)
+	a.fillPairs(values)
 	return values, a
 }
 
-// hasEmptyKeyStore reports whether the values from a file of properties name a trust store as their key store.
+// hasEmptyKeyStore reports whether the values from a properties file name a trust store as their key store.
 func hasEmptyKeyStore(values map[string]string) bool {
 	path := values["UPSTREAM_TLS_KEY_FILE"]
 	return path != "" && path == values["UPSTREAM_TLS_CERT_FILE"] &&
@@ -86,24 +88,25 @@ func holdsTokenCAs(path string) bool {
 	return err == nil
 }
 
-// addHalves lets a file with both a certificate and its key stand for both settings.
-func (a *additions) addHalves(values map[string]string) {
+// fillPairs uses a file that holds both a certificate and its private key for both settings.
+func (a *additions) fillPairs(values map[string]string) {
 	for _, prefix := range tlsPrefixes {
 		set, other := prefix+"_CERT_FILE", prefix+"_KEY_FILE"
 		if values[set] == "" {
 			set, other = other, set
 		}
 		if values[set] != "" && values[other] == "" && certs.HoldsPair(values[set]) {
-			values[other], a.from[other] = values[set], set
+			values[other] = values[set]
+			a.from[other] = set
 		}
 	}
 }
 
 var settingName = regexp.MustCompile(`\bUPSTREAM_[A-Z_]+`)
 
-// traced adds to each message where the settings in it come from, if that is the file of properties.
-// Whoever reads it has never typed their names.
-func (a *additions) traced(messages []string) []string {
+// withSources adds to each message which properties its settings come from, if they come from the
+// properties file. The user has never typed the names of these settings.
+func (a *additions) withSources(messages []string) []string {
 	for i, message := range messages {
 		var sources []string
 		for _, name := range settingName.FindAllString(message, -1) {
@@ -119,6 +122,6 @@ func (a *additions) traced(messages []string) []string {
 	return messages
 }
 
-// Misspelt returns Load's warnings about variables that look like settings, but are none. Unlike
-// Load, it opens no file, so it suits the settings of an Oncegate on another machine.
+// Misspelt returns Load's warnings about variables that look like settings, but are not. Unlike
+// Load, it opens no file, so it works for the settings of an Oncegate on another machine.
 func Misspelt(environ []string) []string { return unknown(variables(environ)) }

@@ -24,12 +24,13 @@ var (
 	errLoginLine   = input.Doubtf("it looks like a JAAS line: put that into a client.properties, and name the file in " + propertiesFile)
 )
 
-// tidy gives the settings in values their clean form, and returns values. So all other code sees
-// one spelling of each value. A value with a fault stays as it is, and parse reports it.
-func tidy(values map[string]string) map[string]string {
+// cleanAll converts the settings in values to their clean form, and returns values. So all other
+// code sees one spelling of each value. A value with a fault stays as it is, and parse reports it.
+func cleanAll(values map[string]string) map[string]string {
 	for i := range settings {
 		s := &settings[i]
-		switch text, err := s.clean(values[s.name]); {
+		text, err := s.clean(values[s.name])
+		switch {
 		case err != nil:
 		case text == "":
 			delete(values, s.name)
@@ -47,9 +48,10 @@ func tidy(values map[string]string) map[string]string {
 // stay exact.
 func (s *setting) clean(given string) (string, error) {
 	text, kind := input.Clean(given), reflect.Zero(s.field.Type).Interface()
-	// Whoever has left a comment in the place of a value may think that the value counts.
+	// A user who has left a comment in place of a value may think that the setting has a value.
 	isComment := text == "" && strings.HasPrefix(input.Unquote(given), "#")
-	switch _, secret := kind.(Secret); {
+	_, secret := kind.(Secret)
+	switch {
 	case given == "":
 		return "", nil
 	case s.literalDoubt(given) != "":
@@ -151,8 +153,8 @@ func (s *setting) meansUnset(text string) bool {
 	return err == nil && !on && text != "0" || strings.EqualFold(text, "none")
 }
 
-// otherWords are what other programs call some of the choices.
-var otherWords = map[string][]string{
+// choiceSynonyms are other programs' words for some of the choices.
+var choiceSynonyms = map[string][]string{
 	"warn": {"warning"}, "info": {"information"}, "error": {"err"}, "console": {"text", "plain", "pretty"},
 	"1.2": {"TLSv1.2", "TLS1.2", "TLS12"}, "1.3": {"TLSv1.3", "TLS1.3", "TLS13"},
 	"off": {"false", "no", "0", "disabled", "none"}, "GSSAPI": {"kerberos"},
@@ -162,14 +164,15 @@ var otherWords = map[string][]string{
 func (s *setting) choose(text string) (string, error) {
 	accepted := strings.Split(s.field.Tag.Get("accept"), ",")
 	for _, word := range accepted {
-		if _, err := input.Word(text, append([]string{word}, otherWords[word]...)...); err == nil {
+		if _, err := input.Word(text, append([]string{word}, choiceSynonyms[word]...)...); err == nil {
 			return word, nil
 		}
 	}
 	return "", errNotAccepted
 }
 
-// inLimits passes on the result of a reader. A number outside the setting's limits is an error.
+// inLimits returns the result of a parser, with an error if the number is outside the setting's
+// limits.
 func (s *setting) inLimits(n int64, err error) (int64, error) {
 	if low, high := s.limits(); err == nil && (n < low || n > high) {
 		err = errNotAccepted
@@ -204,9 +207,9 @@ func (s *setting) parse(c *Config, values map[string]string) Faults {
 	return nil
 }
 
-// CleanElsewhere returns the clean form of a setting that an Oncegate on another machine will get.
-// An address to listen at is host:port, unless its prefix asks for TLS or a login. Paths and values
-// with faults stay as they are.
+// CleanElsewhere returns the clean form of a setting for an Oncegate on another machine. A listen
+// address becomes host:port, unless its prefix asks for TLS or a login. Paths and values with
+// faults stay as they are.
 func CleanElsewhere(name, value string) string {
 	if !isSetting(name) || find(name).isPath() {
 		return value
@@ -216,7 +219,7 @@ func CleanElsewhere(name, value string) string {
 		return value
 	}
 	if name == saslMechanism && find(name).meansUnset(input.Clean(value)) {
-		return "none" // it wins over a file of properties
+		return "none" // it overrides a properties file
 	}
 	if find(name).field.Type == reflect.TypeFor[Address]() {
 		return strings.TrimPrefix(text, "PLAINTEXT://")
@@ -224,12 +227,12 @@ func CleanElsewhere(name, value string) string {
 	return text
 }
 
-// RuleFaults returns the faults of rules and other values that no other setting can repair, and
-// the rules' warnings. given are some of the settings of an Oncegate on another machine, by name.
-// Paths are not checked, nor are values in which Kubernetes replaces a $(VARIABLE).
+// RuleFaults returns the faults in rules and other values that no other setting can repair. It also
+// returns the rules' warnings. given holds some of the settings of an Oncegate on another machine,
+// by name. Paths are not checked, nor are values in which Kubernetes replaces a $(VARIABLE).
 func RuleFaults(given map[string]string) (Faults, []string) {
 	const elsewhere = "may be set elsewhere"
-	values := tidy(maps.Clone(given))
+	values := cleanAll(maps.Clone(given))
 	rules, faults := parseRules("IDEMPOTENCY_KEYS", values["IDEMPOTENCY_KEYS"], map[string]string{"IDEMPOTENCY_WINDOW": elsewhere, registryURL: elsewhere})
 	for i := range settings {
 		s := &settings[i]

@@ -45,7 +45,8 @@ func (all *URLs) UnmarshalText(b []byte) error {
 
 // LoadRegistry reads only the settings of the Schema Registry from environ. An error is of type Faults.
 func LoadRegistry(environ []string) (c Config, err error) {
-	if faults := c.readRegistry(valuesOf(environ)); len(faults) > 0 {
+	faults := c.readRegistry(valuesOf(environ))
+	if len(faults) > 0 {
 		return c, faults
 	}
 	return c, nil
@@ -76,7 +77,8 @@ func (c *Config) readRegistry(values map[string]string) (faults Faults) {
 	if has("TLS_CERT_FILE") != has("TLS_KEY_FILE") {
 		faults = append(faults, "SCHEMA_REGISTRY_TLS_CERT_FILE and SCHEMA_REGISTRY_TLS_KEY_FILE: one is set without the other")
 	}
-	switch password := has("PASSWORD") || has("PASSWORD_FILE"); {
+	password := has("PASSWORD") || has("PASSWORD_FILE")
+	switch {
 	case has("PASSWORD") && has("PASSWORD_FILE"):
 		faults = append(faults, "SCHEMA_REGISTRY_PASSWORD and SCHEMA_REGISTRY_PASSWORD_FILE are set: set one of them")
 	case has("TOKEN_FILE") && has("USER"):

@@ -80,7 +80,7 @@ func protocolFaults(values map[string]string) (faults Faults, warnings []string)
 	return faults, warnings
 }
 
-// uncheckedNames warns if any certificate of a trusted CA is taken for a broker's.
+// uncheckedNames warns if any certificate of a trusted CA is accepted as a broker's.
 func (c *Config) uncheckedNames() []string {
 	if c.UpstreamTLSVerify != "chain" {
 		return nil

@@ -38,9 +38,11 @@ func isSetting(name string) bool {
 	return slices.ContainsFunc(settings, func(s setting) bool { return s.name == name })
 }
 
-// fileFault returns why path is not that of a file. CAs may be in a folder. The error does not quote it.
+// fileFault returns an error if path is not a file. A setting for CAs may also name a folder. The
+// error does not quote the path.
 func (s *setting) fileFault(path string) error {
-	switch info, err := os.Stat(path); {
+	info, err := os.Stat(path)
+	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return input.Doubtf("this user has no permission to reach it")
 	case err != nil:
@@ -114,8 +116,8 @@ var loginLine = regexp.MustCompile(`(?i)LoginModule\s+\w|(password|secret)\s*=\s
 // passwordInside matches a password that a misplaced quote has joined to another value.
 var passwordInside = regexp.MustCompile(`(?i)\s\w*(password|secret)\s*=`)
 
-// mayBeSecret reports whether a value must not be printed. It may be the content of a file,
-// where the file's path is wanted, or have a password, where none is allowed.
+// mayBeSecret reports whether a value must not be printed. The value may be the content of a file
+// in place of its path, or may contain a password where none is allowed.
 func (s *setting) mayBeSecret(value string) bool {
 	switch s.field.Type {
 	case reflect.TypeFor[Secret]():
@@ -125,10 +127,14 @@ func (s *setting) mayBeSecret(value string) bool {
 	case reflect.TypeFor[URLs]():
 		return strings.ContainsAny(value, "@?#")
 	}
-	return loginLine.MatchString(value) || passwordInside.MatchString(value) || s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && s.fileFault(value) != nil
+	if loginLine.MatchString(value) || passwordInside.MatchString(value) {
+		return true
+	}
+	return s.field.Type == reflect.TypeFor[File]() && !filepath.IsAbs(value) && s.fileFault(value) != nil
 }
 
-// fault says that value can't be used, and what is accepted. It adds the cause if that is an input.Doubt.
+// fault returns a message that value can't be used, and what is accepted. It adds the cause if that
+// is an input.Doubt.
 func (s *setting) fault(value string, cause error) string {
 	if s.name == registryURL && strings.Contains(value, "@") {
 		return registryURL + " can't be used: write it as https://host:port, and move its login to SCHEMA_REGISTRY_USER and SCHEMA_REGISTRY_PASSWORD"

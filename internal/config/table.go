@@ -80,7 +80,7 @@ func (s *setting) text(v reflect.Value, given string) string {
 	switch {
 	case given != "" && s.mayBeSecret(given):
 		return redacted
-	case v.Type() == reflect.TypeFor[KeyRules]() && v.Interface().(KeyRules).areRead():
+	case v.Type() == reflect.TypeFor[KeyRules]() && v.Interface().(KeyRules).allValid():
 		return fmt.Sprint(v.Interface())
 	case given != "":
 		return given

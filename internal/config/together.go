@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// together checks settings against each other. A setting with an error of its own
-// has its zero value here, and gets no second error.
-func (c *Config) together(values map[string]string) (faults Faults) {
+// conflictFaults checks settings against each other. A setting with an error of its own has its
+// zero value here, and gets no second error.
+func (c *Config) conflictFaults(values map[string]string) (faults Faults) {
 	if values["UPSTREAM_BROKERS"] == "" {
 		faults = append(faults, "UPSTREAM_BROKERS is not set: name your Kafka cluster's bootstrap servers, such as kafka-1:9092,kafka-2:9092"+otherBootstrap(values))
 	}
@@ -31,8 +31,9 @@ func (c *Config) together(values map[string]string) (faults Faults) {
 	if inRange(port, base, count) {
 		faults = append(faults, fmt.Sprintf("LISTEN_ADDRESS=%s lies within the brokers' ports %d–%d (BROKER_LISTEN_BASE, BROKER_LISTEN_COUNT)", c.ListenAddress, base, base+count-1))
 	}
-	apart := func(name string, a Address) {
-		switch other, n := split(a); {
+	checkOwnPort := func(name string, a Address) {
+		other, n := split(a)
+		switch {
 		case n == 0 || !sameInterface(host, other):
 		case inRange(n, base, count):
 			faults = append(faults, fmt.Sprintf("%s=%s lies within the brokers' ports %d–%d (BROKER_LISTEN_BASE, BROKER_LISTEN_COUNT): give %s another port, or move the brokers' ports; by default they follow LISTEN_ADDRESS", name, a, base, base+count-1, name))
@@ -40,10 +41,11 @@ func (c *Config) together(values map[string]string) (faults Faults) {
 			faults = append(faults, fmt.Sprintf("%s=%s and LISTEN_ADDRESS=%s use the same port", name, a, c.ListenAddress))
 		}
 	}
-	apart("ADMIN_ADDRESS", c.AdminAddress)
-	apart("QUIT_ADDRESS", c.QuitAddress)
+	checkOwnPort("ADMIN_ADDRESS", c.AdminAddress)
+	checkOwnPort("QUIT_ADDRESS", c.QuitAddress)
 	adminHost, adminPort := split(c.AdminAddress)
-	switch quitHost, quitPort := split(c.QuitAddress); {
+	quitHost, quitPort := split(c.QuitAddress)
+	switch {
 	case c.QuitAddress == "":
 	case !loopback(quitHost):
 		faults = append(faults, fmt.Sprintf("QUIT_ADDRESS=%s lets other machines stop Oncegate: use a loopback address such as 127.0.0.1:9192", c.QuitAddress))

@@ -97,7 +97,7 @@ func (w *Words) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Requests are api keys of the Kafka protocol, given by their names.
+// Requests are API keys of the Kafka protocol, given by their names.
 type Requests []int16
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -119,7 +119,8 @@ type Pairs map[string]string
 func (p *Pairs) UnmarshalText(b []byte) error {
 	*p = make(Pairs)
 	for _, one := range strings.FieldsFunc(string(b), func(c rune) bool { return c == ',' || c == '\n' }) {
-		if one = input.Unquote(one); one == "" {
+		one = input.Unquote(one)
+		if one == "" {
 			continue
 		}
 		name, value, ok := strings.Cut(one, "=")

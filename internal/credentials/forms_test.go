@@ -51,10 +51,10 @@ func TestLinesWorkAsMeant(t *testing.T) {
 	t.Parallel()
 	all, hash, stored := []string{Plain, ScramSHA256}, hashed(t, "pw"), inKafkasForm(t, ScramSHA256, "a", "pw")
 	for _, c := range []struct {
-		line       string
-		mechanisms []string
-		right      []string
-		doubt      string
+		line            string
+		mechanisms      []string
+		isKnownPassword []string
+		doubt           string
 	}{
 		{" a :pw", all, []string{"pw"}, ""},
 		{"a:p#w", all, []string{"p#w"}, ""},
@@ -74,8 +74,8 @@ func TestLinesWorkAsMeant(t *testing.T) {
 		users := newUsers(byName)
 		_, secret, _ := strings.Cut(c.line, ":")
 		for _, mechanism := range c.mechanisms {
-			for _, password := range slices.Compact(append([]string{"p", "pw", secret}, c.right...)) {
-				if _, err := logIn(t, users, mechanism, "a", password, ""); (err == nil) != slices.Contains(c.right, password) {
+			for _, password := range slices.Compact(append([]string{"p", "pw", secret}, c.isKnownPassword...)) {
+				if _, err := logIn(t, users, mechanism, "a", password, ""); (err == nil) != slices.Contains(c.isKnownPassword, password) {
 					t.Errorf("%q, %s with %q: %v", c.line, mechanism, password, err)
 				}
 			}

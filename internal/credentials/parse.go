@@ -39,8 +39,8 @@ type user struct {
 	scram     map[string]scram.StoredCredentials
 }
 
-// mostForms is how many forms a password has at most.
-const mostForms = 2
+// maxForms is the maximum number of forms of a password.
+const maxForms = 2
 
 var (
 	comment = regexp.MustCompile(`^(#|＃)`)
@@ -71,7 +71,8 @@ func parse(raw []byte) (users map[string]*user, doubts []string, err error) {
 				return nil, nil, fmt.Errorf("line %d is not user:secret", l.n)
 			}
 			return nil, nil, fmt.Errorf("line %d: %w", l.n, err)
-		} else if err != nil {
+		}
+		if err != nil {
 			doubt = "it is ignored: " + err.Error()
 		}
 		if doubt != "" {
@@ -96,7 +97,8 @@ func linesOf(raw []byte) ([]line, error) {
 	for n := 1; lines.Scan(); n++ {
 		l := line{n, strings.TrimRight(lines.Text(), "\r")}
 		name, _, hasColon := strings.Cut(l.text, ":")
-		switch start := input.Trim(l.text); {
+		start := input.Trim(l.text)
+		switch {
 		case start == "", comment.MatchString(start):
 		case !hasColon && (strings.HasPrefix(start, ";") || strings.HasPrefix(start, "//")):
 		case input.Trim(name) == name:
@@ -114,7 +116,8 @@ func linesOf(raw []byte) ([]line, error) {
 // addLine adds the secret in a line to its user. After an error, users is unchanged.
 func addLine(users map[string]*user, text string) (doubt string, err error) {
 	name, secret, _ := strings.Cut(text, ":")
-	switch name = input.Trim(name); {
+	name = input.Trim(name)
+	switch {
 	case otherComment.MatchString(name) && secret != "":
 		return "it is taken for a comment, and is no account; begin a comment with #", nil
 	case name == "" || input.Unquote(secret) == "":
@@ -124,10 +127,12 @@ func addLine(users map[string]*user, text string) (doubt string, err error) {
 	if u == nil {
 		u = &user{scram: make(map[string]scram.StoredCredentials)}
 	}
-	if doubt, err = u.add(secret); err != nil {
+	doubt, err = u.add(secret)
+	if err != nil {
 		return "", err
 	}
-	if users[name] = u; oddName.MatchString(name) {
+	users[name] = u
+	if oddName.MatchString(name) {
 		doubt = "it is a working account, and all before the colon is its name; begin a comment with #, and write a name without quotes"
 	}
 	return doubt, nil
@@ -231,12 +236,14 @@ func parseScram(text string, size int) (c scram.StoredCredentials, err error) {
 		var b []byte
 		switch name {
 		case "iterations":
-			if c.Iters, err = strconv.Atoi(value); err != nil {
+			c.Iters, err = strconv.Atoi(value)
+			if err != nil {
 				return c, errors.New("iterations is not a number")
 			}
 			continue
 		case "salt", "stored_key", "server_key":
-			if b, err = base64.StdEncoding.DecodeString(value); err != nil {
+			b, err = base64.StdEncoding.DecodeString(value)
+			if err != nil {
 				return c, fmt.Errorf("%s is not base64", name)
 			}
 		default:

@@ -27,7 +27,11 @@ func (q *queue) wait(host, user string) (done func()) {
 	a := q.take([2]string{"user of " + host, user})
 	b := q.take([2]string{"host", host})
 	c := q.take([2]string{})
-	return func() { c(); b(); a() }
+	return func() {
+		c()
+		b()
+		a()
+	}
 }
 
 func (q *queue) take(key [2]string) (leave func()) {
@@ -44,7 +48,8 @@ func (q *queue) take(key [2]string) (leave func()) {
 		p.Unlock()
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if p.callers--; p.callers == 0 {
+		p.callers--
+		if p.callers == 0 {
 			delete(q.waiting, key)
 		}
 	}

@@ -26,7 +26,12 @@ type Users struct {
 }
 
 func newUsers(byName map[string]*user) *Users {
-	u := &Users{byName: byName, key: make([]byte, 32), derived: make(map[string]scram.StoredCredentials), verified: make(map[string][]byte)}
+	u := &Users{
+		byName:   byName,
+		key:      make([]byte, 32),
+		derived:  make(map[string]scram.StoredCredentials),
+		verified: make(map[string][]byte),
+	}
 	rand.Read(u.key)
 	for _, one := range byName {
 		if cost, err := bcrypt.Cost(one.bcrypt); err == nil {
@@ -43,7 +48,7 @@ var ErrRefused = errors.New("the user is not known, or the secret is wrong")
 // Exchange is one client's authentication.
 type Exchange struct {
 	user string
-	step func(token []byte) (answer []byte, done bool, err error)
+	step func(token []byte) (resp []byte, done bool, err error)
 }
 
 // Start begins the authentication of a client from that host. It returns nil if
@@ -66,9 +71,9 @@ func (u *Users) Start(mechanism, from string) *Exchange {
 	return nil
 }
 
-// Step takes a client's token and returns the answer. When done is true, the client
+// Step takes a client's token and returns the response. When done is true, the client
 // is logged in as User. An error ends the exchange; it contains no secret.
-func (e *Exchange) Step(token []byte) (answer []byte, done bool, err error) { return e.step(token) }
+func (e *Exchange) Step(token []byte) (resp []byte, done bool, err error) { return e.step(token) }
 
 // User returns the name that the client has sent, or "" before that. The name is
 // not verified until Step returns done.
@@ -85,19 +90,20 @@ func (u *Users) plain(from string, token []byte) (name string, err error) {
 	if authzID != "" && authzID != name {
 		return name, errors.New("the client wants to act for another user")
 	}
-	if !u.right(name, password) && !u.agrees(from, name, password) {
+	if !u.isKnownPassword(name, password) && !u.checkBcrypt(from, name, password) {
 		return name, ErrRefused
 	}
 	return name, nil
 }
 
-// right reports whether a password is known to be right without bcrypt.
-func (u *Users) right(name, password string) bool {
-	mac, want := u.mac(password), u.byName[name].password(0)
-	right := hmac.Equal(u.mac(want), mac) && want != "" // it takes the same time for every name
+// isKnownPassword reports whether a password is known to be right without bcrypt.
+func (u *Users) isKnownPassword(name, password string) bool {
+	mac := u.mac(password)
+	want := u.byName[name].password(0)
+	matches := hmac.Equal(u.mac(want), mac) && want != "" // it takes the same time for every name
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return hmac.Equal(u.verified[name], mac) || right
+	return hmac.Equal(u.verified[name], mac) || matches
 }
 
 // password returns a form of the user's password, or "" if there is no such user or form.
@@ -114,20 +120,21 @@ func (u *Users) mac(text string) []byte {
 	return h.Sum(nil)
 }
 
-// agrees checks a password with bcrypt. That is slow on purpose, so a right password
+// checkBcrypt checks a password with bcrypt. That is slow on purpose, so a right password
 // is checked only once: many clients log in together after a restart. A refusal
 // takes the same time for known and unknown names, so that guessing reveals none.
-func (u *Users) agrees(from, name, password string) bool {
+func (u *Users) checkBcrypt(from, name, password string) bool {
 	if u.cost == 0 {
 		return false // nobody has a bcrypt hash
 	}
-	defer guesses.wait(from, name)()
-	if u.right(name, password) { // another client of this user was first
+	done := guesses.wait(from, name)
+	defer done()
+	if u.isKnownPassword(name, password) { // another client of this user was first
 		return true
 	}
 	one := u.byName[name]
 	if one == nil || one.bcrypt == nil {
-		compareInVain(u.cost, password)
+		dummyCompare(u.cost, password)
 		return false
 	}
 	if bcrypt.CompareHashAndPassword(one.bcrypt, []byte(password)) == nil {
@@ -138,23 +145,23 @@ func (u *Users) agrees(from, name, password string) bool {
 	}
 	// Each cost takes twice as long as the one below: this adds up to u.cost.
 	for cost, _ := bcrypt.Cost(one.bcrypt); cost < u.cost; cost++ {
-		compareInVain(cost, password)
+		dummyCompare(cost, password)
 	}
 	return false
 }
 
-// compareInVain takes as long as comparing a password with a hash of that cost.
-func compareInVain(cost int, password string) {
+// dummyCompare takes as long as comparing a password with a hash of that cost.
+func dummyCompare(cost int, password string) {
 	hash := fmt.Appendf(nil, "$2a$%02d$%s", cost, strings.Repeat("a", 53))
 	bcrypt.CompareHashAndPassword(hash, []byte(password))
 }
 
-// startScram holds a conversation for each form of the password. They share salt and nonce, so
-// their first answers are equal. The client's proof fits one of them at most.
+// startScram runs a conversation for each form of the password. They share salt and nonce, so their
+// first responses are equal. The client's proof fits at most one of them.
 func (u *Users) startScram(mechanism string) *Exchange {
 	e, nonce := &Exchange{}, rand.Text()
 	var conversations []*scram.ServerConversation
-	for form := range mostForms {
+	for form := range maxForms {
 		server, err := hashes[mechanism].NewServer(func(name string) (scram.StoredCredentials, error) {
 			e.user = name
 			return u.credentialsOf(mechanism, name, form)
@@ -163,19 +170,21 @@ func (u *Users) startScram(mechanism string) *Exchange {
 			conversations = append(conversations, server.WithNonceGenerator(func() string { return nonce }).NewConversation())
 		}
 	}
-	e.step = func(token []byte) (answer []byte, done bool, err error) {
+	e.step = func(token []byte) (resp []byte, done bool, err error) {
 		err = ErrRefused
 		for _, conversation := range conversations {
-			text, failed := conversation.Step(string(token))
+			text, stepErr := conversation.Step(string(token))
 			switch {
-			case failed != nil || conversation.Done() && !conversation.Valid():
+			case stepErr != nil || conversation.Done() && !conversation.Valid():
 			case conversation.Done() && conversation.AuthzID() != "" && conversation.AuthzID() != e.user:
 				return nil, false, errors.New("the client wants to act for another user")
 			case err != nil:
-				answer, done, err = []byte(text), conversation.Done(), nil
+				resp = []byte(text)
+				done = conversation.Done()
+				err = nil
 			}
 		}
-		return answer, done, err
+		return resp, done, err
 	}
 	return e
 }

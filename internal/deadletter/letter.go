@@ -1,6 +1,6 @@
-// Package deadletter keeps the messages that a rule leaves out, in the topic that its option dead-letter= names.
-// A copy too many does no harm there. So they are written by a client library's producer, beside Oncegate's own
-// way of writing.
+// Package deadletter keeps the messages that a rule skips, in the topic that the rule's option
+// dead-letter= names. An extra copy does no harm there. So they are written with a client library's
+// producer, and not with Oncegate's own writer.
 package deadletter
 
 import (
@@ -14,19 +14,19 @@ import (
 // Letter is a message that a rule has left out.
 type Letter struct {
 	identity.Record
-	Topic     string // where its client has sent it
+	Topic     string // where its client sent it
 	Partition int32
 	Rule      string // its topics and its identity
 
 	// The message with the same id that is stored instead. Its offset is −1 if it is not known yet.
 	FirstPartition int32
 	FirstOffset    int64
-	Differs        bool // it is known to have another record key or value
+	Differs        bool // the stored message is known to have another record key or value
 }
 
-// added are the headers that follow a message's own, in their order. The timestamp is among them, since the
-// dead-letter topic may set its own.
-var added = [...]string{
+// addedHeaders are the headers that follow a message's own, in this order. They include the
+// timestamp, because the dead-letter topic may replace it.
+var addedHeaders = [...]string{
 	"oncegate-left-out-topic",
 	"oncegate-left-out-partition",
 	"oncegate-left-out-timestamp",
@@ -36,17 +36,17 @@ var added = [...]string{
 	"oncegate-left-out-differs",
 }
 
-// Headroom is more than the added headers take with usual names, in bytes.
+// Headroom is an upper bound for the size of the added headers with usual names, in bytes.
 const Headroom = 1024
 
 // wrap returns the message for the dead-letter topic. It shares no memory with l.
 func (l *Letter) wrap() identity.Record {
 	r := identity.Record{Key: bytes.Clone(l.Key), Value: bytes.Clone(l.Value), Timestamp: l.Timestamp}
-	r.Headers = make([]identity.Header, 0, len(l.Headers)+len(added))
+	r.Headers = make([]identity.Header, 0, len(l.Headers)+len(addedHeaders))
 	for _, h := range l.Headers {
 		r.Headers = append(r.Headers, identity.Header{Name: bytes.Clone(h.Name), Value: bytes.Clone(h.Value)})
 	}
-	values := [len(added)]string{
+	values := [len(addedHeaders)]string{
 		l.Topic,
 		strconv.Itoa(int(l.Partition)),
 		strconv.FormatInt(l.Timestamp, 10),
@@ -55,7 +55,7 @@ func (l *Letter) wrap() identity.Record {
 		strconv.FormatInt(l.FirstOffset, 10),
 		strconv.FormatBool(l.Differs),
 	}
-	for i, name := range added {
+	for i, name := range addedHeaders {
 		r.Headers = append(r.Headers, identity.Header{Name: []byte(name), Value: []byte(values[i])})
 	}
 	return r
@@ -64,9 +64,9 @@ func (l *Letter) wrap() identity.Record {
 // Unwrap reads a message of a dead-letter topic. ok is false if Oncegate has not written it. The letter refers to
 // the message's bytes.
 func Unwrap(r identity.Record) (l Letter, ok bool) {
-	own := len(r.Headers) - len(added)
+	own := len(r.Headers) - len(addedHeaders)
 	isNamed := func(h identity.Header, name string) bool { return string(h.Name) == name }
-	if own < 0 || !slices.EqualFunc(r.Headers[own:], added[:], isNamed) {
+	if own < 0 || !slices.EqualFunc(r.Headers[own:], addedHeaders[:], isNamed) {
 		return l, false
 	}
 	ok = true

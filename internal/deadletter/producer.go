@@ -20,7 +20,7 @@ type Message struct {
 	Partition int32
 }
 
-// Size returns more bytes than the message takes in a batch.
+// Size returns an upper bound for the bytes that the message takes in a batch.
 func (m *Message) Size() int {
 	const perRecord, perHeader = 128, 16
 	n := perRecord + len(m.Key) + len(m.Value)
@@ -33,15 +33,15 @@ func (m *Message) Size() int {
 // Producer writes to one topic with acks=all. It is safe for concurrent use.
 type Producer struct {
 	kafka      Kafka
-	topic      described
+	topic      topicInfo
 	idempotent bool
-	life       context.Context // its connections end with it
+	life       context.Context // the connections are closed when it ends
 	end        context.CancelFunc
 
 	// sarama refuses a message that is larger than its batches may be, and does not split a batch that the broker
 	// refuses. So large messages have a producer of their own, which writes them one by one.
-	mu              sync.Mutex
-	together, alone sarama.SyncProducer // nil before they are needed
+	mu             sync.Mutex
+	batched, alone sarama.SyncProducer // nil until they are needed
 }
 
 // Producer returns an idempotent producer for a topic that exists. The caller must close it.
@@ -56,15 +56,15 @@ func (k Kafka) Producer(ctx context.Context, topic string) (*Producer, error) {
 	return k.producer(ctx, t, true), nil
 }
 
-func (k Kafka) producer(ctx context.Context, t described, idempotent bool) *Producer {
+func (k Kafka) producer(ctx context.Context, t topicInfo, idempotent bool) *Producer {
 	p := &Producer{kafka: k, topic: t, idempotent: idempotent}
 	p.life, p.end = context.WithCancel(ctx)
 	return p
 }
 
-// Close ends the connections. No Send may be under way.
+// Close ends the connections. No Send may be in progress.
 func (p *Producer) Close() {
-	for _, one := range []sarama.SyncProducer{p.together, p.alone} {
+	for _, one := range []sarama.SyncProducer{p.batched, p.alone} {
 		if one != nil {
 			one.Close()
 		}
@@ -78,7 +78,8 @@ func (p *Producer) batchBytes() int {
 	return min(cmp.Or(p.topic.maxBytes, largest), largest)
 }
 
-// Send writes messages in their order, and returns when Kafka has stored all. After an error, it may have some.
+// Send writes messages in their order, and returns when Kafka has stored all of them. After an
+// error, some may be stored.
 func (p *Producer) Send(all []Message) error {
 	isLarge := func(m *Message) bool { return m.Size() > p.batchBytes() }
 	for len(all) > 0 {
@@ -87,7 +88,7 @@ func (p *Producer) Send(all []Message) error {
 			n++
 		}
 		refused, err := p.send(all[:n], large)
-		if !large && isAboutMessage(err) { // the limit may not be known, and one message may be to blame
+		if !large && isMessageError(err) { // the limit may be unknown, and a single message may be the cause
 			_, err = p.send(refused, true)
 		}
 		if err != nil {
@@ -98,8 +99,9 @@ func (p *Producer) Send(all []Message) error {
 	return nil
 }
 
-// isAboutMessage reports whether the broker would take other messages.
-func isAboutMessage(err error) bool {
+// isMessageError reports whether an error is caused by a message, so that the broker would accept
+// others.
+func isMessageError(err error) bool {
 	return isTooLarge(err) || errors.Is(err, sarama.ErrInvalidTimestamp)
 }
 
@@ -128,11 +130,18 @@ func (p *Producer) send(all []Message, alone bool) (failed []Message, err error)
 	return failed, errs[0].Err
 }
 
-// lastTimestamp is in the year 2200. sarama can write no time before 1970, and none much later than this.
+// lastTimestamp is in the year 2200. sarama can't write a time before 1970, or much later than
+// this.
 const lastTimestamp = 7258118400000
 
 func (p *Producer) convert(m *Message) *sarama.ProducerMessage {
-	out := &sarama.ProducerMessage{Topic: p.topic.name, Partition: m.Partition, Key: sarama.ByteEncoder(m.Key), Value: sarama.ByteEncoder(m.Value), Metadata: m}
+	out := &sarama.ProducerMessage{
+		Topic:     p.topic.name,
+		Partition: m.Partition,
+		Key:       sarama.ByteEncoder(m.Key),
+		Value:     sarama.ByteEncoder(m.Value),
+		Metadata:  m,
+	}
 	if 0 <= m.Timestamp && m.Timestamp <= lastTimestamp {
 		out.Timestamp = time.UnixMilli(m.Timestamp)
 	}
@@ -147,7 +156,7 @@ func (p *Producer) convert(m *Message) *sarama.ProducerMessage {
 func (p *Producer) connect(alone bool) (_ sarama.SyncProducer, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	one := &p.together
+	one := &p.batched
 	if alone {
 		one = &p.alone
 	}
@@ -159,8 +168,10 @@ func (p *Producer) connect(alone bool) (_ sarama.SyncProducer, err error) {
 
 func (p *Producer) config(alone bool) *sarama.Config {
 	cfg := sarama.NewConfig()
-	cfg.ClientID, cfg.Version = "oncegate-dead-letters", sarama.V2_8_0_0
-	cfg.Net.Proxy.Enable, cfg.Net.Proxy.Dialer = true, saramaDialer{p}
+	cfg.ClientID = "oncegate-dead-letters"
+	cfg.Version = sarama.V2_8_0_0
+	cfg.Net.Proxy.Enable = true
+	cfg.Net.Proxy.Dialer = saramaDialer{p}
 	cfg.Net.ReadTimeout = 15 * time.Second
 	cfg.Net.MaxOpenRequests = 1 // keeps the order
 	cfg.Metadata.Full = false
@@ -183,8 +194,8 @@ func (p *Producer) config(alone bool) *sarama.Config {
 	return cfg
 }
 
-// saramaDialer gives sarama connections that have their TLS and their login already. If a login ends (KIP-368), the
-// broker closes the connection, and sarama sends again over a new one.
+// saramaDialer gives sarama connections that have completed TLS and the login. When a SASL session
+// expires (KIP-368), the broker closes the connection, and sarama retries on a new one.
 type saramaDialer struct{ p *Producer }
 
 func (d saramaDialer) Dial(_, addr string) (net.Conn, error) {
@@ -195,7 +206,7 @@ func (d saramaDialer) Dial(_, addr string) (net.Conn, error) {
 	return boundConn{conn, context.AfterFunc(d.p.life, func() { conn.Close() })}, nil
 }
 
-// boundConn is closed when a context ends, since sarama accepts none.
+// boundConn is closed when a context ends, because sarama takes no context.
 type boundConn struct {
 	net.Conn
 	unbind func() bool

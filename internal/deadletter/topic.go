@@ -20,7 +20,7 @@ type Dialer interface {
 	Mechanisms(ctx context.Context, addr string) []string
 }
 
-// Kafka is the way to a cluster.
+// Kafka says how to reach a cluster.
 type Kafka struct {
 	Brokers []string // bootstrap addresses
 	Dialer  Dialer
@@ -34,8 +34,8 @@ type Problem struct {
 
 func (p *Problem) Error() string { return p.What + "; " + p.Remedy }
 
-// Check returns what speaks against topic as the dead-letter topic of sources. It changes nothing in the cluster.
-// An error means that the brokers could not be asked.
+// Check returns the problems of topic as the dead-letter topic of sources. It changes nothing in
+// the cluster. An error means that the brokers could not be reached, or did not respond.
 func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Problem, error) {
 	t, err := k.describe(ctx, topic, false)
 	if p, ok := errors.AsType[*Problem](err); ok {
@@ -62,19 +62,19 @@ func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Pr
 	return nil, nil
 }
 
-// described is what the brokers tell of a topic.
-type described struct {
+// topicInfo is what the brokers report about a topic.
+type topicInfo struct {
 	name       string
 	missing    bool
-	creates    string // if it is missing: auto.create.topics.enable, "" if it is not told
+	creates    string // if it is missing: auto.create.topics.enable, "" if it is not known
 	forbidden  bool   // Oncegate's user may not write to it
-	policy     string // cleanup.policy, "" if it is not told
-	maxBytes   int    // max.message.bytes, 0 if it is not told
+	policy     string // cleanup.policy, "" if it is not known
+	maxBytes   int    // max.message.bytes, 0 if it is not known
 	partitions int
 }
 
-// problem returns the worst that speaks against a dead-letter topic, nil if nothing does.
-func (t *described) problem() *Problem {
+// problem returns the worst problem of a dead-letter topic, or nil if it has none.
+func (t *topicInfo) problem() *Problem {
 	p := Problem{What: "the dead-letter topic " + t.name}
 	switch {
 	case t.forbidden:
@@ -99,8 +99,9 @@ var errNoLogin = &Problem{
 	Fatal:  true,
 }
 
-// describe asks the first broker that answers. create lets it create the topic, as for any producer.
-func (k Kafka) describe(ctx context.Context, topic string, create bool) (t described, err error) {
+// describe returns a topic's details from the first broker that responds. If create is set, the
+// broker may create the topic, as it would for any producer.
+func (k Kafka) describe(ctx context.Context, topic string, create bool) (t topicInfo, err error) {
 	for _, addr := range k.Brokers {
 		t, err = k.describeAt(ctx, addr, topic, create)
 		if err == nil {
@@ -113,44 +114,48 @@ func (k Kafka) describe(ctx context.Context, topic string, create bool) (t descr
 	return t, err
 }
 
-func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) (described, error) {
-	t := described{name: topic}
+func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) (topicInfo, error) {
+	t := topicInfo{name: topic}
 	conn, err := k.Dialer.Dial(ctx, addr)
 	if err != nil {
 		return t, err
 	}
 	defer conn.Close()
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = 8, create, true
+	req.Version = 8
+	req.AllowAutoTopicCreation = create
+	req.IncludeTopicAuthorizedOperations = true
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	answer, err := k.Dialer.Ask(ctx, conn, req)
+	raw, err := k.Dialer.Ask(ctx, conn, req)
 	if err != nil {
 		return t, fmt.Errorf("broker %s: %w", addr, err)
 	}
-	told := answer.(*kmsg.MetadataResponse)
-	if len(told.Topics) != 1 || len(told.Brokers) == 0 {
+	resp := raw.(*kmsg.MetadataResponse)
+	if len(resp.Topics) != 1 || len(resp.Brokers) == 0 {
 		return t, fmt.Errorf("broker %s does not describe the topic %s", addr, topic)
 	}
-	switch err := kerr.ErrorForCode(told.Topics[0].ErrorCode); err {
+	switch err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err {
 	case nil:
 	case kerr.TopicAuthorizationFailed:
 		t.forbidden = true
 		return t, nil
 	case kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable:
-		t.missing, t.creates = true, k.autoCreates(ctx, told.Brokers[0])
+		t.missing = true
+		t.creates = k.autoCreates(ctx, resp.Brokers[0])
 		return t, nil
 	default:
 		return t, fmt.Errorf("topic %s: %w", topic, err)
 	}
-	t.partitions, t.forbidden = len(told.Topics[0].Partitions), lacksWrite(told.Topics[0].AuthorizedOperations)
+	t.partitions = len(resp.Topics[0].Partitions)
+	t.forbidden = lacksWrite(resp.Topics[0].AuthorizedOperations)
 	settings, err := k.settings(ctx, conn, kmsg.ConfigResourceTypeTopic, topic, "cleanup.policy", "max.message.bytes")
 	t.policy = settings["cleanup.policy"]
 	t.maxBytes, _ = strconv.Atoi(settings["max.message.bytes"])
 	return t, err
 }
 
-// lacksWrite reports whether a list of rights lacks WRITE. Who gets a list may describe the topic, so a list
-// without that says nothing.
+// lacksWrite reports whether a list of rights lacks WRITE. A user who gets a list may describe the
+// topic, so a list without DESCRIBE carries no information.
 func lacksWrite(rights int32) bool {
 	return rights > 0 && rights&(1<<kmsg.ACLOperationDescribe) != 0 && rights&(1<<kmsg.ACLOperationWrite) == 0
 }
@@ -172,12 +177,12 @@ func (k Kafka) settings(ctx context.Context, conn net.Conn, of kmsg.ConfigResour
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version = 1
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of, ResourceName: name, ConfigNames: wanted}}
-	answer, err := k.Dialer.Ask(ctx, conn, req)
+	resp, err := k.Dialer.Ask(ctx, conn, req)
 	if err != nil {
 		return nil, fmt.Errorf("the settings of %s: %w", name, err)
 	}
 	all := make(map[string]string)
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 		for _, one := range r.Configs {
 			if one.Value != nil {
 				all[one.Name] = *one.Value

@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// roomBytes limits the letters that are under way. The memory budget knows only their compressed size.
-	roomBytes = 8 << 20
-	// pause is the time between a failure and the next attempt to reach a topic.
-	pause = time.Second
+	// maxInFlightBytes limits the letters in flight. The proxy's memory budget counts only their
+	// compressed size.
+	maxInFlightBytes = 8 << 20
+	// retryBackoff is the time between a failure and the next attempt to reach a topic.
+	retryBackoff = time.Second
 )
 
-// Writer writes letters to their topics. It connects when the first one comes. It is safe for concurrent use.
+// Writer writes letters to their topics. It connects when the first letter arrives. It is safe for concurrent use.
 type Writer struct {
 	kafka   Kafka
 	counts  *counts.Letters
@@ -35,16 +36,16 @@ type Writer struct {
 	topics  sync.Map // a *mailbox by its topic's name
 }
 
-// mailbox is the way to one dead-letter topic.
-type mailbox struct {
-	mu       sync.Mutex
-	current  *lease // nil if there is none
-	failedAt time.Time
-	failure  error  // of the last attempt to get a lease
-	said     string // the last news in the log
+// topicWriter holds the state of one dead-letter topic.
+type topicWriter struct {
+	mu         sync.Mutex
+	current    *lease // nil if there is none
+	failedAt   time.Time
+	failure    error  // of the last attempt to get a lease
+	lastLogged string // the last result that was logged
 }
 
-// lease is a producer, and its users.
+// lease is a producer with a count of its users.
 type lease struct {
 	*Producer
 	users sync.WaitGroup
@@ -52,30 +53,32 @@ type lease struct {
 
 // NewWriter returns a writer. The caller must close it.
 func NewWriter(k Kafka, counted *counts.Letters, log *zap.Logger) *Writer {
-	w := &Writer{kafka: k, counts: counted, log: log, room: semaphore.NewWeighted(roomBytes)}
+	w := &Writer{kafka: k, counts: counted, log: log, room: semaphore.NewWeighted(maxInFlightBytes)}
 	w.life, w.end = context.WithCancel(context.Background())
 	return w
 }
 
-// Close makes the letters fail that are under way, and closes the connections. No Post may be called any more.
+// Close fails the letters in flight, and closes the connections. Post must not be called
+// afterwards.
 func (w *Writer) Close() {
 	w.end()
 	w.running.Wait()
 	for _, box := range w.topics.Range {
-		if l := box.(*mailbox).current; l != nil {
+		if l := box.(*topicWriter).current; l != nil {
 			l.Close()
 		}
 	}
 }
 
-// Delivery is the writing of some letters.
+// Delivery is the result of one call of Post.
 type Delivery struct {
 	Done chan struct{} // is closed when Err is known
 	Err  error         // nil if Kafka has stored all
 }
 
-// Post begins to write letters, which must be of one partition. It may wait for memory, and then reads them a
-// second time. It keeps none of their bytes. The first error of the letters ends the delivery.
+// Post starts to write letters, which must belong to one partition. If it has to wait for memory,
+// it reads them a second time afterwards. It keeps none of their bytes. The first error from
+// letters ends the delivery.
 func (w *Writer) Post(ctx context.Context, topic string, letters iter.Seq2[*Letter, error]) *Delivery {
 	d := &Delivery{Done: make(chan struct{})}
 	all, size, err := wrapAll(letters)
@@ -106,23 +109,25 @@ func (w *Writer) waitForRoom(ctx context.Context, size int64, letters iter.Seq2[
 	return all, err
 }
 
-// wrapAll returns the messages for some letters, and the room that they need. The letters of one partition keep
-// their order: they get the same Partition, which has yet to be reduced to one that exists.
+// wrapAll returns the messages for some letters, and the memory that they need. The letters of one
+// partition keep their order, because they get the same Partition. deliver maps that number to an
+// existing partition.
 func wrapAll(letters iter.Seq2[*Letter, error]) (all []Message, size int64, err error) {
 	for l, err := range letters {
 		if err != nil {
 			return nil, 0, err
 		}
 		m := Message{l.wrap(), int32(crc32.ChecksumIEEE([]byte(l.Topic))>>2) + l.Partition&(1<<30-1)}
-		all, size = append(all, m), size+int64(m.Size())
+		all = append(all, m)
+		size += int64(m.Size())
 	}
-	return all, min(size, roomBytes), nil
+	return all, min(size, maxInFlightBytes), nil
 }
 
 // write returns when Kafka has stored all messages, or when that has failed.
 func (w *Writer) write(topic string, all []Message) error {
-	found, _ := w.topics.LoadOrStore(topic, new(mailbox))
-	box := found.(*mailbox)
+	found, _ := w.topics.LoadOrStore(topic, new(topicWriter))
+	box := found.(*topicWriter)
 	l, err := w.take(box, topic)
 	if err == nil {
 		err = l.deliver(all)
@@ -131,7 +136,7 @@ func (w *Writer) write(topic string, all []Message) error {
 	switch {
 	case err == nil:
 		w.counts.Written.Add(uint64(len(all)))
-		w.say(box, topic, nil)
+		w.logResult(box, topic, nil)
 		return nil
 	case isTooLarge(err):
 		err = &Problem{What: "a message is too large for the dead-letter topic " + topic, Remedy: "raise its max.message.bytes"}
@@ -139,7 +144,7 @@ func (w *Writer) write(topic string, all []Message) error {
 		w.retire(box, l)
 	}
 	w.counts.Failed.Add(uint64(len(all)))
-	w.say(box, topic, err)
+	w.logResult(box, topic, err)
 	return err
 }
 
@@ -148,7 +153,7 @@ func (l *lease) deliver(all []Message) error {
 		all[i].Partition %= int32(l.topic.partitions)
 	}
 	err := l.Send(all)
-	if errors.Is(err, sarama.ErrInvalidTimestamp) { // the topic limits them; a header has them, too
+	if errors.Is(err, sarama.ErrInvalidTimestamp) { // the topic limits timestamps; a header keeps the original one
 		for i := range all {
 			all[i].Timestamp = -1
 		}
@@ -157,16 +162,16 @@ func (l *lease) deliver(all []Message) error {
 	return err
 }
 
-// take returns the producer of a topic. The caller is one of its users.
-func (w *Writer) take(box *mailbox, topic string) (*lease, error) {
-	asked := time.Now()
+// take returns the producer of a topic, and counts the caller as one of its users.
+func (w *Writer) take(box *topicWriter, topic string) (*lease, error) {
+	start := time.Now()
 	box.mu.Lock()
 	defer box.mu.Unlock()
-	if box.current == nil && box.failure != nil && box.failedAt.After(asked) { // it has waited for that attempt
+	if box.current == nil && box.failure != nil && box.failedAt.After(start) { // the caller has already waited for that attempt
 		return nil, box.failure
 	}
 	if box.current == nil {
-		w.sleep(time.Until(box.failedAt.Add(pause)))
+		w.sleep(time.Until(box.failedAt.Add(retryBackoff)))
 		box.current, box.failure = w.open(topic)
 	}
 	if box.failure != nil {
@@ -177,7 +182,7 @@ func (w *Writer) take(box *mailbox, topic string) (*lease, error) {
 	return box.current, nil
 }
 
-// open looks at a topic, and returns a producer if it is fit for dead letters.
+// open checks a topic, and returns a producer if the topic can take dead letters.
 func (w *Writer) open(topic string) (*lease, error) {
 	t, err := w.kafka.describe(w.life, topic, true)
 	for range 10 { // a new topic takes a moment
@@ -202,15 +207,16 @@ func (w *Writer) open(topic string) (*lease, error) {
 	return &lease{Producer: w.kafka.producer(w.life, t, false)}, nil
 }
 
-// retire gives up a producer that has failed. Its topic may have changed, and sarama would go on failing for
-// ten seconds.
-func (w *Writer) retire(box *mailbox, l *lease) {
+// retire discards a producer that has failed. Its topic may have changed, and sarama would keep
+// failing for ten seconds.
+func (w *Writer) retire(box *topicWriter, l *lease) {
 	box.mu.Lock()
 	defer box.mu.Unlock()
 	if box.current != l {
 		return
 	}
-	box.current, box.failedAt = nil, time.Now()
+	box.current = nil
+	box.failedAt = time.Now()
 	w.running.Go(func() {
 		l.users.Wait()
 		l.Close()
@@ -224,15 +230,15 @@ func (w *Writer) sleep(d time.Duration) {
 	}
 }
 
-// say logs the outcome of a write, unless the last one had the same.
-func (w *Writer) say(box *mailbox, topic string, err error) {
+// logResult logs the result of a write, unless the previous write had the same result.
+func (w *Writer) logResult(box *topicWriter, topic string, err error) {
 	box.mu.Lock()
 	defer box.mu.Unlock()
-	news := fmt.Sprint(err)
-	if news == box.said || w.life.Err() != nil {
+	result := fmt.Sprint(err)
+	if result == box.lastLogged || w.life.Err() != nil {
 		return
 	}
-	box.said = news
+	box.lastLogged = result
 	if err != nil {
 		w.log.Error("can't write to a dead-letter topic; batches with repeats get a retriable error", zap.String("dead_letter", topic), zap.Error(err))
 		return

@@ -8,17 +8,17 @@ const (
 	None Kind = iota
 	// CutBefore closes the connection before the request is passed on.
 	CutBefore
-	// CutAfter passes the request on and closes the client's connection without
-	// waiting for the answer. Answers that have come by then are passed on first.
+	// CutAfter passes the request on and closes the client's connection without waiting for the
+	// response. Responses that have arrived by then are passed on first.
 	CutAfter
-	// LoseAck waits for the answer, drops it, and closes the client's
+	// LoseAck waits for the response, drops it, and closes the client's
 	// connection. The broker has stored the batch, but the client can't know.
 	LoseAck
 	// ResetAck is like LoseAck, but closes the connection with a TCP reset.
 	ResetAck
-	// DelayAck delays the answer and all later ones on the connection.
+	// DelayAck delays the response and all later ones on the connection.
 	DelayAck
-	// Mute drops the answer and all later ones. The connection stays open, and
+	// Mute drops the response and all later ones. The connection stays open, and
 	// requests still arrive.
 	Mute
 	// Freeze passes the request on. After that, nothing is passed on in either

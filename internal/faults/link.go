@@ -23,26 +23,31 @@ type link struct {
 	client, server *net.TCPConn
 	plan           *Plan
 	pace           *pace
-	passed         *atomic.Int64 // counts the answers
+	passed         *atomic.Int64 // counts the responses
 	frozen         atomic.Bool
 	hungUp         atomic.Bool  // see hangUp
-	asked          chan request // in the order of the answers
-	self           *net.TCPAddr // replaces broker addresses in answers; nil: they stay
+	pending        chan request // in the order of the responses
+	self           *net.TCPAddr // replaces broker addresses in responses; nil: they stay
 	closed         chan struct{}
 	once           sync.Once
 }
 
 func newLink(client, server *net.TCPConn, p *Proxy) *link {
 	return &link{
-		client: client, server: server, plan: p.plan, pace: &p.pace, passed: &p.answers,
-		asked: make(chan request, 1<<12), closed: make(chan struct{}),
+		client:  client,
+		server:  server,
+		plan:    p.plan,
+		pace:    &p.pace,
+		passed:  &p.answers,
+		pending: make(chan request, 1<<12),
+		closed:  make(chan struct{}),
 	}
 }
 
-// passes tells the plan's Watch that a Produce request has reached a moment, and
-// returns when Watch does.
-func (l *link) passes(r request, m Moment) {
-	if l.plan.Watch != nil && r.produce && r.answered {
+// notify tells the plan's Watch that a Produce request has reached a moment. It returns when Watch
+// returns.
+func (l *link) notify(r request, m Moment) {
+	if l.plan.Watch != nil && r.produce && r.expectsResponse {
 		l.plan.Watch(Passage{m, r.client})
 	}
 }
@@ -58,7 +63,7 @@ func (l *link) hold() {
 
 func (l *link) run() {
 	var back sync.WaitGroup
-	back.Go(l.answers)
+	back.Go(l.responses)
 	l.requests()
 	back.Wait()
 	l.closeBoth()
@@ -73,9 +78,9 @@ func (l *link) closeBoth() {
 	})
 }
 
-// hangUp ends the link like a client that gives up waiting: the client has read all
-// answers so far, and its kernel refuses later ones. So no answer is lost that the
-// client's kernel has acknowledged.
+// hangUp ends the link like a client that gives up waiting: the client has read all responses so
+// far, and its kernel refuses later ones. So no response is lost that the client's kernel has
+// acknowledged.
 func (l *link) hangUp() {
 	l.hungUp.Store(true)
 	l.server.CloseWrite()
@@ -89,21 +94,21 @@ func (l *link) hangUp() {
 	l.server.CloseRead()
 }
 
-// letRead ends the link after hangUp, and lets the client read the answers that were
-// sent to it. Closing its side with requests unread would reset the connection, and
-// the client might lose these answers.
+// letRead ends the link after hangUp, and lets the client read the responses that were sent to it.
+// Closing its side with unread requests would reset the connection, and the client might lose these
+// responses.
 func (l *link) letRead() {
 	l.server.Close()
-	// kafka-python throws an answer away if it reads it together with the connection's end.
+	// kafka-python throws a response away if it reads it together with the connection's end.
 	time.Sleep(100 * time.Millisecond)
 	l.client.CloseWrite()
 	l.client.SetReadDeadline(time.Now().Add(drainTime))
 	io.Copy(io.Discard, l.client)
 }
 
-// cut closes the client's side. The target only learns that no more requests come,
-// and its answers are thrown away for a while. Closing with answers unread would
-// reset the connection, and the target would lose requests that it hasn't read yet.
+// cut closes the client's side. The target only learns that no more requests come, and its
+// responses are discarded for a while. Closing with unread responses would reset the connection,
+// and the target would lose requests that it hasn't read yet.
 func (l *link) cut() {
 	l.client.Close()
 	l.server.CloseWrite()
@@ -114,7 +119,7 @@ func (l *link) cut() {
 const drainTime = 2 * time.Second
 
 func (l *link) requests() {
-	defer close(l.asked)
+	defer close(l.pending)
 	in := bufio.NewReaderSize(l.client, 64<<10)
 	for {
 		frame, err := readFrame(in)
@@ -123,7 +128,7 @@ func (l *link) requests() {
 		}
 		if errors.Is(err, io.EOF) {
 			// The client's own kernel would do the same: data that was sent still
-			// arrives, and later answers are refused, not acknowledged.
+			// arrives, and later responses are refused, not acknowledged.
 			l.hangUp()
 			return
 		}
@@ -131,32 +136,32 @@ func (l *link) requests() {
 			l.cut()
 			return
 		}
-		asked := parseRequest(frame)
-		if asked.produce && asked.answered {
-			asked.fate = l.plan.draw()
+		req := parseRequest(frame)
+		if req.produce && req.expectsResponse {
+			req.fault = l.plan.draw()
 		}
-		fate := asked.fate
-		if fate == CutBefore {
-			l.plan.happened(fate)
+		fault := req.fault
+		if fault == CutBefore {
+			l.plan.happened(fault)
 			l.hangUp()
 			return
 		}
-		if asked.answered {
+		if req.expectsResponse {
 			select {
-			case l.asked <- asked:
+			case l.pending <- req:
 			case <-l.closed:
 				return
 			}
 		}
-		l.passes(asked, Asked)
+		l.notify(req, Asked)
 		l.hold()
 		if _, err := l.server.Write(frame); err != nil {
 			l.closeBoth()
 			return
 		}
-		switch fate {
+		switch fault {
 		case CutAfter:
-			l.plan.happened(fate)
+			l.plan.happened(fault)
 			l.hangUp()
 			return
 		case Freeze:
@@ -166,8 +171,8 @@ func (l *link) requests() {
 	}
 }
 
-// answers passes answers on until a side ends.
-func (l *link) answers() {
+// responses forwards responses until one side ends.
+func (l *link) responses() {
 	defer l.closeBoth()
 	in := bufio.NewReaderSize(l.server, 64<<10)
 	mute := false
@@ -184,25 +189,25 @@ func (l *link) answers() {
 			}
 			return
 		}
-		asked, ok := l.received(frame)
-		switch fate := asked.fate; fate {
+		req, ok := l.received(frame)
+		switch fault := req.fault; fault {
 		case LoseAck, ResetAck:
-			l.plan.happened(fate)
-			if fate == ResetAck {
+			l.plan.happened(fault)
+			if fault == ResetAck {
 				l.client.SetLinger(0)
 			}
 			l.cut()
 			l.discard(in)
 			return
 		case Freeze:
-			l.plan.happened(fate)
+			l.plan.happened(fault)
 			<-l.closed
 			return
 		case Mute:
-			l.plan.happened(fate)
+			l.plan.happened(fault)
 			mute = true
 		case DelayAck:
-			l.plan.happened(fate)
+			l.plan.happened(fault)
 			select {
 			case <-time.After(l.plan.Delay):
 			case <-l.closed:
@@ -212,15 +217,15 @@ func (l *link) answers() {
 		if mute {
 			continue
 		}
-		l.passes(asked, Answered)
+		l.notify(req, Answered)
 		l.hold()
 		if ok && l.self != nil {
-			frame, err = l.readdress(asked, frame)
+			frame, err = l.readdress(req, frame)
 		}
 		if ok && err == nil {
 			_, err = l.client.Write(frame)
 			l.passed.Add(1)
-			l.passes(asked, Returned)
+			l.notify(req, Returned)
 		}
 		if !ok || err != nil {
 			l.cut()
@@ -230,19 +235,19 @@ func (l *link) answers() {
 	}
 }
 
-// received returns the request that an answer belongs to, and tells the plan.
-func (l *link) received(answer []byte) (asked request, ok bool) {
-	asked, ok = <-l.asked
-	if asked.produce && l.plan.Received != nil {
-		l.plan.Received(asked.frame[4:], answer[4:])
+// received returns the request that a response belongs to, and tells the plan.
+func (l *link) received(resp []byte) (req request, ok bool) {
+	req, ok = <-l.pending
+	if req.produce && l.plan.Received != nil {
+		l.plan.Received(req.frame[4:], resp[4:])
 	}
-	return asked, ok
+	return req, ok
 }
 
-// discard reads the answers that can't be passed on any more.
+// discard reads the responses that can't be passed on any more.
 func (l *link) discard(in *bufio.Reader) {
-	for answer, err := readFrame(in); err == nil; answer, err = readFrame(in) {
-		l.received(answer)
+	for resp, err := readFrame(in); err == nil; resp, err = readFrame(in) {
+		l.received(resp)
 	}
 }
 
@@ -259,26 +264,26 @@ func readFrame(in *bufio.Reader) ([]byte, error) {
 
 // request holds what a link must know about a request.
 type request struct {
-	frame        []byte
-	key, version int16
-	produce      bool
-	client       string // its id; Produce only
-	answered     bool   // whether it gets an answer: only Produce with acks=0 gets none
-	fate         Kind
+	frame           []byte
+	key, version    int16
+	produce         bool
+	client          string // its id; Produce only
+	expectsResponse bool   // false only for Produce with acks=0
+	fault           Kind
 }
 
 func parseRequest(frame []byte) request {
 	r := kbin.Reader{Src: frame[4:]}
-	q := request{frame: frame, key: r.Int16(), version: r.Int16(), answered: true}
-	q.produce = q.key == int16(kmsg.Produce)
-	if !q.produce {
-		return q
+	req := request{frame: frame, key: r.Int16(), version: r.Int16(), expectsResponse: true}
+	req.produce = req.key == int16(kmsg.Produce)
+	if !req.produce {
+		return req
 	}
 	r.Int32() // correlation id
 	if id := r.NullableString(); id != nil {
-		q.client = *id
+		req.client = *id
 	}
-	if q.version >= 9 {
+	if req.version >= 9 {
 		for range r.Uvarint() { // tagged fields of the header
 			r.Uvarint()
 			r.Span(int(r.Uvarint()))
@@ -288,16 +293,16 @@ func parseRequest(frame []byte) request {
 		r.NullableString()
 	}
 	acks := r.Int16()
-	q.answered = !r.Ok() || acks != 0
-	return q
+	req.expectsResponse = !r.Ok() || acks != 0
+	return req
 }
 
-// readdress replaces the broker addresses in an answer with the proxy's own.
-func (l *link) readdress(asked request, frame []byte) ([]byte, error) {
-	if !wire.CarriesAddresses(asked.key, asked.version) {
+// readdress replaces the broker addresses in a response with the proxy's own.
+func (l *link) readdress(req request, frame []byte) ([]byte, error) {
+	if !wire.CarriesAddresses(req.key, req.version) {
 		return frame, nil
 	}
-	body, err := wire.RewriteAddresses(asked.key, asked.version, frame[4:], func(wire.Address) (string, int32) {
+	body, err := wire.RewriteAddresses(req.key, req.version, frame[4:], func(wire.Address) (string, int32) {
 		return l.self.IP.String(), int32(l.self.Port)
 	})
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...), err

@@ -10,9 +10,9 @@ type Moment int
 const (
 	// Asked: the request has been read, but not passed on yet.
 	Asked Moment = iota
-	// Answered: the answer has been read, but not passed on yet.
+	// Answered: the response has been read, but not passed on yet.
 	Answered
-	// Returned: the answer has been passed on.
+	// Returned: the response has been passed on.
 	Returned
 )
 

@@ -21,7 +21,8 @@ func (p *Proxy) SetLag(d time.Duration) {
 	if p.pace.lagged != nil {
 		close(p.pace.lagged)
 	}
-	p.pace.lag, p.pace.lagged = d, make(chan struct{})
+	p.pace.lag = d
+	p.pace.lagged = make(chan struct{})
 }
 
 // Pause passes nothing on until Resume. Connections stay open.

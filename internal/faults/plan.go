@@ -17,15 +17,15 @@ import (
 type Plan struct {
 	Seed  uint64
 	Odds  map[Kind]float64 // the probability of each fault, for each request
-	Limit int              // the highest number of such faults, of all kinds together; 0: no limit
+	Limit int              // the maximum number of such faults, of all kinds together; 0: no limit
 	Delay time.Duration    // of DelayAck
 	// Watch, if not nil, is called at each [Moment] of each Produce request that
-	// expects an answer. Until Watch returns, nothing is passed on in the same
+	// expects a response. Until Watch returns, nothing is passed on in the same
 	// direction of the connection. Many goroutines call it.
 	Watch func(Passage)
-	// Received, if not nil, is called as soon as the answer to a Produce request has been read.
+	// Received, if not nil, is called as soon as the response to a Produce request has been read.
 	// Both frames come without their length prefix. Many goroutines call it.
-	Received func(request, answer []byte)
+	Received func(request, response []byte)
 
 	mu      sync.Mutex
 	random  *rand.Rand
@@ -47,7 +47,8 @@ func Parse(text string) (*Plan, error) {
 	var err error
 	for _, field := range strings.Fields(text) {
 		name, value, _ := strings.Cut(field, "=")
-		switch kind := slices.Index(kindNames[:], name); {
+		kind := slices.Index(kindNames[:], name)
+		switch {
 		case name == "seed":
 			p.Seed, err = strconv.ParseUint(value, 10, 64)
 		case name == "limit":
@@ -159,7 +160,8 @@ func (p *Plan) draw() Kind {
 		return None
 	}
 	for _, k := range Kinds() {
-		if x -= p.Odds[k]; x < 0 {
+		x -= p.Odds[k]
+		if x < 0 {
 			p.drawn++
 			return k
 		}

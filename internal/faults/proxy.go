@@ -14,7 +14,7 @@ import (
 
 // Proxy passes Kafka frames between clients and one target.
 type Proxy struct {
-	// Advertise replaces the broker addresses in answers, so that clients of a
+	// Advertise replaces the broker addresses in responses, so that clients of a
 	// cluster with one broker keep coming through the proxy. Set it before you
 	// call Addr and before the first connection.
 	Advertise bool
@@ -26,7 +26,7 @@ type Proxy struct {
 	closing  context.Context
 	stop     context.CancelFunc
 	work     sync.WaitGroup
-	answers  atomic.Int64 // that were passed on
+	answers  atomic.Int64 // counts the responses that were passed on
 
 	mu    sync.Mutex
 	links map[*link]struct{}
@@ -51,7 +51,7 @@ func (p *Proxy) Addr() string {
 	return p.listener.Addr().String()
 }
 
-// Answers returns how many answers the proxy has passed on.
+// Answers returns how many responses the proxy has passed on.
 func (p *Proxy) Answers() int64 { return p.answers.Load() }
 
 // Close ends the proxy and all its connections.

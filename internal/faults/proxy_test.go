@@ -68,7 +68,7 @@ func (b *broker) serve(conn net.Conn) {
 		b.mu.Lock()
 		b.got = append(b.got, binary.BigEndian.Uint32(frame[8:]))
 		b.mu.Unlock()
-		if parseRequest(frame).answered {
+		if parseRequest(frame).expectsResponse {
 			if b.late.Load() {
 				io.Copy(io.Discard, in)
 				return

@@ -5,21 +5,23 @@ import (
 	"math"
 )
 
-// A field's names and symbols come from the schema, so its id can be longer than its bytes. It may be
-// so many times as long, and a little more.
+// A field's names and symbols come from the schema, so its id can be longer than its bytes. The id
+// may be maxGrowth times as long, plus spareBytes.
 const (
-	mostGrowth = 64
+	maxGrowth  = 64
 	spareBytes = 4096
 )
 
 // avroField appends the value that the walker has found for a path.
 //
-// The bytes don't depend on what may change when a schema evolves: a number's width, string or
-// bytes, the order of fields, symbols and branches, or a union around the value. A field that the
-// writer's schema lacks is missing. Its default would give all those records one id.
+// The bytes don't depend on anything that may change when a schema evolves: a number's width,
+// string or bytes, the order of fields, symbols and branches, or a union around the value. A field
+// that the writer's schema lacks counts as missing, because its default would give all those
+// records the same id.
 func (r *Reader) avroField(index int) Why {
 	w := &r.avro
-	switch v := w.found[index]; {
+	v := w.found[index]
+	switch {
 	case w.twice&(1<<index) != 0:
 		return Ambiguous
 	case v.of == nil:
@@ -36,7 +38,9 @@ func (r *Reader) avroWhole(v avroValue) Why {
 	w := &r.avro
 	w.start(v.b)
 	r.members.all = r.members.all[:0]
-	if empty := r.avroValue(v.of, MaxDepth-MaxFieldDepth, len(r.out)+min(len(v.b)*mostGrowth+spareBytes, 8*MaxField)); empty && w.why == Found {
+	limit := len(r.out) + min(len(v.b)*maxGrowth+spareBytes, 8*MaxField)
+	empty := r.avroValue(v.of, MaxDepth-MaxFieldDepth, limit)
+	if empty && w.why == Found {
 		return Empty
 	}
 	return w.why
@@ -88,12 +92,13 @@ func (r *Reader) avroValue(t *avroType, depth, limit int) (empty bool) {
 	return len(r.out) == start+2
 }
 
-// avroMember appends the value behind a member's name. An optional field that is null is taken back,
-// so that a schema can gain such fields.
+// avroMember appends the value after a member's name. It removes an optional field that is null, so
+// that a schema can gain such fields.
 func (r *Reader) avroMember(m member, t *avroType, optional bool, depth, limit int) {
 	m.value = len(r.out)
 	r.avroValue(t, depth+1, limit)
-	if m.end = len(r.out); optional && m.end == m.value+1 && r.out[m.value] == tagNull {
+	m.end = len(r.out)
+	if optional && m.end == m.value+1 && r.out[m.value] == tagNull {
 		r.out = r.out[:m.start]
 		return
 	}
@@ -133,8 +138,8 @@ func (r *Reader) avroScalar(t *avroType) (empty bool) {
 	return false
 }
 
-// appendFloat appends a whole number as an integer: a schema may turn a long into a double. Above
-// 2^53 a double stands for several longs, so it equals none.
+// appendFloat appends a float. It appends a whole number as an integer, because a schema may turn a
+// long into a double. Above 2^53 a double stands for several longs, so it equals none of them.
 func appendFloat(to []byte, f float64) []byte {
 	if f == math.Trunc(f) && math.Abs(f) < 1<<53 && (f != 0 || !math.Signbit(f)) {
 		return binary.AppendVarint(append(to, tagInteger), int64(f))

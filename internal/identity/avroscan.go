@@ -7,9 +7,9 @@ import (
 	"fmt"
 )
 
-// mostUnknown is how many schema ids one Reader may find unknown. After that it asks the registry no
-// more, so that a batch of garbage does not take a request for each record.
-const mostUnknown = 16
+// maxUnknown is how many unknown schema ids one Reader may look up. After that it stops asking the
+// registry, so that a batch of garbage does not cause a request for each record.
+const maxUnknown = 16
 
 // scanAvro finds the schema that a record names, and the paths in its value.
 func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, error) {
@@ -19,11 +19,12 @@ func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, 
 	if r.Registry == nil {
 		return Found, fmt.Errorf("%w: avro: needs SCHEMA_REGISTRY_URL", ErrRegistry)
 	}
-	// A program may copy the headers of its input, and write a prefix. And a value behind a header may
-	// begin like a prefix by chance. So both are tried.
+	// A program may copy the headers of its input, and write a prefix. And a value whose schema is
+	// named in a header may begin like a prefix by chance. So both are tried.
 	why, err := r.scanByHeader(ctx, rec, paths)
 	id, _, prefixed := confluentID(rec.Value)
-	switch fits := err == nil && why == Found; {
+	fits := err == nil && why == Found
+	switch {
 	case !prefixed, fits && id.number >= unlikelyNumber:
 		return why, err
 	case fits:
@@ -36,22 +37,24 @@ func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, 
 	return why, err
 }
 
-// Registries count their schemas from 1, or from 100,001. If a header's schema fits a value, first bytes
-// that give a number from unlikelyNumber on are data. Many values begin so: with a null, and then a string.
+// Registries count their schemas from 1, or from 100,001. If a header's schema fits a value, and
+// the value's first bytes give a number of at least unlikelyNumber, these bytes are data and not a
+// prefix. Many values begin like that: with a null, and then a string.
 const unlikelyNumber = 1 << 24
 
 // compareWithPrefix is for a record that has just been scanned by its header. If its prefix names a schema
 // that fits too, both must agree on the id.
 //
-// With some schemas, each value begins like another prefix. Once the registry has denied mostUnknown of these
-// for a topic and its header's schema, only schemas that are known already compete with the header.
+// With some schemas, each value begins like a different prefix. Once the registry has reported
+// maxUnknown of these as unknown, for one topic and header schema, only the schemas that are
+// already known compete with the header.
 func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []path) (Why, error) {
 	w := &r.avro
 	ofHeader, unknown := w.schema, w.unknown
 	fields := r.avroFields(ofHeader, rec.Value, paths)
 	source := w.schemaID
 	source.topic = r.Topic
-	settled := r.Registry.falsePrefixes.of(source) >= mostUnknown
+	settled := r.Registry.falsePrefixes.of(source) >= maxUnknown
 	w.knownOnly = settled
 	why, err := r.scanByPrefix(ctx, rec.Value, paths)
 	w.knownOnly = false
@@ -64,7 +67,7 @@ func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []pat
 		return Found, err
 	case why == Found && bytes.Equal(fields, r.scannedFields(paths)):
 		return Found, nil
-	case why == Unreadable, why == ApicurioID, why == UnknownSchema && (settled || unknown < mostUnknown):
+	case why == Unreadable, why == ApicurioID, why == UnknownSchema && (settled || unknown < maxUnknown):
 		return r.scanValue(ofHeader, rec.Value, paths), nil
 	}
 	return HeaderOrPrefix, nil
@@ -98,15 +101,15 @@ func (r *Reader) scanByHeader(ctx context.Context, rec *Record, paths []path) (W
 	return r.scanBy(ctx, id, rec.Value, paths)
 }
 
-// scanByLongID reads a value behind Apicurio's id of 8 bytes. By default, that is a global id in Apicurio 2
-// and a content id in Apicurio 3, and the value does not tell which. So both schemas are tried. If both
-// fit the value, they must agree on the id.
+// scanByLongID reads a value after Apicurio's 8-byte schema id. By default, that is a global id in
+// Apicurio 2 and a content id in Apicurio 3, and the value does not tell which. So both schemas are
+// tried. If both fit the value, they must agree on the id.
 func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (Why, error) {
 	number, body := binary.BigEndian.Uint32(value[prefixLen:]), value[longPrefixLen:]
 	var fitting []*avroType
 	failure := UnknownSchema
 	for _, kind := range [...]idKind{byNumber, byGlobalID} {
-		if r.avro.unknown >= mostUnknown { // the schema that is not asked for may be the right one
+		if r.avro.unknown >= maxUnknown { // the schema that is not looked up may be the right one
 			return UnknownSchema, nil
 		}
 		schema, why, err := r.avroSchema(ctx, schemaID{kind: kind, number: number})
@@ -119,7 +122,8 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 		if schema == nil {
 			continue
 		}
-		switch why = r.scanValue(schema, body, paths); why {
+		why = r.scanValue(schema, body, paths)
+		switch why {
 		case Found:
 			fitting = append(fitting, schema)
 		case Unreadable:
@@ -166,7 +170,7 @@ func (r *Reader) scanBy(ctx context.Context, id schemaID, body []byte, paths []p
 	return r.scanValue(schema, body, paths), nil
 }
 
-// scanValue scans a value with its schema, or with that one's rival. If both fit, they must agree on the id.
+// scanValue scans a value with its schema, or with the schema's rival. If both fit, they must agree on the id.
 func (r *Reader) scanValue(schema *avroType, body []byte, paths []path) Why {
 	w := &r.avro
 	if schema.rival == nil {
@@ -196,13 +200,13 @@ func (r *Reader) avroSchema(ctx context.Context, id schemaID) (*avroType, Why, e
 	if w.schema != nil && w.schemaID == id {
 		return w.schema, Found, nil
 	}
-	got, asked, err := r.Registry.schema(ctx, id, w.unknown < mostUnknown && !w.knownOnly)
+	got, waited, err := r.Registry.schema(ctx, id, w.unknown < maxUnknown && !w.knownOnly)
 	switch {
 	case err != nil:
 		return nil, Found, err
 	case got.schema != nil:
 		w.schema, w.schemaID = got.schema, id
-	case asked:
+	case waited:
 		w.unknown++
 	}
 	return got.schema, got.why, nil

@@ -24,7 +24,7 @@ type avroType struct {
 	scale    int64
 	unit     byte // of a time that is finer than milliseconds
 
-	rival *avroType // of a whole schema: the same with other versions of its types; see withRival
+	rival *avroType // only in a top-level schema: the same schema with other versions of its types; see withRival
 }
 
 type avroField struct {
@@ -91,9 +91,9 @@ func (c *avroCompiler) add(text string) (*avroType, error) {
 	return c.compile(schema.Root(), "")
 }
 
-// forWriter returns a schema with only what says how a value is written. The library refuses a
-// wrong default, alias or order, but registries don't. What an id needs of the rest is in the
-// property "hints", which the library leaves alone.
+// forWriter strips a schema down to what says how a value is written. The library refuses a wrong
+// default, alias or order, but registries don't. What an id needs from the stripped parts goes into
+// the property "hints", which the library ignores.
 func forWriter(tree any) any {
 	switch tree := tree.(type) {
 	case []any:
@@ -103,7 +103,10 @@ func forWriter(tree any) any {
 	case map[string]any:
 		fallback, hasDefault := tree["default"]
 		kept := map[string]any{"hints": map[string]any{
-			"optional": hasDefault && fallback == nil, "aliases": tree["aliases"], "logicalType": tree["logicalType"], "scale": tree["scale"],
+			"optional":    hasDefault && fallback == nil,
+			"aliases":     tree["aliases"],
+			"logicalType": tree["logicalType"],
+			"scale":       tree["scale"],
 		}}
 		for _, name := range []string{"type", "name", "namespace", "fields", "symbols", "items", "values", "size"} {
 			if inner := tree[name]; inner != nil {
@@ -149,7 +152,8 @@ func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 			t.unit = unit[0]
 		}
 	case avroBytes, avroFixed:
-		t.decimal, t.scale = logical == "decimal", hint[int64](n.Props, "scale")
+		t.decimal = logical == "decimal"
+		t.scale = hint[int64](n.Props, "scale")
 	case avroArray:
 		t.item, err = c.compile(n.Items, namespace)
 	case avroMap:

@@ -6,19 +6,19 @@ import (
 	"slices"
 )
 
-// A value may hold at most so many items for each of its bytes, and a few more. Null takes no bytes,
-// so a tiny value can claim an array of billions.
+// A value may hold at most itemsPerByte items for each of its bytes, plus spareItems. Null takes no
+// bytes, so a tiny value can claim an array of billions.
 const (
 	itemsPerByte = 8
 	spareItems   = 256
 )
 
 // avroWalker checks a value against the schema that it was written with, and finds several paths in
-// the same pass. Its first fault sticks: after it, everything reads as zero.
+// the same pass. Its first error is sticky: after it, everything reads as zero.
 type avroWalker struct {
 	b     []byte // the rest
 	why   Why
-	items int // that may still come
+	items int // how many more items are allowed
 	paths []path
 	found [MaxParts]avroValue
 	twice set
@@ -26,7 +26,7 @@ type avroWalker struct {
 	schemaID  schemaID // of the last record
 	schema    *avroType
 	unknown   int
-	knownOnly bool // the registry is not asked for schemas that are new
+	knownOnly bool // don't ask the registry for new schemas
 }
 
 type avroValue struct {
@@ -39,23 +39,30 @@ func (w *avroWalker) scan(schema *avroType, value []byte, paths []path) Why {
 	w.start(value)
 	w.paths, w.twice = paths, 0
 	clear(w.found[:len(paths)])
-	if w.walk(schema, 0, allOf(paths)); len(w.b) > 0 {
+	w.walk(schema, 0, allOf(paths))
+	if len(w.b) > 0 {
 		w.fail(Unreadable)
 	}
 	return w.why
 }
 
-func (w *avroWalker) start(b []byte) { w.b, w.why, w.items = b, Found, len(b)*itemsPerByte+spareItems }
+func (w *avroWalker) start(b []byte) {
+	w.b = b
+	w.why = Found
+	w.items = len(b)*itemsPerByte + spareItems
+}
 
 func (w *avroWalker) fail(why Why) {
-	if w.b = nil; w.why == Found {
+	w.b = nil
+	if w.why == Found {
 		w.why = why
 	}
 }
 
 // enter counts an item, and reports whether it may be read.
 func (w *avroWalker) enter(t *avroType, depth int) bool {
-	if w.items--; w.items < 0 || depth >= MaxDepth && t.kind >= avroRecord && t.kind != avroUnion {
+	w.items--
+	if w.items < 0 || depth >= MaxDepth && t.kind >= avroRecord && t.kind != avroUnion {
 		w.fail(TooLarge)
 	}
 	return w.why == Found
@@ -64,12 +71,14 @@ func (w *avroWalker) enter(t *avroType, depth int) bool {
 // walk reads one value. on are the paths that lead to it or through it.
 func (w *avroWalker) walk(t *avroType, depth int, on set) {
 	before, ends := w.b, endingAt(w.paths, on, depth)
-	if on &^= ends; !w.enter(t, depth) {
+	on &^= ends
+	if !w.enter(t, depth) {
 		return
 	}
 	switch t.kind {
 	case avroUnion:
-		if i := w.index(len(t.branches)); i >= 0 {
+		i := w.index(len(t.branches))
+		if i >= 0 {
 			w.walk(t.branches[i], depth, on)
 		}
 	case avroRecord:
@@ -81,14 +90,16 @@ func (w *avroWalker) walk(t *avroType, depth int, on set) {
 					next |= 1 << rest.first()
 				}
 			}
-			w.twice, seen = w.twice|seen&next, seen|next
+			w.twice |= seen & next
+			seen |= next
 			w.walk(t.fields[i].of, depth+1, next)
 		}
 	case avroMap:
 		var seen set
 		w.each(func(int) {
 			next := named(w.paths, on, depth, w.bytes())
-			w.twice, seen = w.twice|seen&next, seen|next
+			w.twice |= seen & next
+			seen |= next
 			w.walk(t.item, depth+1, next)
 		})
 	case avroArray:
@@ -113,8 +124,9 @@ func (w *avroWalker) each(read func(index int)) {
 			w.fail(TooLarge)
 		}
 		before := len(w.b)
-		for ; count > 0 && w.why == Found; count, index = count-1, index+1 {
+		for ; count > 0 && w.why == Found; count-- {
 			read(index)
+			index++
 		}
 		if sized && size != int64(before-len(w.b)) {
 			w.fail(Unreadable)
@@ -126,11 +138,13 @@ func (w *avroWalker) each(read func(index int)) {
 func (w *avroWalker) scalar(t *avroType) (n int64, b []byte) {
 	switch t.kind {
 	case avroBoolean:
-		if b = w.take(1); len(b) == 1 && b[0] > 1 {
+		b = w.take(1)
+		if len(b) == 1 && b[0] > 1 {
 			w.fail(Unreadable)
 		}
 	case avroInt:
-		if n = w.long(); n < math.MinInt32 || n > math.MaxInt32 {
+		n = w.long()
+		if n < math.MinInt32 || n > math.MaxInt32 {
 			w.fail(Unreadable)
 		}
 	case avroLong:
@@ -161,7 +175,8 @@ func (w *avroWalker) long() int64 {
 
 // index reads a number below limit. It returns −1 after a fault.
 func (w *avroWalker) index(limit int) int {
-	if n := w.long(); w.why == Found && n >= 0 && n < int64(limit) {
+	n := w.long()
+	if w.why == Found && n >= 0 && n < int64(limit) {
 		return int(n)
 	}
 	w.fail(Unreadable)

@@ -19,7 +19,7 @@ const (
 	candidateItems = 2        // of an array
 	candidateBytes = 1 << 10  // of a value: an id is shorter
 	candidateValue = MaxField // of a record's value
-	candidateLooks = 4 * MaxCandidates
+	maxVisited     = 4 * MaxCandidates
 )
 
 // Candidate is a part that gives a record an id.
@@ -36,7 +36,10 @@ type Candidate struct {
 func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, error) {
 	l := lister{Reader: r}
 	l.try(KindCloudEvents, "", func() Why { return r.cloudEvent(rec) })
-	l.try(KindRecordKey, "", func() Why { r.out = append(r.out, rec.Key...); return present(rec.Key) })
+	l.try(KindRecordKey, "", func() Why {
+		r.out = append(r.out, rec.Key...)
+		return present(rec.Key)
+	})
 	for _, h := range rec.Headers[:min(len(rec.Headers), MaxCandidates/4)] {
 		if name := string(h.Name); canName(name) && !slices.ContainsFunc(l.all, func(c Candidate) bool { return c.Part == "header:"+name }) {
 			l.try(KindHeader, ":"+name, func() Why {
@@ -84,7 +87,12 @@ type lister struct {
 // try adds a candidate if read appends an id.
 func (l *lister) try(kind Kind, rest string, read func() Why) {
 	l.out = l.out[:0]
-	if start := l.open(); len(l.all) < MaxCandidates && read() == Found && len(l.out) <= candidateBytes {
+	start := l.open()
+	if len(l.all) >= MaxCandidates {
+		return
+	}
+	why := read()
+	if why == Found && len(l.out) <= candidateBytes {
 		l.close(start)
 		l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out)})
 	}
@@ -114,20 +122,22 @@ func list[V any](l *lister, kind Kind, root V, children func(V) (all []child[V],
 			count[c.name]++
 		}
 		for _, c := range all {
-			if count[c.name] == 1 && c.name != "" && len(c.name) <= candidateBytes && utf8.ValidString(c.name) && len(n.path) < candidateDepth && len(queue) < candidateLooks {
+			canBeNamed := count[c.name] == 1 && c.name != "" && len(c.name) <= candidateBytes && utf8.ValidString(c.name)
+			if canBeNamed && len(n.path) < candidateDepth && len(queue) < maxVisited {
 				queue = append(queue, node{append(slices.Clip(n.path), step{name: c.name}), c.value})
 			}
 		}
 	}
 }
 
-// jsonNode is a valid value, and how many levels and strings lie around it.
+// jsonNode is a valid value, with the number of levels and strings that enclose it.
 type jsonNode struct {
 	text           []byte
 	depth, strings int
 }
 
-// jsonChildren takes a string that holds an object for that object.
+// jsonChildren returns the fields of a value. It treats a string that holds an object as that
+// object.
 func (l *lister) jsonChildren(n jsonNode) (all []child[jsonNode], isLeaf bool) {
 	if object := objectIn(n); object != nil {
 		n.text = object
@@ -142,10 +152,12 @@ func (l *lister) jsonChildren(n jsonNode) (all []child[jsonNode], isLeaf bool) {
 		name := strconv.Itoa(len(all))
 		if b[0] == '{' {
 			end := skipString(b, i)
-			name, i = string(appendUnquoted(nil, b[i+1:end-1])), skipSign(b, end)
+			name = string(appendUnquoted(nil, b[i+1:end-1]))
+			i = skipSeparator(b, end)
 		}
 		end := s.value(i, 0, 0)
-		all, i = append(all, child[jsonNode]{name, jsonNode{b[i:end], n.depth + 1, n.strings}}), skipSign(b, end)
+		all = append(all, child[jsonNode]{name, jsonNode{b[i:end], n.depth + 1, n.strings}})
+		i = skipSeparator(b, end)
 	}
 	return all, false
 }
@@ -180,12 +192,14 @@ func (l *lister) jsonLeaf(n jsonNode) Why {
 
 func (l *lister) avroChildren(v avroValue) (all []child[avroValue], isLeaf bool) {
 	w, t := &l.avro, v.of
-	if w.start(v.b); t.kind == avroUnion {
+	w.start(v.b)
+	if t.kind == avroUnion {
 		t = t.branches[w.index(len(t.branches))]
 	}
 	add := func(name string, of *avroType) {
 		before := w.b
-		if w.walk(of, 0, 0); w.why == Found && (t.kind != avroArray || len(all) < candidateItems) {
+		w.walk(of, 0, 0)
+		if w.why == Found && (t.kind != avroArray || len(all) < candidateItems) {
 			all = append(all, child[avroValue]{name, avroValue{of, before[:len(before)-len(w.b)]}})
 		}
 	}
@@ -217,7 +231,8 @@ func protobufChildren(values []protobufField) (all []child[[]protobufField], isL
 			f, rest, _ = nextField(rest)
 			i, known := at[int(f.number)]
 			if !known {
-				i, at[int(f.number)] = len(all), len(all)
+				i = len(all)
+				at[int(f.number)] = i
 				all = append(all, child[[]protobufField]{name: strconv.Itoa(int(f.number))})
 			}
 			all[i].value = append(all[i].value, f)

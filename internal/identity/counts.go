@@ -2,8 +2,8 @@ package identity
 
 import "sync"
 
-// mostCounted is how many ids have a count. Beyond that, all counts begin again.
-const mostCounted = 10_000
+// maxCounted is how many schema ids have a count. Beyond that, all counts are reset.
+const maxCounted = 10_000
 
 // idCounts has a number for each schema id. Goroutines may share it.
 type idCounts struct {
@@ -20,7 +20,7 @@ func (c *idCounts) of(id schemaID) int {
 func (c *idCounts) add(id schemaID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.counts == nil || len(c.counts) > mostCounted {
+	if c.counts == nil || len(c.counts) > maxCounted {
 		c.counts = make(map[schemaID]int)
 	}
 	c.counts[id]++

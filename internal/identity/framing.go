@@ -121,7 +121,7 @@ func hasSchemaHeader(rec *Record) bool {
 }
 
 func jsonPayload(value []byte) []byte {
-	if hasLongID(value) && value[prefixLen] == 0 { // JSON behind the id 0 does not begin with 0
+	if hasLongID(value) && value[prefixLen] == 0 { // JSON after the schema id 0 does not begin with 0
 		return value[longPrefixLen:]
 	}
 	_, rest, _ := confluentID(value)
@@ -131,36 +131,37 @@ func jsonPayload(value []byte) []byte {
 // firstTag is the lowest byte with which a Protobuf message can begin.
 const firstTag = 1 << 3
 
-// protobufMessage returns the message behind a registry's prefix, if the value has one. The prefix
+// protobufMessage returns the message after a registry's prefix, if the value has one. The prefix
 // ends with the message's type: Confluent writes a list of indexes, and Apicurio the name.
 func protobufMessage(rec *Record) (message []byte, ok bool) {
 	value := rec.Value
 	if hasLongID(value) && value[prefixLen] == 0 && value[prefixLen+1] < firstTag {
 		rest, _ := skipTypeName(value[longPrefixLen:])
-		return behindTypeName(rest)
+		return afterTypeName(rest)
 	}
 	_, rest, prefixed := confluentID(value)
 	if !prefixed {
 		// With its headers, Apicurio 3.1 still writes the name before the message. Apicurio 2 does not.
 		if named, name := skipTypeName(value); name != nil {
-			if told, _ := rec.header(apicurioType); bytes.Equal(name, told) {
-				return behindTypeName(named)
+			if typeName, _ := rec.header(apicurioType); bytes.Equal(name, typeName) {
+				return afterTypeName(named)
 			}
 		}
 		return value, true
 	}
 	message, ok = skipIndexes(rest)
 	named, name := skipTypeName(rest)
-	// A name of two letters begins like the indexes 5 and 1. A longer one would be a type that lies
-	// three levels deep, behind more than 30 others.
+	// A name of two letters begins like the indexes 5 and 1. Read as indexes, a longer name would be
+	// a type that is nested three levels deep, after more than 30 others.
 	if name == nil || len(name) == 2 && ok && isMessage(message) {
 		return message, ok
 	}
-	return behindTypeName(named)
+	return afterTypeName(named)
 }
 
-// behindTypeName returns the message behind Apicurio's name. It can be set to write indexes, too.
-func behindTypeName(b []byte) (message []byte, ok bool) {
+// afterTypeName returns the message after Apicurio's type name. Apicurio can be set to write
+// indexes, too.
+func afterTypeName(b []byte) (message []byte, ok bool) {
 	if len(b) > 0 && b[0] < firstTag {
 		return skipIndexes(b)
 	}
@@ -189,8 +190,8 @@ func skipTypeName(b []byte) (rest, name []byte) {
 	if n < 0 {
 		return b, nil
 	}
-	f, behind, ok := nextField(ref)
-	if !ok || len(behind) > 0 || f.number != 1 || !isIdentifier(f.bytes) || f.kind != protowire.BytesType {
+	f, trailing, ok := nextField(ref)
+	if !ok || len(trailing) > 0 || f.number != 1 || !isIdentifier(f.bytes) || f.kind != protowire.BytesType {
 		return b, nil
 	}
 	return b[n:], f.bytes

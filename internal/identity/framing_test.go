@@ -128,7 +128,7 @@ func TestValuesThatBeginLikeAPrefix(t *testing.T) {
 				}
 			}
 		}
-		if got := garbage.Load(); got > mostUnknown {
+		if got := garbage.Load(); got > maxUnknown {
 			t.Errorf("%q: %d requests for schemas that nobody has named", start, got)
 		}
 	}
@@ -145,13 +145,13 @@ func TestFalsePrefixesConcernOneTopic(t *testing.T) {
 		_, lack, _ := (&Reader{Registry: registry, Topic: topic}).Read(t.Context(), rule, &rec)
 		return lack.Why
 	}
-	for i := range 2 * mostUnknown {
+	for i := range 2 * maxUnknown {
 		whyIn("input", 10+i)
 	}
 	if why := whyIn("output", 1); why != HeaderOrPrefix {
 		t.Errorf("in another topic, the id %v", why)
 	}
-	for i := range 2 * mostUnknown {
+	for i := range 2 * maxUnknown {
 		whyIn("output", 10+i)
 	}
 	if why := whyIn("output", 1); why != HeaderOrPrefix {

@@ -13,15 +13,16 @@ import (
 
 // Beyond these limits a record has no id.
 const (
-	// MaxValue is the size of a value in which a field is looked for.
+	// MaxValue is the maximum size of a value in which a field is looked for.
 	MaxValue = 32 << 20
-	// MaxField is the size of a field that is part of an id.
+	// MaxField is the maximum size of a field that is part of an id.
 	MaxField = 1 << 20
 	// MaxDepth is how deep JSON and Avro may be nested, anywhere in the value.
 	MaxDepth = 100
 	// MaxFieldDepth is the same for a field that is part of an id. Each level of it is sorted.
 	MaxFieldDepth = 16
-	// MaxStrings is how often a path may go on inside a JSON string. Each time, the string is copied.
+	// MaxStrings is how often a path may continue inside a JSON string. Each time, the string is
+	// copied.
 	MaxStrings = 3
 )
 
@@ -78,7 +79,7 @@ type path []step
 
 type step struct {
 	name   string
-	number int // what the name is as an index or a field's number, −1 if it is none
+	number int // the name as an index or a field number, or −1 if it is neither
 }
 
 // String returns the canonical text. Parse gives the same identity for it.
@@ -107,8 +108,9 @@ func (id *Identity) Has(kinds ...Kind) bool {
 	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(kinds, p.kind) })
 }
 
-// OnlyKeyOrContent reports whether all parts are record-key, key, content or timestamp. On a compacted
-// topic, such an identity can take an update for a repeat: two updates may have one timestamp.
+// OnlyKeyOrContent reports whether all parts are record-key, key, content or timestamp. On a
+// compacted topic, such an identity can mistake an update for a repeat. Even two updates may have
+// the same timestamp.
 func (id *Identity) OnlyKeyOrContent() bool {
 	return !id.Has(KindHeader, KindJSON, KindAvro, KindProtobuf, KindCloudEvents)
 }
@@ -133,7 +135,7 @@ func (id *Identity) ReadsHeader(name string) bool {
 // Doubt returns a warning if the identity is valid, but probably not what was meant.
 func (id *Identity) Doubt() string {
 	if id.Has(KindTimestamp) && id.OnlyKeyOrContent() && !id.HasContent() {
-		return id.text + " takes two messages with one record key in one millisecond for one; to store both, write timestamp+content"
+		return id.text + " treats two messages with the same record key in the same millisecond as one; to store both, write timestamp+content"
 	}
 	for _, p := range id.parts {
 		names := strings.FieldsFunc(p.header, func(c rune) bool { return c == '+' || c == ',' })

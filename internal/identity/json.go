@@ -31,7 +31,7 @@ func (r *Reader) jsonField(s *jsonScanner, index int) Why {
 	case tooDeep:
 		return TooLarge
 	case notFinite:
-		return NotFinite // many different values are written so
+		return NotFinite // many different values are written like this
 	}
 	return Found
 }
@@ -62,19 +62,21 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 		return end
 	case '[':
 		r.out = append(r.out, tagArray)
-		for i = skipSpace(b, i+1); b[i] != ']'; i = skipSign(b, i) {
-			if i = r.jsonValue(b, i, depth+1); i < 0 {
+		for i = skipSpace(b, i+1); b[i] != ']'; i = skipSeparator(b, i) {
+			i = r.jsonValue(b, i, depth+1)
+			if i < 0 {
 				return i
 			}
 		}
 	case '{':
 		r.out = append(r.out, tagObject)
 		first := len(r.members.all)
-		for i = skipSpace(b, i+1); b[i] != '}'; i = skipSign(b, i) {
+		for i = skipSpace(b, i+1); b[i] != '}'; i = skipSeparator(b, i) {
 			m := member{start: len(r.out)}
-			i = skipSign(b, r.jsonValue(b, i, depth+1))
+			i = skipSeparator(b, r.jsonValue(b, i, depth+1))
 			m.value = len(r.out)
-			if i = r.jsonValue(b, i, depth+1); i < 0 {
+			i = r.jsonValue(b, i, depth+1)
+			if i < 0 {
 				return i
 			}
 			m.end = len(r.out)
@@ -95,23 +97,27 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 		if b[end-1] > '9' { // a number ends with a digit
 			return notFinite
 		}
-		r.out = append(append(append(r.out, tagNumber), b[i:end]...), tagEnd)
+		r.out = append(r.out, tagNumber)
+		r.out = append(r.out, b[i:end]...)
+		r.out = append(r.out, tagEnd)
 		return end
 	}
 	r.out = append(r.out, tagEnd)
 	return i + 1
 }
 
-// skipSign skips a comma or a colon if there is one, and the spaces around it.
-func skipSign(b []byte, i int) int {
-	if i = skipSpace(b, i); b[i] == ',' || b[i] == ':' {
+// skipSeparator skips a comma or a colon if there is one, and the spaces around it.
+func skipSeparator(b []byte, i int) int {
+	i = skipSpace(b, i)
+	if b[i] == ',' || b[i] == ':' {
 		return skipSpace(b, i+1)
 	}
 	return i
 }
 
-// notUTF8 is a byte that UTF-8 never has. In an id it is followed by itself, or by half a surrogate
-// pair. Decoders turn all that is not Unicode into U+FFFD, which would make different ids equal.
+// notUTF8 is a byte that never occurs in UTF-8. In an id it is followed by itself, or by half a
+// surrogate pair. Decoders turn everything that is not Unicode into U+FFFD, which would make
+// different ids equal.
 const notUTF8 = 0xff
 
 // appendUnquoted appends the characters of a valid string that has no quotes around it.
@@ -121,17 +127,20 @@ func appendUnquoted(to, text []byte) []byte {
 		if at < 0 {
 			return appendText(to, text)
 		}
-		to, text = appendText(to, text[:at]), text[at:]
+		to = appendText(to, text[:at])
+		text = text[at:]
 		unit := codeUnit(text)
 		if unit < 0 {
-			to, text = append(to, escapes[text[1]]), text[2:]
+			to = append(to, escapes[text[1]])
+			text = text[2:]
 			continue
 		}
 		text = text[6:]
 		if !utf16.IsSurrogate(unit) {
 			to = utf8.AppendRune(to, unit)
 		} else if c := utf16.DecodeRune(unit, codeUnit(text)); c != utf8.RuneError {
-			to, text = utf8.AppendRune(to, c), text[6:]
+			to = utf8.AppendRune(to, c)
+			text = text[6:]
 		} else {
 			to = append(to, notUTF8, byte(unit>>8), byte(unit))
 		}
@@ -145,6 +154,8 @@ func appendText(to, text []byte) []byte {
 		if at < 0 {
 			return append(to, text...)
 		}
-		to, text = append(append(to, text[:at+1]...), notUTF8), text[at+1:]
+		to = append(to, text[:at+1]...)
+		to = append(to, notUTF8)
+		text = text[at+1:]
 	}
 }

@@ -9,9 +9,9 @@ import (
 // jsonScanner checks that a value is JSON, and finds several paths in the same pass. Every byte of
 // every record goes through it, and the strict libraries take several times as long.
 //
-// It follows RFC 8259, but takes any byte above 0x7f in a string: log lines are often not UTF-8.
-// It also takes NaN, Infinity and -Infinity, which Python writes.
-// Its methods take a position and return the next, which is negative after a fault.
+// It follows RFC 8259, but accepts any byte above 0x7f in a string, because log lines are often not
+// UTF-8. It also accepts NaN, Infinity and -Infinity, which Python writes. Its methods take a
+// position and return the next one, which is negative after an error.
 type jsonScanner struct {
 	b     []byte
 	paths []path
@@ -20,7 +20,7 @@ type jsonScanner struct {
 	name  []byte
 
 	inner   []byte // the texts in the strings that paths have entered
-	strings int    // how many of them lie around b
+	strings int    // how many of these strings enclose b
 	broken  set    // paths that have entered a text that is not JSON
 	deep    set    // paths that have entered a text that is too deep
 }
@@ -35,10 +35,13 @@ const (
 var byteOrderMark = []byte("\xef\xbb\xbf")
 
 func (s *jsonScanner) scan(value []byte, paths []path) Why {
-	s.b, s.paths, s.inner = bytes.TrimPrefix(jsonPayload(value), byteOrderMark), paths, s.inner[:0]
+	s.b = bytes.TrimPrefix(jsonPayload(value), byteOrderMark)
+	s.paths = paths
+	s.inner = s.inner[:0]
 	s.twice, s.broken, s.deep = 0, 0, 0
 	clear(s.found[:len(paths)])
-	switch end := s.value(skipSpace(s.b, 0), 0, allOf(paths)); {
+	end := s.value(skipSpace(s.b, 0), 0, allOf(paths))
+	switch {
 	case end == tooDeep:
 		return TooLarge
 	case end < 0 || skipSpace(s.b, end) < len(s.b):
@@ -54,7 +57,8 @@ func (s *jsonScanner) value(i, depth int, on set) (end int) {
 		return malformed
 	}
 	ends := endingAt(s.paths, on, depth)
-	switch c := b[i]; {
+	c := b[i]
+	switch {
 	case c == '"':
 		end = skipString(b, i)
 		if end >= 0 && on != ends {
@@ -75,28 +79,36 @@ func (s *jsonScanner) value(i, depth int, on set) (end int) {
 	return end
 }
 
-// object has the loop that most time goes to. It calls nothing for a member that has a plain string
-// and no spaces.
+// object reads an object. Its loop takes most of the time, so it makes no call for a member with a
+// plain string and no spaces.
 func (s *jsonScanner) object(i, depth int, on set) int {
 	b := s.b
-	if i = skipSpace(b, i+1); is(b, i, '}') {
+	i = skipSpace(b, i+1)
+	if is(b, i, '}') {
 		return i + 1
 	}
 	for seen := set(0); ; i++ {
 		if !is(b, i, '"') {
-			if i = skipSpace(b, i); !is(b, i, '"') {
+			i = skipSpace(b, i)
+			if !is(b, i, '"') {
 				return malformed
 			}
 		}
 		var next set
 		if end := skipPlain(b, i+1); is(b, end, '"') && is(b, end+1, ':') {
-			next, i = named(s.paths, on, depth, b[i+1:end]), end+2
-		} else if next, i = s.member(i, depth, on); i < 0 {
-			return i
+			next = named(s.paths, on, depth, b[i+1:end])
+			i = end + 2
+		} else {
+			next, i = s.member(i, depth, on)
+			if i < 0 {
+				return i
+			}
 		}
-		switch i = skipSpace(b, i); {
+		i = skipSpace(b, i)
+		switch {
 		case next != 0:
-			s.twice, seen = s.twice|seen&next, seen|next
+			s.twice |= seen & next
+			seen |= next
 			i = s.value(i, depth+1, next)
 		case is(b, i, '"'):
 			end := skipPlain(b, i+1)
@@ -113,7 +125,8 @@ func (s *jsonScanner) object(i, depth int, on set) int {
 		if i < 0 {
 			return i
 		}
-		if i = skipSpace(b, i); is(b, i, '}') {
+		i = skipSpace(b, i)
+		if is(b, i, '}') {
 			return i + 1
 		}
 		if !is(b, i, ',') {
@@ -122,16 +135,18 @@ func (s *jsonScanner) object(i, depth int, on set) int {
 	}
 }
 
-// member reads a name and its colon. next are the paths that go on with it.
+// member reads a name and its colon. next are the paths that continue with that name.
 func (s *jsonScanner) member(i, depth int, on set) (next set, end int) {
-	if end = skipString(s.b, i); end < 0 {
+	end = skipString(s.b, i)
+	if end < 0 {
 		return 0, end
 	}
 	if on != 0 {
 		s.name = appendUnquoted(s.name[:0], s.b[i+1:end-1])
 		next = named(s.paths, on, depth, s.name)
 	}
-	if end = skipSpace(s.b, end); !is(s.b, end, ':') {
+	end = skipSpace(s.b, end)
+	if !is(s.b, end, ':') {
 		return 0, malformed
 	}
 	return next, end + 1
@@ -141,14 +156,17 @@ func is(b []byte, i int, c byte) bool { return uint(i) < uint(len(b)) && b[i] ==
 
 func (s *jsonScanner) array(i, depth int, on set) int {
 	b := s.b
-	if i = skipSpace(b, i+1); is(b, i, ']') {
+	i = skipSpace(b, i+1)
+	if is(b, i, ']') {
 		return i + 1
 	}
 	for index := 0; ; index++ {
-		if i = s.value(i, depth+1, numbered(s.paths, on, depth, index)); i < 0 {
+		i = s.value(i, depth+1, numbered(s.paths, on, depth, index))
+		if i < 0 {
 			return i
 		}
-		if i = skipSpace(b, i); is(b, i, ']') {
+		i = skipSpace(b, i)
+		if is(b, i, ']') {
 			return i + 1
 		}
 		if !is(b, i, ',') {
@@ -182,7 +200,8 @@ func skipPlain(b []byte, i int) int {
 // skipString skips the rest of a string. i is its quote, or a plain character in it.
 func skipString(b []byte, i int) int {
 	for i++; ; {
-		switch i = skipPlain(b, i); {
+		i = skipPlain(b, i)
+		switch {
 		case i >= len(b):
 			return malformed
 		case b[i] == '"':
@@ -201,7 +220,7 @@ func skipString(b []byte, i int) int {
 	}
 }
 
-// escapes has what the character behind a backslash stands for.
+// escapes maps the character after a backslash to what it stands for.
 var escapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
 // codeUnit returns what an escape such as \u00e9 at the start of b stands for, −1 if there is none.
@@ -210,7 +229,8 @@ func codeUnit(b []byte) (unit rune) {
 		return -1
 	}
 	for _, c := range b[2:6] {
-		switch lower := c | 0x20; {
+		lower := c | 0x20
+		switch {
 		case '0' <= c && c <= '9':
 			unit = unit<<4 | rune(c-'0')
 		case 'a' <= lower && lower <= 'f':
@@ -224,7 +244,8 @@ func codeUnit(b []byte) (unit rune) {
 
 // skipScalar skips a number, true, false, null, NaN or Infinity.
 func skipScalar(b []byte, i int) int {
-	switch rest := b[i:]; {
+	rest := b[i:]
+	switch {
 	case b[i] <= '9':
 	case len(rest) >= 4 && (string(rest[:4]) == "true" || string(rest[:4]) == "null"):
 		return i + 4
@@ -241,16 +262,21 @@ func skipScalar(b []byte, i int) int {
 	}
 	if i < len(b) && b[i] == '0' {
 		i++
-	} else if i = skipDigits(b, i); i < 0 {
-		return i
+	} else {
+		i = skipDigits(b, i)
+		if i < 0 {
+			return i
+		}
 	}
 	if i < len(b) && b[i] == '.' {
-		if i = skipDigits(b, i+1); i < 0 {
+		i = skipDigits(b, i+1)
+		if i < 0 {
 			return i
 		}
 	}
 	if i < len(b) && b[i]|0x20 == 'e' {
-		if i++; i < len(b) && (b[i] == '+' || b[i] == '-') {
+		i++
+		if i < len(b) && (b[i] == '+' || b[i] == '-') {
 			i++
 		}
 		return skipDigits(b, i)

@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// inString follows paths into a string that holds an object or an array as text. quoted is the valid
-// string without its quotes. A fault in the text concerns only these paths.
+// inString follows paths into a string that holds an object or an array as text. quoted is the
+// valid string without its quotes. An error in the text affects only these paths.
 func (s *jsonScanner) inString(quoted []byte, depth int, on set) {
 	start := len(s.inner)
 	inner, ok := appendInner(s.inner, quoted)
@@ -46,21 +46,27 @@ func appendInner(to, quoted []byte) (_ []byte, ok bool) {
 		if at < 0 {
 			return append(to, quoted...), true
 		}
-		to, quoted = append(to, quoted[:at]...), quoted[at:]
+		to = append(to, quoted[:at]...)
+		quoted = quoted[at:]
 		unit := codeUnit(quoted)
 		if unit < 0 {
-			to, quoted = append(to, escapes[quoted[1]]), quoted[2:]
+			to = append(to, escapes[quoted[1]])
+			quoted = quoted[2:]
 			continue
 		}
-		switch pair := utf16.DecodeRune(unit, codeUnit(quoted[6:])); {
+		pair := utf16.DecodeRune(unit, codeUnit(quoted[6:]))
+		switch {
 		case !utf16.IsSurrogate(unit):
-			to, quoted = utf8.AppendRune(to, unit), quoted[6:]
+			to = utf8.AppendRune(to, unit)
+			quoted = quoted[6:]
 		case pair != utf8.RuneError:
-			to, quoted = utf8.AppendRune(to, pair), quoted[12:]
+			to = utf8.AppendRune(to, pair)
+			quoted = quoted[12:]
 		case bytes.HasSuffix(to[start:], []byte(`\`)):
 			return to, false
 		default:
-			to, quoted = append(to, quoted[:6]...), quoted[6:]
+			to = append(to, quoted[:6]...)
+			quoted = quoted[6:]
 		}
 	}
 }

@@ -12,13 +12,13 @@ import (
 	"strings"
 )
 
-// loaded is what the registry says of one id.
+// loaded is the registry's result for one schema id.
 type loaded struct {
 	schema *avroType // nil if there is none
-	why    Why       // there is none
-	bytes  int       // of its texts; 0 if the registry may get the schema yet
+	why    Why       // why there is none
+	bytes  int       // the size of its texts; 0 if the schema may still be registered
 	digest digest    // of its texts
-	reach  reach     // only of a schema in reserve
+	reach  reach     // only for a schema in reserve
 }
 
 // digest stands for the texts of a schema and of those that it refers to.
@@ -26,9 +26,9 @@ type digest [sha256.Size]byte
 
 func (d digest) with(text string) digest { return sha256.Sum256(append(d[:], text...)) }
 
-// described is a schema as Confluent's API describes it.
-type described struct {
-	Subject    string      `json:"subject"` // older registries don't tell it
+// schemaResponse is a schema as Confluent's API returns it.
+type schemaResponse struct {
+	Subject    string      `json:"subject"` // older registries don't return it
 	Type       string      `json:"schemaType"`
 	Text       string      `json:"schema"`
 	References []reference `json:"references"`
@@ -56,14 +56,14 @@ type loader struct {
 	digest   digest
 
 	backward    bool // it follows a schema's last reference first
-	twoVersions bool // it has left out a second version of a type
+	twoVersions bool // it has skipped a second version of a type
 }
 
 func newLoader(s *server) *loader {
 	return &loader{server: s, seen: make(map[reference]bool), followed: make(map[string]reference)}
 }
 
-// loadFrom asks a server for a schema. An error says that the server gave no usable answer.
+// loadFrom requests a schema from a server. An error means that the server gave no usable response.
 func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 	l := newLoader(s)
 	schema, err := l.byID(ctx, id)
@@ -76,7 +76,7 @@ func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 		return loaded{why: UnknownSchema}, nil
 	case errors.Is(err, errHidden), isHidden(err):
 		return loaded{why: HiddenSchema}, nil
-	case id.kind != byNumber && isLasting(err):
+	case id.kind != byNumber && isPermanent(err):
 		return loaded{why: RefusedID}, nil
 	case errors.Is(err, errUnusable), errors.Is(err, errTooLong):
 		return loaded{why: UnusableSchema, bytes: max(1, l.bytes)}, nil
@@ -94,15 +94,15 @@ func (l *loader) byID(ctx context.Context, id schemaID) (*avroType, error) {
 	return l.byNumber(ctx, id.number, id.topic)
 }
 
-// byNumber sends the topic's subject with the number, as Confluent's deserializers do. The registry then
-// looks for that subject in all its contexts, before it takes the number from the default context.
+// byNumber sends the topic's subject with the number, as Confluent's deserializers do. The registry
+// then looks for that subject in all its contexts, before it falls back to the default context.
 func (l *loader) byNumber(ctx context.Context, number uint32, topic string) (*avroType, error) {
 	path, query := fmt.Sprint("/schemas/ids/", number), url.Values{}
 	if topic != "" {
 		query.Set("subject", topic+"-value")
 	}
 	schema, err := l.server.describe(ctx, path, query)
-	if topic != "" && isLasting(err) {
+	if topic != "" && isPermanent(err) {
 		schema, err = l.withoutSubject(ctx, path, err)
 		query = url.Values{}
 	}
@@ -112,9 +112,10 @@ func (l *loader) byNumber(ctx context.Context, number uint32, topic string) (*av
 	return l.whole(ctx, &schema, path, query)
 }
 
-// withoutSubject asks again after a request with the topic's subject was refused. Producers can name
-// subjects after their records, and a retry topic has the schemas of another topic.
-func (l *loader) withoutSubject(ctx context.Context, path string, refused error) (described, error) {
+// withoutSubject repeats a request without the topic's subject, after it was refused with it.
+// Producers can name subjects after their records, and a retry topic has the schemas of another
+// topic.
+func (l *loader) withoutSubject(ctx context.Context, path string, refused error) (schemaResponse, error) {
 	schema, err := l.server.describe(ctx, path, nil)
 	if err != nil || isUnknown(refused) || strings.Contains(l.server.url, "/contexts/") {
 		return schema, err
@@ -128,7 +129,8 @@ func (l *loader) withoutSubject(ctx context.Context, path string, refused error)
 }
 
 // checkOneContext returns errHidden if the registry may have other contexts than the default one.
-// No batch waits for this list: a gateway may never let the request through.
+// It never returns a temporary error, so no batch waits for this list: a gateway may never let the
+// request through.
 func (s *server) checkOneContext(ctx context.Context) error {
 	body, err := s.get(ctx, s.url+"/contexts", confluentJSON)
 	if isNoSuchPath(err) {
@@ -158,10 +160,11 @@ func (l *loader) byGlobalID(ctx context.Context, number uint32) (_ *avroType, er
 	for _, path := range []string{"/registry/v3/ids/globalIds/%d?references=DEREFERENCE", "/registry/v2/ids/globalIds/%d?dereference=true"} {
 		var text []byte
 		text, err = l.server.get(ctx, l.server.apicurio+fmt.Sprintf(path, number), "*/*")
-		switch r := refusalIn(err); {
+		r := refusalIn(err)
+		switch {
 		case err == nil:
-			return l.add(ctx, &described{Text: string(text)})
-		case !isLasting(err):
+			return l.add(ctx, &schemaResponse{Text: string(text)})
+		case !isPermanent(err):
 			return nil, err
 		case r.Name == "ArtifactNotFoundException", r.Name == "VersionNotFoundException":
 			return nil, errUnknown
@@ -170,9 +173,10 @@ func (l *loader) byGlobalID(ctx context.Context, number uint32) (_ *avroType, er
 	return nil, err
 }
 
-// whole compiles the schema that a request has given. If it refers to others, the registry is asked to put
-// them in. Only the registry knows Apicurio's group of a reference, or its context if the id is a GUID.
-func (l *loader) whole(ctx context.Context, schema *described, path string, query url.Values) (*avroType, error) {
+// whole compiles the schema from a response. If the schema refers to others, it asks the registry
+// to resolve them. Only the registry knows Apicurio's group of a reference, or its context if the
+// id is a GUID.
+func (l *loader) whole(ctx context.Context, schema *schemaResponse, path string, query url.Values) (*avroType, error) {
 	if len(schema.References) == 0 || !schema.isAvro() {
 		return l.add(ctx, schema)
 	}
@@ -182,7 +186,8 @@ func (l *loader) whole(ctx context.Context, schema *described, path string, quer
 		return nil, err
 	}
 	if t, err := new(avroCompiler).add(resolved.Text); err == nil {
-		l.bytes, l.digest = len(resolved.Text), l.digest.with(resolved.Text)
+		l.bytes = len(resolved.Text)
+		l.digest = l.digest.with(resolved.Text)
 		return l.withRival(ctx, t, schema)
 	}
 	t, err := l.add(ctx, schema) // not every registry can do that
@@ -192,14 +197,15 @@ func (l *loader) whole(ctx context.Context, schema *described, path string, quer
 	return l.withRival(ctx, t, schema)
 }
 
-// withRival returns t with a rival if its schema refers to two versions of one type. t has the first version,
-// as in Confluent's registry and its serializer for Java. The rival has the last, as in that for Python.
-func (l *loader) withRival(ctx context.Context, t *avroType, schema *described) (*avroType, error) {
+// withRival returns t with a rival if its schema refers to two versions of one type. t has the
+// first version, as in Confluent's registry and its Java serializer. The rival has the last
+// version, as in Confluent's Python serializer.
+func (l *loader) withRival(ctx context.Context, t *avroType, schema *schemaResponse) (*avroType, error) {
 	other := newLoader(l.server)
 	other.backward = true
 	rival, err := other.add(ctx, schema)
 	switch {
-	case isLasting(err), errors.Is(err, errUnusable), errors.Is(err, errTooLong): // only the registry can resolve it
+	case isPermanent(err), errors.Is(err, errUnusable), errors.Is(err, errTooLong): // only the registry can resolve it
 		return t, nil
 	case err != nil:
 		return nil, err
@@ -214,8 +220,9 @@ func (l *loader) withRival(ctx context.Context, t *avroType, schema *described) 
 }
 
 // add compiles a schema, after those that it refers to.
-func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) {
-	if l.bytes += len(schema.Text); l.bytes > mostSchemaBytes || !schema.isAvro() {
+func (l *loader) add(ctx context.Context, schema *schemaResponse) (*avroType, error) {
+	l.bytes += len(schema.Text)
+	if l.bytes > maxSchemaBytes || !schema.isAvro() {
 		return nil, errUnusable
 	}
 	references := slices.All(schema.References)
@@ -234,7 +241,7 @@ func (l *loader) add(ctx context.Context, schema *described) (*avroType, error) 
 		}
 		l.seen[unnamed] = true
 		l.followed[ref.Name] = ref
-		if len(l.seen) > mostReferences {
+		if len(l.seen) > maxReferences {
 			return nil, errUnusable
 		}
 		other, err := l.server.describe(ctx, fmt.Sprint("/subjects/", url.PathEscape(ref.Subject), "/versions/", ref.Version), url.Values{"deleted": {"true"}})
@@ -269,12 +276,12 @@ func qualified(subject, other string) string {
 	return ":" + name + ":" + subject
 }
 
-func (d *described) isAvro() bool { return d.Type == "" || strings.EqualFold(d.Type, "AVRO") }
+func (d *schemaResponse) isAvro() bool { return d.Type == "" || strings.EqualFold(d.Type, "AVRO") }
 
 const confluentJSON = "application/vnd.schemaregistry.v1+json"
 
 // describe asks Confluent's API for a schema.
-func (s *server) describe(ctx context.Context, path string, query url.Values) (d described, _ error) {
+func (s *server) describe(ctx context.Context, path string, query url.Values) (d schemaResponse, _ error) {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
@@ -283,7 +290,7 @@ func (s *server) describe(ctx context.Context, path string, query url.Values) (d
 		return d, err
 	}
 	if json.Unmarshal(body, &d) != nil || d.Text == "" {
-		return described{}, errors.New("its answer has no schema; check the URL")
+		return schemaResponse{}, errors.New("its answer has no schema; check the URL")
 	}
 	return d, nil
 }

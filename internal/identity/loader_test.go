@@ -20,7 +20,7 @@ import (
 // registered is a schema in one of a registry's contexts.
 type registered struct {
 	id, version int
-	described
+	schemaResponse
 }
 
 func contextOf(subject string) string { return strings.TrimSuffix(qualified("", subject), ":") }
@@ -64,7 +64,7 @@ func withContexts(all ...registered) http.HandlerFunc {
 				return path == fmt.Sprint("/schemas/ids/", s.id) && fits(s.Subject) || path == fmt.Sprint("/subjects/", s.Subject, "/versions/", s.version)
 			})
 			if i >= 0 {
-				json.NewEncoder(w).Encode(all[i].described)
+				json.NewEncoder(w).Encode(all[i].schemaResponse)
 				return
 			}
 		}
@@ -73,7 +73,7 @@ func withContexts(all ...registered) http.HandlerFunc {
 }
 
 func schemaIn(subject string, id int, text string, refs ...reference) registered {
-	return registered{id, 1, described{Subject: subject, Text: text, References: refs}}
+	return registered{id, 1, schemaResponse{Subject: subject, Text: text, References: refs}}
 }
 
 // idIn returns the field id of a value in a topic, or why it has none.

@@ -15,8 +15,8 @@ type members struct {
 // member says where a member's name and value lie in the id.
 type member struct{ start, value, end int }
 
-// sort sorts the members from first on by their names, and pops them. They are the end of id.
-// Members with one name keep their order.
+// sort sorts the members from index first on by their names, and pops them. They are at the end of
+// id. Members with the same name keep their order.
 func (m *members) sort(id []byte, first int) {
 	all := m.all[first:]
 	m.all = m.all[:first]

@@ -15,8 +15,9 @@ const quotes = "\"'`“”‘’"
 
 // Parse reads an identity: one part, or several joined by +. Its errors say what to write.
 //
-// A header's name is taken as it stands, and may contain a + unless a part other than timestamp follows
-// that. In a path, a backslash makes the next sign part of a name, and \x20 stands for the byte 0x20.
+// A header's name is taken literally. It may contain a +, unless a part other than timestamp
+// follows the +. In a path, a backslash makes the next character part of a name, and \x20 stands
+// for the byte 0x20.
 func Parse(text string) (*Identity, error) {
 	id, err := parse(text)
 	if err == nil {
@@ -32,7 +33,7 @@ func Parse(text string) (*Identity, error) {
 	return nil, fmt.Errorf("%s %w", show(text), err)
 }
 
-// fault is what is wrong with a text. The advice is for when tidy can't repair it.
+// fault is what is wrong with a text. The advice is shown if tidy can't repair the text.
 type fault struct{ what, advice string }
 
 func (f *fault) Error() string { return f.what }
@@ -55,9 +56,11 @@ func parse(text string) (*Identity, error) {
 		case len(id.parts) == MaxParts:
 			return nil, &fault{what: fmt.Sprintf("has more than %d parts", MaxParts)}
 		case p.kind == KindJSON:
-			p.index, id.json = len(id.json), append(id.json, p.path)
+			p.index = len(id.json)
+			id.json = append(id.json, p.path)
 		case p.kind == KindAvro:
-			p.index, id.avro = len(id.avro), append(id.avro, p.path)
+			p.index = len(id.avro)
+			id.avro = append(id.avro, p.path)
 		}
 		id.parts = append(id.parts, p)
 	}
@@ -86,7 +89,8 @@ func split(text string) (pieces []string) {
 		case text[i] == '\\' && !inHeader:
 			i++
 		case text[i] == '+' && (!inHeader || endsHeader(text[i+1:])):
-			pieces, start = append(pieces, text[start:i]), i+1
+			pieces = append(pieces, text[start:i])
+			start = i + 1
 		}
 	}
 	return append(pieces, text[start:])
@@ -118,14 +122,19 @@ func parsePart(text string) (p part, err error) {
 	p = part{kind: Kind(k), text: text}
 	switch {
 	case !p.kind.hasName() && colon:
-		return p, &fault{"has a name behind " + word, word + " takes none; a field of the value is json:PATH, and Kafka's key is record-key"}
+		return p, &fault{"has a name after " + word, word + " takes none; a field of the value is json:PATH, and the record key is record-key"}
 	case !p.kind.hasName():
 	case name == "":
-		example := map[Kind]string{KindHeader: "header:NAME, such as header:idempotency-key", KindJSON: "json:PATH, such as json:metadata.id",
-			KindAvro: "avro:PATH, such as avro:metadata.id", KindProtobuf: "protobuf:NUMBERS, such as protobuf:2.1"}
+		example := map[Kind]string{
+			KindHeader:   "header:NAME, such as header:idempotency-key",
+			KindJSON:     "json:PATH, such as json:metadata.id",
+			KindAvro:     "avro:PATH, such as avro:metadata.id",
+			KindProtobuf: "protobuf:NUMBERS, such as protobuf:2.1",
+		}
 		return p, &fault{"does not say what makes a record unique", "use " + example[p.kind]}
 	case p.kind == KindHeader:
-		p.header, err = name, checkHeader(name)
+		p.header = name
+		err = checkHeader(name)
 	default:
 		p.path, err = parsePath(p.kind, name)
 		p.text = word + ":" + p.path.String()
@@ -133,7 +142,7 @@ func parsePart(text string) (p part, err error) {
 	return p, err
 }
 
-// checkHeader refuses only names that are surely a mistake. Kafka allows any name.
+// checkHeader refuses only names that are certainly a mistake. Kafka allows any name.
 func checkHeader(name string) error {
 	switch {
 	case name != strings.Trim(name, quotes):
@@ -144,7 +153,7 @@ func checkHeader(name string) error {
 	return nil
 }
 
-// otherWords are what people write for a kind.
+// otherWords are other words that people write for a kind.
 var otherWords = map[string]string{
 	"headers": "header", "recordkey": "record-key", "record_key": "record-key", "record.key": "record-key",
 	"jsonpath": "json", "value": "json", "field": "json", "proto": "protobuf", "pb": "protobuf", "cloudevent": "cloudevents", "cloud-events": "cloudevents",
@@ -171,17 +180,19 @@ func tidy(text string) string {
 		default:
 			return text
 		}
-		if name = strings.Trim(name, quotes+" \t"); word != "header" {
+		name = strings.Trim(name, quotes+" \t")
+		if word != "header" {
 			name = tidyPath(name)
 		}
-		if pieces[i] = word; named {
+		pieces[i] = word
+		if named {
 			pieces[i] += ":" + name
 		}
 	}
 	return strings.Join(timestampFirst(pieces), "+")
 }
 
-// timestampFirst moves the part timestamp to the front, where it can't be taken for the end of a header's name.
+// timestampFirst moves the part timestamp to the front, where it can't be mistaken for the end of a header's name.
 func timestampFirst(parts []string) []string {
 	others := slices.DeleteFunc(slices.Clone(parts), isTimestamp)
 	if len(others) == len(parts) {

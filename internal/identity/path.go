@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// signs have a meaning in other languages for paths, or in regular expressions. In a name they need
-// a backslash, so that such a path gets a message and does not just match nothing.
+// signs have a meaning in other path languages, or in regular expressions. In a name they need a
+// backslash, so that such a path causes an error instead of silently matching nothing.
 const signs = "[](){}*?|^\"'`,"
 
 func parsePath(kind Kind, text string) (path, error) {
@@ -36,13 +36,15 @@ func parsePath(kind Kind, text string) (path, error) {
 			if len(name) == 0 {
 				return nil, &fault{"has an empty name in its path", advice}
 			}
-			all, name = append(all, newStep(string(name))), name[:0]
+			all = append(all, newStep(string(name)))
+			name = name[:0]
 		case text[i] == '\\':
 			c, n := unescape(text[i+1:])
 			if n == 0 {
 				return nil, &fault{"looks like a regular expression", advice}
 			}
-			name, i = append(name, c), i+n
+			name = append(name, c)
+			i += n
 		case strings.IndexByte(`"'`+"`", text[i]) >= 0:
 			return nil, &fault{"has quotes", advice}
 		case text[i] == ',':
@@ -69,7 +71,7 @@ func parsePath(kind Kind, text string) (path, error) {
 	return all, nil
 }
 
-// unescape reads what follows a backslash. n is 0 if that is no escape.
+// unescape reads what follows a backslash. n is 0 if that is not an escape.
 func unescape(text string) (c byte, n int) {
 	if len(text) >= 3 && text[0] == 'x' {
 		if b, err := strconv.ParseUint(text[1:3], 16, 8); err == nil {
@@ -123,7 +125,8 @@ func tidyPath(text string) string {
 	var b strings.Builder
 	for text != "" {
 		end := strings.IndexByte(text[1:], text[0]) + 1
-		switch closing := strings.IndexByte(text, ']'); {
+		closing := strings.IndexByte(text, ']')
+		switch {
 		case (text[0] == '"' || text[0] == '\'') && end > 0:
 			b.WriteString(path{{name: text[1:end]}}.String())
 			text = text[end+1:]

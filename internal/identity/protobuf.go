@@ -8,9 +8,9 @@ import (
 
 // protobufField appends the field that the numbers lead to.
 //
-// Without the schema, a field that comes several times may be a list, or a single field of which
-// the last value counts. All its values are taken, since two lists may end alike. For the same
-// reason a message counts by its bytes: it may be a string.
+// Without the schema, a field that occurs several times may be a list, or a single field whose last
+// value counts. All its values are used, because two lists may have the same end. For the same
+// reason a message is compared by its bytes: it may be a string.
 func (r *Reader) protobufField(rec *Record, p path) Why {
 	message, ok := protobufMessage(rec)
 	if !ok {
@@ -27,10 +27,12 @@ func (r *Reader) protobufValues(message []byte, p path, start int) Why {
 		if !ok {
 			return Unreadable
 		}
-		switch message = rest; {
+		message = rest
+		switch {
 		case int(f.number) != p[0].number:
 		case len(p) > 1 && f.nests():
-			switch inner := r.protobufValues(f.bytes, p[1:], start); inner {
+			inner := r.protobufValues(f.bytes, p[1:], start)
+			switch inner {
 			case Unreadable, TooLarge:
 				return inner
 			case Found, Empty:
@@ -46,7 +48,8 @@ func (r *Reader) protobufValues(message []byte, p path, start int) Why {
 	return why
 }
 
-// protobufValue appends one value. A zero is a value: who sends it has set the field.
+// protobufValue appends one value. A zero counts as a value, because a producer that sends it has
+// set the field.
 func (r *Reader) protobufValue(f *protobufField) Why {
 	if f.nests() {
 		r.out = appendSized(r.out, byte(f.kind), f.bytes)
@@ -70,10 +73,12 @@ func (f *protobufField) nests() bool {
 
 func nextField(b []byte) (f protobufField, rest []byte, ok bool) {
 	var n int
-	if f.number, f.kind, n = protowire.ConsumeTag(b); n < 0 || f.number > protowire.MaxValidNumber {
+	f.number, f.kind, n = protowire.ConsumeTag(b)
+	if n < 0 || f.number > protowire.MaxValidNumber {
 		return f, nil, false
 	}
-	switch b = b[n:]; f.kind {
+	b = b[n:]
+	switch f.kind {
 	case protowire.VarintType:
 		f.scalar, n = protowire.ConsumeVarint(b)
 	case protowire.Fixed64Type:

@@ -17,16 +17,16 @@ import (
 
 // proxied sends the encrypted requests for one server through HTTPS_PROXY, unless NO_PROXY names their host.
 //
-// Release 0.3.0 ignores these variables, and they may be set for other hosts. So if one way fails, the
-// other one is tried, and the way that has worked comes first from then on.
+// Release 0.3.0 ignores these variables, and they may be set for other hosts. So if one way fails,
+// the other one is tried. From then on, the way that worked is tried first.
 type proxied struct {
 	direct   *http.Transport
 	config   func(host string) (*tls.Config, error) // may be nil
 	bypassed func()                                 // may be nil
 	proxyFor func(*url.URL) (*url.URL, error)
 
-	bypass atomic.Bool // the direct way has worked last
-	told   sync.Once
+	bypass   atomic.Bool // the direct way worked last
+	warnOnce sync.Once
 }
 
 func newProxied(direct *http.Transport, cfg *RegistryConfig) *proxied {
@@ -48,12 +48,14 @@ func (p *proxied) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	first, second, bypass := tunnel, p.direct, p.bypass.Load()
+	first, second := tunnel, p.direct
+	bypass := p.bypass.Load()
 	firstName, secondName := "through HTTPS_PROXY", "without HTTPS_PROXY"
 	if bypass {
-		first, second, firstName, secondName = second, first, secondName, firstName
+		first, second = second, first
+		firstName, secondName = secondName, firstName
 	}
-	resp, firstErr := inHalfTheTime(first, req)
+	resp, firstErr := roundTripHalfTime(first, req)
 	if firstErr == nil || req.Context().Err() != nil {
 		return resp, firstErr
 	}
@@ -63,15 +65,20 @@ func (p *proxied) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	p.bypass.Store(!bypass)
 	if !bypass && p.bypassed != nil {
-		p.told.Do(p.bypassed)
+		p.warnOnce.Do(p.bypassed)
 	}
 	return resp, nil
 }
 
-// tunnel returns a transport for one request. Behind a proxy, a transport has one fixed configuration
-// for TLS, but certificates may change.
+// tunnel returns a transport for one request. With a proxy, a transport has one fixed TLS
+// configuration, but certificates may change.
 func (p *proxied) tunnel(proxy *url.URL, host string) (_ *http.Transport, err error) {
-	t := &http.Transport{Proxy: http.ProxyURL(proxy), DialContext: p.direct.DialContext, TLSHandshakeTimeout: p.direct.TLSHandshakeTimeout, DisableKeepAlives: true}
+	t := &http.Transport{
+		Proxy:               http.ProxyURL(proxy),
+		DialContext:         p.direct.DialContext,
+		TLSHandshakeTimeout: p.direct.TLSHandshakeTimeout,
+		DisableKeepAlives:   true,
+	}
 	if p.config != nil {
 		t.TLSClientConfig, err = p.config(host)
 	}
@@ -80,8 +87,8 @@ func (p *proxied) tunnel(proxy *url.URL, host string) (_ *http.Transport, err er
 	return t, err
 }
 
-// inHalfTheTime makes a request, but gives up if it has no connection after half of its time.
-func inHalfTheTime(t *http.Transport, req *http.Request) (*http.Response, error) {
+// roundTripHalfTime makes a request, but gives up if it has no connection after half of its time.
+func roundTripHalfTime(t *http.Transport, req *http.Request) (*http.Response, error) {
 	deadline, limited := req.Context().Deadline()
 	if !limited {
 		return t.RoundTrip(req)

@@ -50,9 +50,9 @@ const (
 	tagEnd     = ']'
 )
 
-// Reader reads ids. It keeps its buffers from one record to the next, so it is for one goroutine.
-// Use one for each batch, or Reset it: it asks the registry for only a few unknown schemas.
-// The zero value is ready for identities that need no registry.
+// Reader reads ids. It keeps its buffers from one record to the next, so it is not safe for
+// concurrent use. Use one for each batch, or Reset it, because it asks the registry for only a few
+// unknown schemas. The zero value is ready for identities that need no registry.
 type Reader struct {
 	Registry *Registry
 	Topic    string // of the records; it tells the registry where to look for a schema
@@ -65,12 +65,13 @@ type Reader struct {
 }
 
 // Read returns the record's id, or why it has none. The id is valid until the Reader's next use.
-// Ids of one identity are equal if their bytes are. An error is temporary: the registry gave no
-// answer, and it is not known whether the record has an id.
+// Ids of one identity are equal if their bytes are equal. An error is temporary: the registry did
+// not respond, so it is not known whether the record has an id.
 func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []byte, lack Lack, err error) {
 	r.out = r.out[:0]
 	for i := range id.parts {
-		p, start := &id.parts[i], r.open()
+		p := &id.parts[i]
+		start := r.open()
 		why, err := r.part(ctx, id, p, rec)
 		if err != nil {
 			return nil, Lack{}, err
@@ -140,14 +141,16 @@ func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (
 	switch p.kind {
 	case KindJSON:
 		if p.index == 0 { // one pass finds all paths
-			if why := r.json.scan(rec.Value, id.json); why != Found {
+			why := r.json.scan(rec.Value, id.json)
+			if why != Found {
 				return why, nil
 			}
 		}
 		return r.jsonField(&r.json, p.index), nil
 	case KindAvro:
 		if p.index == 0 {
-			if why, err := r.scanAvro(ctx, rec, id.avro); why != Found || err != nil {
+			why, err := r.scanAvro(ctx, rec, id.avro)
+			if why != Found || err != nil {
 				return why, err
 			}
 		}

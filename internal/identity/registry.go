@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// ErrRegistry is in every error that says that the Schema Registry gave no usable answer.
+// ErrRegistry is wrapped by every error that means that the Schema Registry gave no usable
+// response.
 var ErrRegistry = errors.New("the Schema Registry can't be asked")
 
 // RegistryConfig says how to reach a Schema Registry. The functions may be nil. They are called for
@@ -28,18 +29,19 @@ type RegistryConfig struct {
 }
 
 const (
-	mostSchemaBytes = 4 << 20  // of one answer, and of a schema with its references
-	mostReferences  = 100      // of one schema, indirect ones included
-	mostCachedBytes = 16 << 20 // counted by the schemas' texts, each once
-	mostOtherBytes  = 1 << 20  // for the answers without a schema
-	entryBytes      = 1024     // what an entry counts at least
-	mostRequests    = 8        // at a time
+	maxSchemaBytes = 4 << 20  // of one response, and of a schema with its references
+	maxReferences  = 100      // of one schema, indirect ones included
+	maxCachedBytes = 16 << 20 // counted by the schemas' texts, each once
+	maxOtherBytes  = 1 << 20  // for the results without a schema
+	entryBytes     = 1024     // the minimum size that an entry counts for
+	maxRequests    = 8        // at a time
 
-	// How long an answer holds that may change. An id may be registered later, or reach this server late.
-	rememberUnknown = 5 * time.Second
-	rememberFailure = time.Second
-	// A registry that is set up anew gives the old ids to other schemas.
-	rememberSchema = time.Minute
+	// How long a result is cached if it may change. An id may be registered later, or reach this
+	// server late.
+	unknownTTL = 5 * time.Second
+	failureTTL = time.Second
+	// A registry that is reinstalled gives the old ids to other schemas.
+	schemaTTL = time.Minute
 )
 
 // Registry gets Avro schemas from a Schema Registry, and keeps them. Goroutines may share it.
@@ -55,21 +57,22 @@ type Registry struct {
 
 	mu      sync.Mutex
 	entries map[schemaID]*entry
-	known   shelf // schemas have room of their own, so garbage can't push them out
-	others  shelf
+	known   cacheList // schemas have their own space, so that garbage can't evict them
+	others  cacheList
 	shared  map[digest]*sharedSchema // the schemas of the known entries
 	first   int                      // the server that answered last
 }
 
-// entry is the answer for one id. Registry.mu guards it. done is closed with the first answer.
+// entry is the result for one schema id. Registry.mu guards it. done is closed when the first
+// result arrives.
 type entry struct {
 	id    schemaID
 	done  chan struct{}
 	got   loaded
 	err   error
-	until time.Time     // zero while a request is under way
-	bytes int           // 0 before the first answer
-	uses  *sharedSchema // nil unless it is on the shelf of known entries
+	until time.Time     // zero while a request is in flight
+	bytes int           // 0 before the first result
+	uses  *sharedSchema // nil unless the entry is in the list of known entries
 }
 
 // sharedSchema is a schema that several entries may have: each topic has its own entry for a number.
@@ -79,8 +82,8 @@ type sharedSchema struct {
 	users  int
 }
 
-// shelf has entries in the order in which they came.
-type shelf struct {
+// cacheList holds entries in the order of their arrival.
+type cacheList struct {
 	entries []*entry
 	bytes   int
 }
@@ -92,8 +95,11 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 	}
 	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
 	r := &Registry{
-		transport: newTransport(cfg.TLS, timeout), timeout: timeout,
-		requests: make(chan struct{}, mostRequests), entries: make(map[schemaID]*entry), shared: make(map[digest]*sharedSchema),
+		transport: newTransport(cfg.TLS, timeout),
+		timeout:   timeout,
+		requests:  make(chan struct{}, maxRequests),
+		entries:   make(map[schemaID]*entry),
+		shared:    make(map[digest]*sharedSchema),
 	}
 	for _, text := range cfg.URLs {
 		s, err := newServer(text, newProxied(r.transport, &cfg), cfg.authorize)
@@ -132,9 +138,9 @@ func (r *Registry) Close() {
 	r.transport.CloseIdleConnections()
 }
 
-// Check reports whether a server answers as a Schema Registry, and takes the login.
+// Check returns nil if a server responds as a Schema Registry, and accepts the login.
 func (r *Registry) Check(ctx context.Context) error {
-	return r.ask(ctx, func(ctx context.Context, s *server) error {
+	return r.request(ctx, func(ctx context.Context, s *server) error {
 		_, err := s.describe(ctx, fmt.Sprint("/schemas/ids/", math.MaxInt32), nil) // it needs the same right as any schema
 		if isUnknown(err) || isHidden(err) {
 			return nil
@@ -148,9 +154,9 @@ func (r *Registry) isApicurio() bool {
 	return !slices.ContainsFunc(r.servers, func(s *server) bool { return s.apicurio == "" })
 }
 
-// schema returns what the registry says of an id. Unless mayAsk, it looks only at what is
-// known. asked says whether it had to wait for an answer.
-func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got loaded, asked bool, err error) {
+// schema returns the registry's result for an id. If mayAsk is false, it only uses the cache.
+// waited reports whether it had to wait for a response.
+func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got loaded, waited bool, err error) {
 	if id.number > math.MaxInt32 {
 		return loaded{why: UnknownSchema}, false, nil
 	}
@@ -160,31 +166,34 @@ func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got lo
 	if e == nil {
 		return loaded{why: UnknownSchema}, false, nil
 	}
-	if asked = e.bytes == 0; asked {
+	waited = e.bytes == 0
+	if waited {
 		r.mu.Unlock()
 		select {
 		case <-e.done:
 		case <-ctx.Done():
 		}
-		if r.mu.Lock(); e.bytes == 0 {
+		r.mu.Lock()
+		if e.bytes == 0 {
 			return loaded{}, true, fmt.Errorf("%w: %w", ErrRegistry, ctx.Err())
 		}
 	}
-	return e.got, asked, e.err
+	return e.got, waited, e.err
 }
 
-// lookUp returns the entry for an id, and starts a request if that is new or old. Unless mayAsk, it returns
-// nil instead of an entry that has to wait for its answer. The caller holds r.mu.
+// lookUp returns the entry for an id, and starts a request if the entry is new or expired. If
+// mayAsk is false, it returns nil instead of an entry that would have to wait for a response. The
+// caller holds r.mu.
 func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
 	e := r.entries[id]
-	old := e != nil && !e.until.IsZero() && time.Now().After(e.until)
+	expired := e != nil && !e.until.IsZero() && time.Now().After(e.until)
 	switch {
-	case old && e.got.schema != nil:
+	case expired && e.got.schema != nil:
 		e.until = time.Time{}
 		go r.refresh(e)
-	case (e == nil || old) && !mayAsk:
+	case (e == nil || expired) && !mayAsk:
 		return nil
-	case e == nil || old:
+	case e == nil || expired:
 		e = &entry{id: id, done: make(chan struct{})}
 		r.entries[id] = e
 		go r.fetch(e) // others may wait for it, so it does not end with the caller's context
@@ -194,35 +203,36 @@ func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
 
 // load asks for a schema.
 func (r *Registry) load(id schemaID) (got loaded, err error) {
-	err = r.ask(r.ctx, func(ctx context.Context, s *server) (err error) {
+	err = r.request(r.ctx, func(ctx context.Context, s *server) (err error) {
 		got, err = loadFrom(ctx, s, id)
 		return err
 	})
 	return got, err
 }
 
-// refresh asks for a known schema again. It stays unless the registry has another one: producers
-// go on with a schema that was deleted.
+// refresh requests a known schema again. The schema stays unless the registry returns another one,
+// because producers keep using a schema that was deleted.
 func (r *Registry) refresh(e *entry) {
 	got, err := r.load(e.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.until = time.Now().Add(rememberSchema)
+	e.until = time.Now().Add(schemaTTL)
 	if err != nil || e.uses == nil {
 		return
 	}
 	r.release(e)
 	if got.bytes == 0 {
 		got = e.got
-		got.reach = reach{} // the registry no longer says that it holds for other topics
+		got.reach = reach{} // the registry no longer confirms that it applies to other topics
 	}
 	e.got = got
 	r.share(e)
 	r.keepReserve(e)
-	r.trim(&r.known, mostCachedBytes)
+	r.trim(&r.known, maxCachedBytes)
 }
 
-// share makes an entry use the one copy of its schema. Only the first user adds its size to the shelf.
+// share makes an entry use the shared copy of its schema. Only the first user adds the schema's
+// size to the list.
 func (r *Registry) share(e *entry) {
 	if e.got.schema == nil {
 		return
@@ -262,45 +272,52 @@ func (r *Registry) fetch(e *entry) {
 	if borrowed {
 		got, err = spare, nil
 	}
-	e.got, e.err, e.bytes = got, err, entryBytes
-	s, most, remember := &r.others, mostOtherBytes, rememberSchema
+	e.got = got
+	e.err = err
+	e.bytes = entryBytes
+	s, limit := &r.others, maxOtherBytes
+	ttl := schemaTTL
 	switch {
 	case err != nil:
-		remember = rememberFailure
+		ttl = failureTTL
 	case got.bytes == 0:
-		remember = rememberUnknown
+		ttl = unknownTTL
 	case got.schema != nil:
-		s, most = &r.known, mostCachedBytes
+		s, limit = &r.known, maxCachedBytes
 		r.share(e)
 	}
 	if !borrowed {
 		r.keepReserve(e)
 	}
-	e.until = time.Now().Add(remember)
-	s.entries, s.bytes = append(s.entries, e), s.bytes+e.bytes
-	r.trim(s, most)
+	e.until = time.Now().Add(ttl)
+	s.entries = append(s.entries, e)
+	s.bytes += e.bytes
+	r.trim(s, limit)
 }
 
-// trim forgets the oldest entries of a shelf, until it has at most so many bytes.
-func (r *Registry) trim(s *shelf, most int) {
-	for s.bytes > most {
+// trim evicts the oldest entries of a list, until it has at most limit bytes.
+func (r *Registry) trim(s *cacheList, limit int) {
+	for s.bytes > limit {
 		old := s.entries[0]
 		r.release(old)
-		s.entries[0], s.entries, s.bytes = nil, s.entries[1:], s.bytes-old.bytes
+		s.entries[0] = nil
+		s.entries = s.entries[1:]
+		s.bytes -= old.bytes
 		if r.entries[old.id] == old {
 			delete(r.entries, old.id)
 		}
 	}
 }
 
-// ask puts a question to one server after another, until one answers.
-func (r *Registry) ask(ctx context.Context, question func(context.Context, *server) error) (err error) {
+// request calls send for one server after another, until one responds.
+func (r *Registry) request(ctx context.Context, send func(context.Context, *server) error) (err error) {
 	r.mu.Lock()
 	first := r.first
 	r.mu.Unlock()
 	for i := range r.servers {
 		i = (first + i) % len(r.servers)
-		if err = r.askOne(ctx, r.servers[i], question); err == nil {
+		err = r.requestFrom(ctx, r.servers[i], send)
+		if err == nil {
 			r.mu.Lock()
 			r.first = i
 			r.mu.Unlock()
@@ -310,13 +327,13 @@ func (r *Registry) ask(ctx context.Context, question func(context.Context, *serv
 	return fmt.Errorf("%w: %w", ErrRegistry, err)
 }
 
-func (r *Registry) askOne(ctx context.Context, s *server, question func(context.Context, *server) error) error {
+func (r *Registry) requestFrom(ctx context.Context, s *server, send func(context.Context, *server) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	select {
 	case r.requests <- struct{}{}:
 		defer func() { <-r.requests }()
-		return question(ctx, s)
+		return send(ctx, s)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

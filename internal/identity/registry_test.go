@@ -173,22 +173,22 @@ func TestRegistryAnswers(t *testing.T) {
 		fails   bool
 		again   time.Duration // when it is asked again
 	}{
-		"known":             {known, Found, false, rememberSchema},
-		"unknown":           {unknown, UnknownSchema, false, rememberUnknown},
-		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnusableSchema, false, rememberSchema},
-		"invalid":           {answer(200, `{"schema":"{"}`), UnusableSchema, false, rememberSchema},
-		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", mostSchemaBytes)+`"}`), UnusableSchema, false, rememberSchema},
-		"a reference":       {refers(known), Found, false, rememberSchema},
-		"a lost reference":  {refers(answer(404, `{"error_code":40401}`)), UnknownSchema, false, rememberUnknown},
-		"a failed one":      {refers(answer(500, "")), Found, true, rememberFailure},
-		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnusableSchema, false, rememberSchema},
-		"a wrong path":      {answer(404, `{"error_code":404,"message":"HTTP 404 Not Found"}`), Found, true, rememberFailure},
-		"a web page":        {answer(200, "<html>"), Found, true, rememberFailure},
-		"another service":   {answer(200, "{}"), Found, true, rememberFailure},
-		"forbidden":         {answer(403, `{"error_code":40301}`), Found, true, rememberFailure},
-		"too many requests": {answer(429, ""), Found, true, rememberFailure},
-		"down":              {answer(503, ""), Found, true, rememberFailure},
-		"silent":            {func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() }, Found, true, rememberFailure},
+		"known":             {known, Found, false, schemaTTL},
+		"unknown":           {unknown, UnknownSchema, false, unknownTTL},
+		"Protobuf":          {answer(200, `{"schemaType":"PROTOBUF","schema":"message M {}"}`), UnusableSchema, false, schemaTTL},
+		"invalid":           {answer(200, `{"schema":"{"}`), UnusableSchema, false, schemaTTL},
+		"too long":          {answer(200, `{"schema":"`+strings.Repeat(" ", maxSchemaBytes)+`"}`), UnusableSchema, false, schemaTTL},
+		"a reference":       {refers(known), Found, false, schemaTTL},
+		"a lost reference":  {refers(answer(404, `{"error_code":40401}`)), UnknownSchema, false, unknownTTL},
+		"a failed one":      {refers(answer(500, "")), Found, true, failureTTL},
+		"a circle":          {refers(answer(200, `{"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]}`)), UnusableSchema, false, schemaTTL},
+		"a wrong path":      {answer(404, `{"error_code":404,"message":"HTTP 404 Not Found"}`), Found, true, failureTTL},
+		"a web page":        {answer(200, "<html>"), Found, true, failureTTL},
+		"another service":   {answer(200, "{}"), Found, true, failureTTL},
+		"forbidden":         {answer(403, `{"error_code":40301}`), Found, true, failureTTL},
+		"too many requests": {answer(429, ""), Found, true, failureTTL},
+		"down":              {answer(503, ""), Found, true, failureTTL},
+		"silent":            {func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() }, Found, true, failureTTL},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, h := handling(t, c.handler)
@@ -227,7 +227,7 @@ func TestRegistryLooksAgain(t *testing.T) {
 			if why, err := look(t.Context(), &Reader{Registry: r}, 0); why != c.want || err != nil || time.Since(began) > 0 {
 				t.Errorf("step %d: %v, %v, after %v", i, why, err, time.Since(began))
 			}
-			time.Sleep(3 * rememberSchema)
+			time.Sleep(3 * schemaTTL)
 		}
 	})
 }
@@ -276,13 +276,13 @@ func TestGarbageCostsFewRequestsAndLittleMemory(t *testing.T) {
 				t.Fatal(why, err)
 			}
 		}
-		if why, _ := look(t.Context(), &reader, 0); why != Found || h.requests.Load() != 1+mostUnknown {
+		if why, _ := look(t.Context(), &reader, 0); why != Found || h.requests.Load() != 1+maxUnknown {
 			t.Errorf("after %d requests, a known schema's id %v", h.requests.Load(), why)
 		}
-		for schema := range 2 * mostOtherBytes / entryBytes {
+		for schema := range 2 * maxOtherBytes / entryBytes {
 			look(t.Context(), &Reader{Registry: r}, 1000+schema)
 		}
-		if len(r.entries) > 1+mostOtherBytes/entryBytes || r.entries[schemaID{number: 1}] == nil {
+		if len(r.entries) > 1+maxOtherBytes/entryBytes || r.entries[schemaID{number: 1}] == nil {
 			t.Errorf("%d entries, and the known one is %v", len(r.entries), r.entries[schemaID{number: 1}])
 		}
 	})

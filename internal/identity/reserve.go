@@ -9,11 +9,12 @@ import (
 	"strings"
 )
 
-// A number may stand for another schema in each context, so each topic asks for it. For a topic that first
-// asks while the registry is down, the Registry keeps a reserve: the schema that the number has without
-// a subject, and the topics for which the registry would give the same one.
+// A number may stand for a different schema in each context, so each topic requests it separately.
+// A topic may make its first request while the registry is down. For that case the Registry keeps a
+// reserve: the schema that the number has without a subject, and the topics for which the registry
+// would return the same schema.
 
-// reach says which topics get a schema in reserve.
+// reach says which topics may use a schema in reserve.
 type reach struct {
 	all    bool
 	topics []string
@@ -21,7 +22,7 @@ type reach struct {
 
 func (r reach) has(topic string) bool { return r.all || slices.Contains(r.topics, topic) }
 
-// bytes is what the list counts on the shelf.
+// bytes returns the size that the list counts for in the cache.
 func (r reach) bytes() (n int) {
 	const header = 16
 	for _, topic := range r.topics {
@@ -30,13 +31,14 @@ func (r reach) bytes() (n int) {
 	return n
 }
 
-// namedContext matches a URL that ends with a context. Confluent's registry goes on to other contexts
-// only from the default one, whose name is a dot.
+// namedContext matches a URL that ends with a context. Confluent's registry searches other contexts
+// only when it starts from the default one, whose name is a dot.
 var namedContext = regexp.MustCompile(`/contexts/:?\.?\w[^/]*$`)
 
-// reachOf returns the topics whose subject makes no difference to a number. These are all if the server has
-// no choice of contexts. Otherwise they are those whose subject has the number in the default context, where
-// the registry looks first. That it has no other context now proves nothing: one may come before the outage.
+// reachOf returns the topics for which a number means the same schema with and without their
+// subject. If the server has no choice of contexts, these are all topics. Otherwise they are the
+// topics whose subject has the number in the default context, where the registry looks first. It
+// proves nothing that the registry has no other context now: one may be added before the outage.
 func (s *server) reachOf(ctx context.Context, number uint32) (reach, error) {
 	if s.apicurio != "" || namedContext.MatchString(s.url) {
 		return reach{all: true}, nil
@@ -46,7 +48,7 @@ func (s *server) reachOf(ctx context.Context, number uint32) (reach, error) {
 		return reach{all: true}, nil
 	}
 	body, err := s.get(ctx, fmt.Sprint(s.url, "/schemas/ids/", number, "/subjects"), confluentJSON)
-	if err != nil && !isLasting(err) {
+	if err != nil && !isPermanent(err) {
 		return reach{}, err
 	}
 	var subjects []string
@@ -63,8 +65,8 @@ func (s *server) reachOf(ctx context.Context, number uint32) (reach, error) {
 	return r, nil
 }
 
-// keepReserve is called when the registry has answered for an entry. If that is a topic's schema, it gets or
-// renews the reserve for its number. Nobody waits for that.
+// keepReserve is called when the registry has responded for an entry. If the entry is a topic's
+// schema, it fetches or renews the reserve for its number. Nobody waits for that.
 func (r *Registry) keepReserve(of *entry) {
 	if of.id.topic == "" || of.got.schema == nil {
 		return
@@ -72,7 +74,7 @@ func (r *Registry) keepReserve(of *entry) {
 	r.lookUp(schemaID{kind: inReserve, number: of.id.number}, true)
 }
 
-// fromReserve returns the schema in reserve for a topic's number, if it holds for that topic.
+// fromReserve returns the schema in reserve for a topic's number, if it applies to that topic.
 func (r *Registry) fromReserve(id schemaID) (got loaded, ok bool) {
 	e := r.entries[schemaID{kind: inReserve, number: id.number}]
 	if id.topic == "" || e == nil || !e.got.reach.has(id.topic) {

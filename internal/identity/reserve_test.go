@@ -66,7 +66,7 @@ func TestSecondTopicWhileTheRegistryIsDown(t *testing.T) {
 					t.Errorf("%s: look %d at the first topic: %v", c.name, i, got)
 				}
 				change(answer(503, ""))
-				time.Sleep(2 * rememberSchema)
+				time.Sleep(2 * schemaTTL)
 			}
 			if got := idIn(t, registry, c.topic, twoInts); got != c.want {
 				t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -82,7 +82,7 @@ func TestReserveFollowsTheRegistry(t *testing.T) {
 		registry, change := changing(t, "http://127.0.0.1", withContexts(orders, schemaIn("moved-value", 1, idFirst)))
 		idIn(t, registry, "orders", twoInts)
 		change(withContexts(orders, schemaIn("new-value", 1, idFirst), schemaIn(":.prod:moved-value", 1, idSecond)))
-		time.Sleep(2 * rememberSchema)
+		time.Sleep(2 * schemaTTL)
 		idIn(t, registry, "orders", twoInts)
 		change(answer(503, ""))
 		for topic, want := range map[string]any{"new": int64(1), "moved": ErrRegistry} {

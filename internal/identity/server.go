@@ -23,7 +23,7 @@ type server struct {
 	authorize func(*http.Request) error
 }
 
-// apicurioURL matches the URL of the API in which Apicurio answers as Confluent's registry does.
+// apicurioURL matches the URL of Apicurio's Confluent-compatible API.
 var apicurioURL = regexp.MustCompile(`^(.*)/ccompat/v\d+$`)
 
 func newServer(text string, transport http.RoundTripper, authorize func(*http.Request) error) (*server, error) {
@@ -37,10 +37,10 @@ func newServer(text string, transport http.RoundTripper, authorize func(*http.Re
 	return s, nil
 }
 
-// errTooLong says that an answer has more than mostSchemaBytes.
+// errTooLong means that a response has more than maxSchemaBytes.
 var errTooLong = errors.New("its answer is too long")
 
-// get returns the body of an answer. If the status is not a success, the error is a *refusal.
+// get returns the body of a response. If the status is not a success, the error is a *refusal.
 func (s *server) get(ctx context.Context, address, accept string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *server) get(ctx context.Context, address, accept string) ([]byte, error
 		return nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, mostSchemaBytes+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxSchemaBytes+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", req.URL.Redacted(), err)
@@ -64,13 +64,13 @@ func (s *server) get(ctx context.Context, address, accept string) ([]byte, error
 		r := &refusal{url: req.URL.Redacted(), status: resp.StatusCode}
 		_ = json.Unmarshal(body, r) // it may be a web page
 		return nil, r
-	case len(body) > mostSchemaBytes:
+	case len(body) > maxSchemaBytes:
 		return nil, errTooLong
 	}
 	return body, nil
 }
 
-// refusal is an answer that is no success.
+// refusal is a response that is not a success.
 type refusal struct {
 	url    string
 	status int
@@ -106,22 +106,22 @@ func isUnknown(err error) bool {
 	return r.status == http.StatusNotFound && 40401 <= r.Code && r.Code <= 40403
 }
 
-// isNoSuchPath reports whether the registry itself, and not a gateway before it, says that it lacks a path.
+// isNoSuchPath reports whether the registry itself, and not a gateway in front of it, says that it lacks a path.
 func isNoSuchPath(err error) bool {
 	r := refusalIn(err)
 	return r.status == http.StatusNotFound && r.Code != 0
 }
 
-// isHidden reports whether Redpanda's registry has accepted the login, and does not show a schema. With
-// ACLs, it gives this answer also for a schema that does not exist.
+// isHidden reports whether Redpanda's registry has accepted the login, but does not show a schema.
+// With ACLs, it also responds like this for a schema that does not exist.
 func isHidden(err error) bool {
 	r := refusalIn(err)
 	return r.status == http.StatusForbidden && strings.Contains(r.Message, "missing required ACLs")
 }
 
-// isLasting reports whether a server has refused a request, and would do so again. A login that is not
-// accepted concerns all requests, and may pass when a secret is renewed.
-func isLasting(err error) bool {
+// isPermanent reports whether a server has refused a request, and would do so again. A rejected
+// login is not permanent: it affects all requests, and may work again when a secret is renewed.
+func isPermanent(err error) bool {
 	status := refusalIn(err).status
 	switch status {
 	case http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
@@ -131,8 +131,13 @@ func isLasting(err error) bool {
 }
 
 func newTransport(config func(host string) (*tls.Config, error), timeout time.Duration) *http.Transport {
-	dialer := &net.Dialer{Timeout: timeout} // a dial goes on when its request has ended
-	t := &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: timeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: mostRequests}
+	dialer := &net.Dialer{Timeout: timeout} // a dial continues after its request has ended
+	t := &http.Transport{
+		DialContext:         dialer.DialContext,
+		TLSHandshakeTimeout: timeout,
+		IdleConnTimeout:     30 * time.Second,
+		MaxIdleConnsPerHost: maxRequests,
+	}
 	if config != nil {
 		t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, _ := net.SplitHostPort(address)

@@ -79,7 +79,7 @@ var reasons = [...]struct{ text, remedy string }{
 // String returns the end of a sentence that begins with a part.
 func (w Why) String() string { return reasons[w].text }
 
-// Remedy says what to do if the reason lies in a format or a registry. Otherwise it returns "".
+// Remedy returns what to do if the cause is a format or a registry. Otherwise it returns "".
 func (w Why) Remedy() string { return reasons[w].remedy }
 
 // Lack says why a record has no id. It is zero if the record has one.

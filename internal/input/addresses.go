@@ -33,7 +33,8 @@ func Host(text string) (string, error) {
 		return host, nil
 	}
 	if _, address, err := Address(text, 1); err == nil {
-		if host, _, _ = net.SplitHostPort(address); host != "" {
+		host, _, _ = net.SplitHostPort(address)
+		if host != "" {
 			return "", Doubtf("it has more than the host: write %s", host)
 		}
 	}
@@ -49,12 +50,14 @@ func Port(text string) (uint16, error) {
 	return uint16(n), nil
 }
 
-// Address reads host:port. The host may be empty, and the port may be 0. It returns a prefix such as
-// http:// apart, in lower case and without ://. The port may be left out unless usualPort is 0.
-func Address(text string, usualPort int) (prefix, address string, err error) {
+// Address parses host:port. The host may be empty, and the port may be 0. It returns a prefix such
+// as http:// separately, in lower case and without ://. The port may be left out unless defaultPort
+// is 0.
+func Address(text string, defaultPort int) (prefix, address string, err error) {
 	address = strings.TrimRight(bare(text), ",;")
 	if found := scheme.FindStringSubmatch(address); found != nil {
-		prefix, address = strings.ToLower(found[1]), address[len(found[0]):]
+		prefix = strings.ToLower(found[1])
+		address = address[len(found[0]):]
 	}
 	address = strings.TrimSuffix(address, "/")
 	switch {
@@ -63,18 +66,18 @@ func Address(text string, usualPort int) (prefix, address string, err error) {
 	case allDigits.MatchString(address):
 		return "", "", Doubtf("%s is only a port: add the host, as in 127.0.0.1:%[1]s", address)
 	case hostName.MatchString(address) || strings.HasSuffix(address, "]"):
-		if usualPort == 0 {
+		if defaultPort == 0 {
 			return "", "", Doubtf("%s has no port: write %[1]s:PORT", address)
 		}
-		address += ":" + strconv.Itoa(usualPort)
+		address += ":" + strconv.Itoa(defaultPort)
 	case strings.HasPrefix(address, "*:"):
 		address = address[1:]
 	}
 	host, port, err := net.SplitHostPort(address)
-	if _, notIP := netip.ParseAddr(address); err != nil && notIP == nil {
+	if _, ipErr := netip.ParseAddr(address); err != nil && ipErr == nil {
 		return "", "", Doubtf("an IPv6 address needs brackets, as in [::1]:9092")
 	}
-	if n, notNumber := strconv.Atoi(port); err != nil || host != "" && !IsHost(host) || notNumber != nil || n < 0 || n > 65535 {
+	if n, portErr := strconv.Atoi(port); err != nil || host != "" && !IsHost(host) || portErr != nil || n < 0 || n > 65535 {
 		return "", "", fmt.Errorf("%q is not host:port, with a port up to 65535", text)
 	}
 	return prefix, address, nil
@@ -82,10 +85,10 @@ func Address(text string, usualPort int) (prefix, address string, err error) {
 
 // Servers reads a List of addresses to connect to. It returns their different prefixes too, as
 // Address does.
-func Servers(text string, usualPort int) (addresses, prefixes []string, err error) {
+func Servers(text string, defaultPort int) (addresses, prefixes []string, err error) {
 	var withoutPort, otherPort string
 	for _, item := range List(text) {
-		prefix, address, err := Address(item, usualPort)
+		prefix, address, err := Address(item, defaultPort)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -96,7 +99,7 @@ func Servers(text string, usualPort int) (addresses, prefixes []string, err erro
 		}
 		if _, _, err := Address(item, 0); err != nil {
 			withoutPort = host
-		} else if port != usualPort {
+		} else if port != defaultPort {
 			otherPort = address
 		}
 		if prefix != "" && !slices.Contains(prefixes, prefix) {
@@ -126,20 +129,21 @@ func Protocol(prefix string) string {
 // securePrefix matches the schemes and the names of listeners that sound secured.
 var securePrefix = regexp.MustCompile(`ssl|tls|sasl|secur|crypt|scram|auth|kerberos|gssapi|^(kafka|tcp)s`)
 
-// Brokers reads Kafka's bootstrap servers. The usual port is 9092. protocol is what their prefixes
+// Brokers reads Kafka's bootstrap servers. The default port is 9092. protocol is what their prefixes
 // say, if anything. The caller must check that its other settings agree.
 func Brokers(text string) (addresses []string, protocol string, err error) {
 	addresses, prefixes, err := Servers(text, 9092)
 	for _, prefix := range prefixes {
-		switch says := Protocol(prefix); {
+		named := Protocol(prefix)
+		switch {
 		case slices.Contains([]string{"http", "https", "redis", "rediss", "sb", "amqp", "unix"}, prefix):
 			return nil, "", Doubtf("%s:// is not Kafka's protocol: name the brokers as host:port", prefix)
-		case says == "" && securePrefix.MatchString(prefix):
+		case named == "" && securePrefix.MatchString(prefix):
 			return nil, "", Doubtf("%s:// may ask for TLS or a login, but is none of Kafka's protocols: write SSL://, SASL_SSL://, SASL_PLAINTEXT:// or no prefix", prefix)
-		case says != "" && protocol != "" && says != protocol:
-			return nil, "", Doubtf("it has both %s:// and %s://: name the addresses of one listener", protocol, says)
-		case says != "":
-			protocol = says
+		case named != "" && protocol != "" && named != protocol:
+			return nil, "", Doubtf("it has both %s:// and %s://: name the addresses of one listener", protocol, named)
+		case named != "":
+			protocol = named
 		}
 	}
 	return addresses, protocol, err

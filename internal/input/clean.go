@@ -12,7 +12,7 @@ import (
 	"unicode"
 )
 
-// isBlank reports whether c is a space, or a character that editors and web pages add unseen.
+// isBlank reports whether c is a space, or a character that editors and web pages add invisibly.
 func isBlank(c rune) bool {
 	return unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)
 }
@@ -50,7 +50,7 @@ func Clean(text string) string {
 	return Unquote(spacedComment.ReplaceAllString(text, ""))
 }
 
-// bare is Clean for values that have no #. Each word that begins with one starts a comment.
+// bare is like Clean, for values that have no #. Each word that begins with # starts a comment.
 func bare(text string) string { return Unquote(anyComment.ReplaceAllString(Clean(text), "")) }
 
 // List returns the items of a list. Commas, semicolons, spaces or new lines separate them. The
@@ -61,7 +61,8 @@ func List(text string) (items []string) {
 		text = text[1 : n-1]
 	}
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ';' || isBlank(c) }) {
-		if item = Unquote(item); item != "" && item != "-" {
+		item = Unquote(item)
+		if item != "" && item != "-" {
 			items = append(items, item)
 		}
 	}

@@ -85,12 +85,13 @@ func unitHint(n *big.Rat, digits string) string {
 		FormatDuration(time.Duration(count)*time.Millisecond), FormatDuration(time.Duration(count)*time.Second))
 }
 
-// FormatDuration writes a time above zero as people do: 7d, 1d12h, 10m.
+// FormatDuration formats a positive duration as people write it: 7d, 1d12h, 10m.
 func FormatDuration(d time.Duration) string {
 	var text string
 	for _, unit := range []string{"d", "h", "m"} {
 		if n := d / units[unit]; n > 0 {
-			text, d = fmt.Sprintf("%s%d%s", text, n, unit), d%units[unit]
+			text = fmt.Sprintf("%s%d%s", text, n, unit)
+			d %= units[unit]
 		}
 	}
 	switch {

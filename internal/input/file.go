@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// mostFromStream ends the reading of a device that has no end.
-const mostFromStream = 16 << 20
+// maxStreamBytes limits how much is read from a device that has no end.
+const maxStreamBytes = 16 << 20
 
-// pipes holds what each pipe has given.
+// pipes holds the content that was read from each pipe.
 var pipes struct {
 	sync.Mutex
 	all []*pipe
@@ -22,17 +22,19 @@ var pipes struct {
 type pipe struct {
 	info fs.FileInfo
 
-	mu      sync.Mutex // held while the pipe is read, which takes as long as its writer likes
+	mu      sync.Mutex // held while the pipe is read; its writer determines how long that takes
 	waiting *reading
 	wasRead bool
 	content []byte
 }
 
-// ReadFile is os.ReadFile for files of settings, which are read several times. A pipe, such as
-// a shell's <(command), gives its content only once, so that is kept. Don't change the result.
+// ReadFile is like os.ReadFile, for files of settings, which are read several times. A pipe, such
+// as a shell's <(command), gives its content only once, so the content is cached. Don't change the
+// result.
 func ReadFile(path string) ([]byte, error) { return readFile(path, false) }
 
-// readFile is ReadFile. If renew is set, a pipe is read again, and what it has given counts until it gives more.
+// readFile implements ReadFile. If renew is set, a pipe is read again. Its old content stays valid
+// until it gives new content.
 func readFile(path string, renew bool) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Mode().IsRegular() {
@@ -52,10 +54,11 @@ func readFile(path string, renew bool) ([]byte, error) {
 	return p.content, nil
 }
 
-// writerWithin is how long a pipe that has given something waits for its next writer. None may ever come.
-const writerWithin = time.Second
+// writerTimeout is how long a pipe that was read before waits for its next writer. There may never
+// be one.
+const writerTimeout = time.Second
 
-// reading is one read of a pipe. It goes on while nobody waits for it.
+// reading is one read of a pipe. It continues even while nobody waits for it.
 type reading struct {
 	opened, done chan struct{}
 	content      []byte
@@ -66,7 +69,7 @@ type reading struct {
 func (p *pipe) read(path string) error {
 	if p.waiting != nil {
 		select {
-		case <-p.waiting.opened: // that may be long ago, so the pipe is read once more
+		case <-p.waiting.opened: // that may have been long ago, so the pipe is read once more
 			if err := p.finish(); err != nil {
 				return err
 			}
@@ -79,21 +82,23 @@ func (p *pipe) read(path string) error {
 		defer close(r.done)
 		r.content, r.err = readStream(path, func() { close(r.opened) })
 	}()
-	if p.waiting = r; p.wasRead {
+	p.waiting = r
+	if p.wasRead {
 		select {
 		case <-r.opened:
-		case <-time.After(writerWithin):
+		case <-time.After(writerTimeout):
 			return nil
 		}
 	}
 	return p.finish()
 }
 
-// finish waits for the end of the reading, and keeps what it has got.
+// finish waits until the pending read ends, and keeps its content.
 func (p *pipe) finish() error {
 	r := p.waiting
 	<-r.done
-	if p.waiting = nil; r.err == nil && (len(r.content) > 0 || !p.wasRead) {
+	p.waiting = nil
+	if r.err == nil && (len(r.content) > 0 || !p.wasRead) {
 		p.content, p.wasRead = r.content, true
 	}
 	return r.err
@@ -110,18 +115,19 @@ func pipeOf(info fs.FileInfo) *pipe {
 	return p
 }
 
-// readStream reads a pipe or a device. It calls opened when it waits for a writer no more.
+// readStream reads a pipe or a device. It calls opened when it no longer waits for a writer.
 func readStream(path string, opened func()) ([]byte, error) {
 	f, err := os.Open(path)
-	if opened(); err != nil {
+	opened()
+	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, mostFromStream+1))
+	content, err := io.ReadAll(io.LimitReader(f, maxStreamBytes+1))
 	switch {
 	case err != nil:
 		return nil, err
-	case len(content) > mostFromStream:
+	case len(content) > maxStreamBytes:
 		return nil, &fs.PathError{Op: "read", Path: path, Err: errors.New("it is too long")}
 	}
 	return content, nil

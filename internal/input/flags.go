@@ -25,10 +25,10 @@ type flagFunc func(string) error
 func (f flagFunc) Set(text string) error { return f(text) }
 func (flagFunc) String() string          { return "" }
 
-// ParseFlags is set.Parse for arguments as people type them. The standard kinds of flags take what
-// Switch, Number and Duration take, and all values are unquoted. A name may be in any case, and
-// begin with the long dash that word processors make. The error for an unknown name suggests a near
-// one. Like set.Parse, it also prints errors to the set's output.
+// ParseFlags is like set.Parse, for arguments as people type them. The standard kinds of flags
+// accept what Switch, Number and Duration accept, and all values are unquoted. A name may be in any
+// case, and may begin with the long dash that word processors insert. The error for an unknown name
+// suggests a similar one. Like set.Parse, it also prints errors to the set's output.
 func ParseFlags(set *flag.FlagSet, args []string) error {
 	plain, err := plainArgs(set, args)
 	if err != nil {

@@ -17,9 +17,10 @@ var (
 	groupMark    = regexp.MustCompile(`[_,'\pZ]`)
 )
 
-// amount splits text into a number and the letters behind it. The number is nil if there is none.
+// amount splits text into a number and the letters after it. The number is nil if there is none.
 func amount(text string) (n *big.Rat, digits, unit string, err error) {
-	switch text = bare(text); {
+	text = bare(text)
+	switch {
 	case pointGrouped.MatchString(text):
 		return nil, "", "", Doubtf("%s may be a fraction or thousands: write it without points, as in %s", text, strings.ReplaceAll(text, ".", ""))
 	case grouped.MatchString(text):
@@ -83,7 +84,8 @@ func sizeUnit(unit string) int64 {
 	if n, decimal := map[string]int64{"k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}[unit]; decimal {
 		return n
 	}
-	switch unit = strings.ToLower(unit); unit {
+	unit = strings.ToLower(unit)
+	switch unit {
 	case "", "b", "byte", "bytes":
 		return 1
 	}

@@ -22,7 +22,7 @@ func Path(text string) (string, error) {
 	return CleanPath(text)
 }
 
-// CleanPath is Path without a look at the disk.
+// CleanPath is like Path, but does not look at the disk.
 func CleanPath(text string) (string, error) {
 	path := fileScheme.ReplaceAllString(Clean(text), "/")
 	if found := homePrefix.FindStringSubmatch(path); found != nil {

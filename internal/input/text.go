@@ -32,9 +32,9 @@ var (
 	leadingBOM     = regexp.MustCompile(`(?m)^` + bom + `+`)
 )
 
-// Text returns the content of a text file as UTF-8, with LF at the ends of lines. It takes UTF-16,
-// CRLF, and CR if there is no LF. It removes byte order marks from the start of each line, where
-// they are after files were joined. Other bytes stay, even if they are not UTF-8.
+// Text returns the content of a text file as UTF-8, with LF at the ends of lines. It accepts
+// UTF-16, CRLF, and CR if there is no LF. It removes byte order marks from the start of each line,
+// where they end up when files are joined. Other bytes stay, even if they are not UTF-8.
 func Text(raw []byte) ([]byte, error) {
 	text := decode(raw)
 	if bytes.IndexByte(text, 0) >= 0 {
@@ -66,8 +66,8 @@ func decode(raw []byte) []byte {
 	return bytes.TrimPrefix(raw, []byte(bom))
 }
 
-// utf16Order returns nil unless raw is UTF-16. Without a byte order mark, it knows UTF-16 by the
-// zero byte that each Latin character has.
+// utf16Order returns nil unless raw is UTF-16. Without a byte order mark, it recognises UTF-16 by
+// the zero byte in each Latin character.
 func utf16Order(raw []byte) binary.ByteOrder {
 	if len(raw)%2 != 0 {
 		return nil
@@ -78,12 +78,13 @@ func utf16Order(raw []byte) binary.ByteOrder {
 			zeros[i%2]++
 		}
 	}
-	switch most := len(raw) / 2 * 3 / 4; {
+	threshold := len(raw) / 2 * 3 / 4
+	switch {
 	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}):
 		return binary.LittleEndian
-	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}), zeros[0] > most:
+	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}), zeros[0] > threshold:
 		return binary.BigEndian
-	case zeros[1] > most:
+	case zeros[1] > threshold:
 		return binary.LittleEndian
 	}
 	return nil

@@ -47,17 +47,17 @@ func Or(words []string) string {
 
 // Nearest returns the one of words that text misspells, or "" if none is near.
 func Nearest(text string, words ...string) (best string) {
-	least := len(text)/4 + 1
+	bestDistance := len(text)/4 + 1
 	for _, word := range words {
-		if n := Edits(fold(text), fold(word)); n < least {
-			best, least = word, n
+		if n := Edits(fold(text), fold(word)); n < bestDistance {
+			best, bestDistance = word, n
 		}
 	}
 	return best
 }
 
 // Edits returns how many bytes must be added, removed, replaced or swapped with the next one to
-// make b of a.
+// turn a into b.
 func Edits(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {

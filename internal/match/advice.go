@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// FromRegexp reports whether the list has the signs of a regular expression, which no name of a
-// topic can have. meant is a list for about the same topics. It is empty if there is no short one.
+// FromRegexp reports whether the list has characters of a regular expression, which no topic name
+// can have. meant is a list that matches about the same topics. It is empty if there is no short
+// one.
 func (t Topics) FromRegexp() (meant Topics, is bool) {
 	text := string(t)
 	if len(text) > 2 && text[0] == '/' && text[len(text)-1] == '/' {
@@ -29,14 +30,15 @@ func (t Topics) FromRegexp() (meant Topics, is bool) {
 			all = append(all, p)
 		}
 	}
-	if meant = Topics(strings.Join(all, ",")); meant.Check() != nil {
+	meant = Topics(strings.Join(all, ","))
+	if meant.Check() != nil {
 		return "", true
 	}
 	return meant, true
 }
 
-// translate returns patterns for about the names of a regular expression. It returns one empty
-// pattern if it can't.
+// translate returns patterns that match about the same names as a regular expression. It returns
+// one empty pattern if it can't.
 func translate(expression string) []string {
 	if strings.HasPrefix(expression, "*") {
 		expression = "." + expression
@@ -54,8 +56,8 @@ func translate(expression string) []string {
 	return slices.Compact(all)
 }
 
-// mostPatterns limits the choices that are spelt out. More of them become a *.
-const mostPatterns = 8
+// maxPatterns limits the choices that are spelt out. More of them become a *.
+const maxPatterns = 8
 
 func patterns(r *syntax.Regexp) (all []string) {
 	switch r.Op {
@@ -73,7 +75,7 @@ func patterns(r *syntax.Regexp) (all []string) {
 		}
 	case syntax.OpCharClass:
 		for ends := range slices.Chunk(r.Rune, 2) {
-			for c := ends[0]; c <= ends[1] && len(all) <= mostPatterns; c++ {
+			for c := ends[0]; c <= ends[1] && len(all) <= maxPatterns; c++ {
 				all = append(all, string(c))
 			}
 		}
@@ -87,7 +89,7 @@ func patterns(r *syntax.Regexp) (all []string) {
 			all = joined(all, patterns(sub))
 		}
 	}
-	if len(all) == 0 || len(all) > mostPatterns {
+	if len(all) == 0 || len(all) > maxPatterns {
 		return []string{"*"}
 	}
 	return all
@@ -95,7 +97,7 @@ func patterns(r *syntax.Regexp) (all []string) {
 
 // joined returns each start with each end.
 func joined(starts, ends []string) (all []string) {
-	if len(starts)*len(ends) > mostPatterns {
+	if len(starts)*len(ends) > maxPatterns {
 		ends = []string{"*"}
 	}
 	for _, start := range starts {
@@ -106,21 +108,21 @@ func joined(starts, ends []string) (all []string) {
 	return all
 }
 
-// Doubt is a pattern that Check accepts, but that can hardly be meant.
+// Doubt is a pattern that Check accepts, but that is probably a mistake.
 type Doubt struct {
 	Pattern Topics // without its !
 	Why     string // also says what to write
 }
 
-// longestName is the most characters that Kafka allows in the name of a topic.
-const longestName = 249
+// maxNameLength is Kafka's limit for the length of a topic name.
+const maxNameLength = 249
 
 // Doubts returns the patterns that match no possible topic, or only ones with very odd names.
 func (t Topics) Doubts() (all []Doubt) {
 	named, excluded := t.split()
 	for _, p := range slices.Concat(named, excluded) {
 		switch {
-		case p == "." || p == ".." || len(strings.ReplaceAll(p, "*", "")) > longestName:
+		case p == "." || p == ".." || len(strings.ReplaceAll(p, "*", "")) > maxNameLength:
 			all = append(all, Doubt{Topics(p), fmt.Sprintf("Kafka allows no topic with the name %q; write names such as orders,payments-*", p)})
 		case strings.HasPrefix(p, ".*") || strings.Contains(p, "-.*") || strings.Contains(p, "_.*") || strings.Contains(p, "..*"):
 			all = append(all, Doubt{Topics(p), fmt.Sprintf("%s is not read as a regular expression, so its dot stands for a dot; write %s", p, Topics(p).WithoutDots())})

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Earlier holds the topics of the rules before a rule. It finds those that hide the rule without
-// trying each of them. The zero value is ready for use.
+// Earlier holds the topics of the rules before a rule. It finds the rules that hide a later one,
+// without trying each of them. The zero value is ready for use.
 type Earlier struct {
 	lists []Topics
 	// A pattern matches only names that contain all its texts between the stars. So it is filed
@@ -42,8 +42,8 @@ func (e *Earlier) rarestText(pattern string) (rarest string) {
 	return rarest
 }
 
-// Hides reports whether the earlier rules surely have all topics of t. last is the index of the last
-// rule that is needed for that.
+// Hides reports whether the earlier rules certainly cover all topics of t. last is the index of the
+// last rule that is needed for that.
 func (e *Earlier) Hides(t Topics) (last int, hidden bool) {
 	named, excluded := t.split()
 	for _, pattern := range named {

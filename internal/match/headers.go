@@ -8,7 +8,7 @@ import (
 )
 
 // Frameworks copy a record's headers when they deliver it again, and add some of their own. These
-// are part of a record's key, so a change here changes keys that are stored.
+// are part of a record's id, so a change here changes ids that are already stored.
 var (
 	deliveryPrefixes = []string{
 		"retry_topic-",                                                              // Spring Kafka, RetryTopicHeaders
@@ -31,7 +31,7 @@ var (
 // The names are separated by commas. A * stands for any characters.
 type Deliveries string
 
-// UnmarshalText implements encoding.TextUnmarshaler. It takes spaces for commas, and sorts the
+// UnmarshalText implements encoding.TextUnmarshaler. It treats spaces as commas, and sorts the
 // names. So equal lists are equal strings.
 func (d *Deliveries) UnmarshalText(b []byte) error {
 	names := strings.Fields(strings.ReplaceAll(string(b), ",", " "))
@@ -71,10 +71,12 @@ func fits(pattern, name string) bool {
 		return ok && name == ""
 	}
 	for {
-		if part, pattern, more = strings.Cut(pattern, "*"); !more {
+		part, pattern, more = strings.Cut(pattern, "*")
+		if !more {
 			return strings.HasSuffix(name, part)
 		}
-		if _, name, ok = strings.Cut(name, part); !ok {
+		_, name, ok = strings.Cut(name, part)
+		if !ok {
 			return false
 		}
 	}
@@ -88,9 +90,9 @@ var counterWords = []string{
 // LooksLikeCounter reports whether a header's name suggests that it counts deliveries. That is a
 // guess, and only good for a hint in the log.
 func LooksLikeCounter(header string) bool {
-	var room [64]byte
-	letters := room[:0]
-	for i := 0; i < len(header) && len(letters) < len(room); i++ {
+	var buf [64]byte
+	letters := buf[:0]
+	for i := 0; i < len(header) && len(letters) < len(buf); i++ {
 		if c := header[i] | 0x20; 'a' <= c && c <= 'z' { // in lower case
 			letters = append(letters, c)
 		}

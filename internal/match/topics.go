@@ -53,7 +53,7 @@ func (t Topics) Check() error {
 	return nil
 }
 
-// hasAll reports whether t surely has all topics of a pattern, apart from those in except.
+// hasAll reports whether t certainly has all topics of a pattern, apart from those in except.
 func (t Topics) hasAll(pattern string, except []string) bool {
 	named, excluded := t.split()
 	return anyCovers(named, pattern) && !slices.ContainsFunc(excluded, func(e string) bool { return overlap(e, pattern) && !anyCovers(except, e) })

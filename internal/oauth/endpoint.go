@@ -48,7 +48,7 @@ func (e *Endpoint) Token(ctx context.Context) (_ string, expires time.Time, _ er
 		if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 			remark = "; name the endpoint's CA in UPSTREAM_SASL_OAUTH_CA_FILE"
 		}
-		// The error contains the endpoint's answer.
+		// The error contains the endpoint's response.
 		return "", time.Time{}, secrets.Scrubbed(fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w%s", err, remark), append(secretParts(e.URL), secret)...)
 	}
 	if token.Expiry.IsZero() {

@@ -31,24 +31,25 @@ func Expiry(token string) time.Time {
 	return time.Unix(int64(claims.Expires), 0)
 }
 
-// wholeSeconds lets package oauth2 read an answer whose expires_in has a fraction. Google's local
-// server for Managed Kafka gives such answers, and Kafka's own clients accept them.
+// wholeSeconds lets package oauth2 read a response whose expires_in has a fraction. Google's local
+// server for Managed Kafka sends such responses, and Kafka's own clients accept them.
 type wholeSeconds struct{ transport http.RoundTripper }
 
 var fraction = regexp.MustCompile(`("expires_in"\s*:\s*"?\d+)\.\d+`)
 
 // RoundTrip implements http.RoundTripper.
 func (w wholeSeconds) RoundTrip(req *http.Request) (*http.Response, error) {
-	answer, err := w.transport.RoundTrip(req)
+	resp, err := w.transport.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, 1<<20)) // the package reads no more
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // the package reads no more
 	if err != nil {
 		return nil, err
 	}
 	body = fraction.ReplaceAll(body, []byte("$1"))
-	answer.Body, answer.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	return answer, nil
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.ContentLength = int64(len(body))
+	return resp, nil
 }

@@ -1,8 +1,8 @@
-// Package ports says which port of a range a broker gets. The answer follows from the brokers' ids
-// alone, so it is the same in every Oncegate and after every restart. Ports are counted from the
+// Package ports says which port of a range a broker gets. The result depends only on the brokers'
+// node ids, so it is the same in every Oncegate and after every restart. Ports are counted from the
 // first one of the range.
 //
-// Clients remember ports. A change of these rules is a change of what is released.
+// Clients remember ports, so a change of these rules breaks compatibility with earlier releases.
 package ports
 
 import (
@@ -16,7 +16,7 @@ const firstGenerated = 1001
 // Home returns the port that a broker gets in a range of count ports, unless another one has it.
 //
 // An id below count is its own port. Higher ids count down from the last port, which belongs to
-// 1001, and go round in the upper nine tenths of the range.
+// 1001, and wrap around within the upper nine tenths of the range.
 func Home(id int32, count int) int { return home(id, count, circle(count)) }
 
 func home(id int32, count, circle int) int {
@@ -30,7 +30,7 @@ func home(id int32, count, circle int) int {
 func isLow(id int32, count int) bool { return id >= 0 && int(id) < count }
 
 // circle returns how many ports the high ids share. It is a prime, so that ids which are 100 or
-// 1000 apart don't meet: 89 for the usual 98 ports. A small range is shared as a whole.
+// 1000 apart don't collide: 89 for the default of 98 ports. A small range is shared as a whole.
 func circle(count int) int {
 	for n := count - count/10; n > 10; n-- {
 		if big.NewInt(int64(n)).ProbablyPrime(0) {
@@ -40,14 +40,14 @@ func circle(count int) int {
 	return count
 }
 
-// Collision is a broker whose home another broker has.
+// Collision is a broker whose home port belongs to another broker.
 type Collision struct{ ID, With int32 }
 
 // Assign returns the ports of brokers by id. A broker is missing only if all ports are taken.
 //
-// Of several brokers with the same home, the lowest id gets it. Each of the others gets the next
-// free port behind the opposite one of the range: the ports near its home are the likely homes of
-// brokers that come later.
+// If several brokers have the same home port, the lowest id gets it. Each of the others gets the
+// first free port from half the range further on. The ports near its home stay free, because they
+// are the likely homes of brokers that are added later.
 func Assign(ids []int32, count int) (ports map[int32]int, collisions []Collision) {
 	ports = make(map[int32]int, len(ids))
 	if count < 1 {
@@ -60,13 +60,15 @@ func Assign(ids []int32, count int) (ports map[int32]int, collisions []Collision
 		if with, taken := owners[port]; taken {
 			collisions = append(collisions, Collision{id, with})
 		} else {
-			ports[id], owners[port] = port, id
+			ports[id] = port
+			owners[port] = id
 		}
 	}
 	for _, c := range collisions {
 		for port := home(c.ID, count, n) + count/2; len(owners) < count; port++ {
 			if _, taken := owners[port%count]; !taken {
-				ports[c.ID], owners[port%count] = port%count, c.ID
+				ports[c.ID] = port % count
+				owners[port%count] = c.ID
 				break
 			}
 		}
@@ -74,7 +76,7 @@ func Assign(ids []int32, count int) (ports map[int32]int, collisions []Collision
 	return ports, collisions
 }
 
-// Former returns the ids by port, as earlier releases gave ports to brokers that they met all at
+// Former returns the ids by port, as earlier releases assigned them to brokers that they saw all at
 // once: each high id got the highest free port.
 func Former(ids []int32, count int) map[int]int32 {
 	owners := make(map[int]int32, len(ids))

@@ -18,8 +18,8 @@ var (
 		`ssl\.((trust|key)store|ca|certificate|key|crl)\.(location|password|pem|certificates|key)|ssl\.(enabled\.protocols|cipher\.suites))([^\w.-]|$)`)
 )
 
-// foreign refuses files that have security settings in another form. They would otherwise pass
-// for files without them. It reports whether it has refused the file.
+// foreign refuses files that have security settings in another format. They would otherwise look
+// like files without security settings. It reports whether it has refused the file.
 func (r *reader) foreign() bool {
 	sections := 0
 	for _, name := range slices.Sorted(maps.Keys(r.file)) {
@@ -41,7 +41,7 @@ func (r *reader) foreign() bool {
 	return false
 }
 
-// otherFormat refuses a property that tells why the file has no security.protocol.
+// otherFormat refuses a property that shows why the file has no security.protocol.
 func (r *reader) otherFormat(name string) {
 	switch {
 	case name == protocolProperty:
@@ -65,7 +65,7 @@ func (r *reader) hidden(name string) {
 		r.refuse("it has other characters around %s, such as quotes or a no-break space: write name=value", found[1])
 		return
 	}
-	// A JAAS line has options with such names. What is wrong with it shows when it is used.
+	// A JAAS line has options with such names. Its errors are reported when it is used.
 	if value := r.file[name]; name != jaas && securityName.MatchString(value) || strings.Contains(value, protocolProperty) {
 		r.refuse(`%s has another property in its value: put each on its own line, with nothing before it, and without \ at the end`, shown(name))
 	}

@@ -27,19 +27,21 @@ func parseJAAS(line string) (module string, options File, err error) {
 		if m == nil {
 			return "", nil, errors.New("a quote is not closed")
 		}
-		if rest = rest[len(m[0]):]; m[1] == "" {
+		rest = rest[len(m[0]):]
+		if m[1] == "" {
 			all = append(all, token{text: jaasEscape.ReplaceAllStringFunc(m[2]+m[3], unescapeJAAS) + m[4] + m[5], sign: m[4] != ""})
 		}
 	}
-	switch end := slices.Index(all, token{";", true}); {
+	end := slices.Index(all, token{";", true})
+	switch {
 	case len(all) == 1:
 		return "", nil, errors.New(`it is one word: write the login module and its options, without quotes around the whole`)
 	case end < 0:
-		return "", nil, errors.New(`it does not end with a semicolon; if it goes on in the next line, end the line with \ and no space behind that`)
+		return "", nil, errors.New(`it does not end with a semicolon; if it continues on the next line, end the line with \ and no space after it`)
 	case end < 2 || !slices.Contains([]string{"required", "requisite", "sufficient", "optional"}, strings.ToLower(all[1].text)):
 		return "", nil, errors.New(`it must begin with a login module and the word required`)
 	case end < len(all)-1:
-		return "", nil, errors.New("it goes on behind the semicolon, but a client has only one login module")
+		return "", nil, errors.New("it continues after the semicolon, but a client has only one login module")
 	}
 	options = make(File)
 	for option := range slices.Chunk(all[2:len(all)-1], 3) {

@@ -2,7 +2,7 @@
 // and librdkafka's, as kcat takes it. It translates them into Oncegate's settings.
 //
 // No error contains a secret. Since a misplaced quote or backslash can move a secret anywhere,
-// errors name properties and lines, and hardly ever values.
+// errors name properties and lines, and almost never values.
 package properties
 
 import (
@@ -34,7 +34,8 @@ var (
 // Latin-1. A JAAS line is always Latin-1, as it is for Kafka's tools. Of several values for one
 // name, the last counts.
 func Parse(raw []byte) (File, error) {
-	text, isUTF8 := lineEnds.Replace(string(raw)), utf8.Valid(raw)
+	text := lineEnds.Replace(string(raw))
+	isUTF8 := utf8.Valid(raw)
 	if !isUTF8 {
 		text = fromLatin1(text)
 	}
@@ -57,7 +58,9 @@ func Parse(raw []byte) (File, error) {
 		var whole strings.Builder
 		for continues(line) {
 			whole.WriteString(line[:len(line)-1])
-			if line, i = "", i+1; i < len(lines) {
+			line = ""
+			i++
+			if i < len(lines) {
 				line = strings.TrimLeft(lines[i], blanks)
 			}
 		}
@@ -77,7 +80,7 @@ func Parse(raw []byte) (File, error) {
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// fromLatin1 takes each byte for a character.
+// fromLatin1 treats each byte as a character.
 func fromLatin1(text string) string {
 	chars := make([]rune, len(text))
 	for i := range len(text) {
@@ -114,12 +117,14 @@ func unescape(text string) (_ string, ok bool) {
 		c := in[0]
 		if c == '\\' && len(in) > 1 {
 			in = in[1:]
-			if c = in[0]; c == 'u' {
+			c = in[0]
+			if c == 'u' {
 				n, err := strconv.ParseUint(string(in[1:min(5, len(in))]), 16, 16)
 				if err != nil || len(in) < 5 {
 					return "", false
 				}
-				out, in = append(out, uint16(n)), in[4:]
+				out = append(out, uint16(n))
+				in = in[4:]
 				continue
 			}
 			if i := strings.IndexRune("tnrf", c); i >= 0 {
@@ -150,7 +155,7 @@ func (f File) First(names ...string) (value, name string) {
 	return "", ""
 }
 
-// Inline is First for the names of PEM texts. These may also name an option of the JAAS line.
+// Inline is like First, for the names of PEM texts. These may also name an option of the JAAS line.
 func (f File) Inline(names ...string) string {
 	for _, name := range names {
 		value := f[name]

@@ -45,7 +45,8 @@ func (r *reader) sasl() {
 	l := login{reader: r}
 	before := len(r.Faults)
 	var classes []string
-	if line, _ := r.take(jaas); line != "" {
+	line, _ := r.take(jaas)
+	if line != "" {
 		if utf8AsLatin1.MatchString(line) {
 			r.Warnings = append(r.Warnings, jaas+` has UTF-8 characters, and is read as Latin-1, as Kafka's own tools read it: if the login is refused, write them as \u00e4 is for ä`)
 		}
@@ -53,12 +54,14 @@ func (r *reader) sasl() {
 		if err != nil {
 			r.refuse("%s can't be read: %v", jaas, err)
 		} else {
-			classes, l.options = append(classes, module), options
+			classes = append(classes, module)
+			l.options = options
 			l.checkClass(jaas, module)
 		}
 	}
 	for _, name := range handlers {
-		if class, _ := r.take(name); class != "" {
+		class, _ := r.take(name)
+		if class != "" {
 			classes = append(classes, class)
 			l.checkClass(name, class)
 		}
@@ -68,7 +71,8 @@ func (r *reader) sasl() {
 	if own == "OAUTHBEARER" && slices.ContainsFunc(classes, awsClass.MatchString) {
 		own = "AWS_MSK_IAM"
 	}
-	switch _, user := r.file.First("sasl.username"); {
+	_, user := r.file.First("sasl.username")
+	switch {
 	case r.has(sasl + "MECHANISM"):
 	case err != nil:
 		r.refuse("%s must be %s", from, input.Or(mechanisms))
@@ -128,7 +132,8 @@ func (l *login) option(names ...string) string {
 
 // either returns the first of the properties that is set, or else option.
 func (l *login) either(option string, properties ...string) (value, from string) {
-	if value, from = l.take(properties...); value != "" {
+	value, from = l.take(properties...)
+	if value != "" {
 		return value, from
 	}
 	return option, jaas
@@ -169,8 +174,9 @@ func (l *login) token() (replaced bool) {
 		return true
 	}
 	l.take(p + "method") // oidc, or there is no endpoint
-	if grant, from := l.take(p + "grant.type"); grant != "" && grant != "client_credentials" {
-		l.refuse("%s must be client_credentials: for other grants, set UPSTREAM_SASL_TOKEN_COMMAND", from)
+	grant, grantFrom := l.take(p + "grant.type")
+	if grant != "" && grant != "client_credentials" {
+		l.refuse("%s must be client_credentials: for other grants, set UPSTREAM_SASL_TOKEN_COMMAND", grantFrom)
 	}
 	if l.options[strimziGrant] == "client_credentials" { // any other is refused as an unused option
 		l.option(strimziGrant)
@@ -190,7 +196,8 @@ func (l *login) token() (replaced bool) {
 		"CLIENT_SECRET": {"clientSecret", "oauth.client.secret", p + "client.credentials.client.secret", p + "client.secret"},
 		"SCOPES":        {"scope", "oauth.scope", p + "scope"},
 	} {
-		if value, from := l.either(l.option(names[:2]...), names[2:]...); l.value(sasl+"TOKEN_URL") != "" {
+		value, from := l.either(l.option(names[:2]...), names[2:]...)
+		if l.value(sasl+"TOKEN_URL") != "" {
 			l.set(sasl+setting, value, from)
 		}
 	}
@@ -221,8 +228,9 @@ func (l *login) ignoreEndpointOptions() {
 	}
 }
 
-// ExtraTokenCAs are librdkafka's properties for the token endpoint's CAs. Release 0.3.0 ignores them, and
-// trusts the system's CAs. So these still count, and a fault in the properties only causes a warning.
+// ExtraTokenCAs are librdkafka's properties for the token endpoint's CAs. Release 0.3.0 ignores
+// them, and trusts the system's CAs. So the system's CAs are still trusted, and an error in these
+// properties only causes a warning.
 var ExtraTokenCAs = []string{"https.ca.location", "https.ca.pem"}
 
 // tokenTrust translates the CAs of the token endpoint.
@@ -230,10 +238,13 @@ func (l *login) tokenTrust() {
 	const setting = sasl + "OAUTH_CA_FILE"
 	option := func(name string) string { return l.option("oauth.ssl."+name, "ssl."+name) }
 	path, from := l.either(option("truststore.location"), "https.ca.location")
-	if text, textFrom := l.either(option("truststore.certificates"), "https.ca.pem"); text != "" {
+	text, textFrom := l.either(option("truststore.certificates"), "https.ca.pem")
+	if text != "" {
 		path, from = l.path, textFrom // package certs finds the text there
 	}
-	password, kind, names := option("truststore.password"), option("truststore.type"), option("endpoint.identification.algorithm")
+	password := option("truststore.password")
+	kind := option("truststore.type")
+	names := option("endpoint.identification.algorithm")
 	option("secure.random.implementation")
 	if l.value(sasl+"TOKEN_URL") == "" {
 		return
@@ -269,10 +280,12 @@ func (l *login) aws() {
 	if m := mskHost.FindStringSubmatch(l.value("UPSTREAM_BROKERS")); m != nil {
 		l.set(sasl+"AWS_REGION", m[1], "the brokers' names")
 	}
-	if profile := l.option("awsProfileName"); profile != "" && profile != "default" && !l.has("AWS_PROFILE") {
+	profile := l.option("awsProfileName")
+	if profile != "" && profile != "default" && !l.has("AWS_PROFILE") {
 		l.refuse("%s has awsProfileName: set AWS_PROFILE to that name", jaas)
 	}
-	if role := l.option("awsRoleArn"); role != "" && role != l.given["AWS_ROLE_ARN"] && !l.has("AWS_PROFILE") {
+	role := l.option("awsRoleArn")
+	if role != "" && role != l.given["AWS_ROLE_ARN"] && !l.has("AWS_PROFILE") {
 		l.refuse("%s has awsRoleArn, but Oncegate does not assume a role by itself: set AWS_PROFILE to a profile with that role_arn, or give the pod that role", jaas)
 	}
 }
@@ -287,7 +300,8 @@ func (l *login) kerberos() (replaced bool) {
 	l.set(sasl+"KERBEROS_REALM", realm, from)
 	keys := []string{sasl + "KERBEROS_KEYTAB_FILE", sasl + "KERBEROS_CCACHE_FILE", sasl + "PASSWORD", sasl + "PASSWORD_FILE"}
 	keytab, from := l.either(l.option("keyTab"), "sasl.kerberos.keytab")
-	noKeytab, useCache := strings.EqualFold(l.option("useKeyTab"), "false"), strings.EqualFold(l.option("useTicketCache"), "true")
+	noKeytab := strings.EqualFold(l.option("useKeyTab"), "false")
+	useCache := strings.EqualFold(l.option("useTicketCache"), "true")
 	cache := cmp.Or(l.option("ticketCache"), l.given["KRB5CCNAME"], fmt.Sprint("/tmp/krb5cc_", os.Getuid()))
 	if keytab != "" && !noKeytab {
 		l.setPath(keys[0], keytab, from, keys...)

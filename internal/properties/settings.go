@@ -21,16 +21,17 @@ type Settings struct {
 	Warnings []string
 }
 
-// NoLogin, as the given UPSTREAM_SASL_MECHANISM, leaves out the login of the file.
+// If the given UPSTREAM_SASL_MECHANISM is NoLogin, the file's login is ignored.
 const NoLogin = "none"
 
-// Read translates the file at path. given holds the environment's variables. They win: the result
-// has neither a value nor a fault for what they replace.
+// Read translates the file at path. given holds the environment's variables. They override the
+// file: the result has neither a value nor a fault for what they replace.
 func Read(path string, given map[string]string) Settings {
 	r := reader{path: path, given: given, taken: make(map[string]bool)}
 	r.Values, r.From = make(map[string]string), make(map[string]string)
 	var err error
-	if r.file, err = readFile(path); err != nil {
+	r.file, err = readFile(path)
+	if err != nil {
 		r.refuse("%v", err)
 		return r.Settings
 	}
@@ -41,7 +42,8 @@ func Read(path string, given map[string]string) Settings {
 	r.set("UPSTREAM_BROKERS", brokers, from)
 	protocol, from := r.take(protocolProperty)
 	if protocol != "" {
-		if protocol, err = input.Word(protocol, "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"); err != nil {
+		protocol, err = input.Word(protocol, "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+		if err != nil {
 			r.refuse("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 			return r.Settings
 		}
@@ -68,12 +70,12 @@ func Read(path string, given map[string]string) Settings {
 	return r.Settings
 }
 
-// mostBytes is far more than a file with a whole bundle of CAs in it needs.
-const mostBytes = 4 << 20
+// maxFileBytes is far more than a file with a whole bundle of CAs in it needs.
+const maxFileBytes = 4 << 20
 
 func readFile(path string) (File, error) {
 	notText := errors.New("it is not a text file with lines such as security.protocol=SASL_SSL")
-	if info, err := os.Stat(path); err == nil && info.Size() > mostBytes {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxFileBytes {
 		return nil, notText
 	}
 	raw, err := input.ReadFile(path)
@@ -81,7 +83,7 @@ func readFile(path string) (File, error) {
 		return nil, err
 	}
 	text, err := input.Text(raw)
-	if err != nil || len(raw) > mostBytes {
+	if err != nil || len(raw) > maxFileBytes {
 		return nil, notText
 	}
 	return Parse(text)
@@ -105,14 +107,15 @@ func (r *reader) has(variables ...string) bool {
 	return slices.ContainsFunc(variables, func(name string) bool { return r.given[name] != "" })
 }
 
-// value returns what a setting is so far.
+// value returns the current value of a setting.
 func (r *reader) value(setting string) string { return r.given[setting] + r.Values[setting] }
 
 // take returns the value of a property that has several names.
 func (r *reader) take(names ...string) (value, name string) {
 	value, name = r.file.First(names...)
 	for _, other := range names {
-		if r.taken[other] = true; r.file[other] != "" && r.file[other] != value {
+		r.taken[other] = true
+		if r.file[other] != "" && r.file[other] != value {
 			r.Warnings = append(r.Warnings, fmt.Sprintf("%s is not used, because %s is set too", other, name))
 		}
 	}
@@ -124,11 +127,12 @@ var (
 	nextLine  = regexp.MustCompile(`(ssl|sasl|security|basic\.auth)\.[a-z.]+\s*=`)
 )
 
-// set gives a setting its value, unless a variable does: the setting's own, the one for its file,
-// or one of rivals.
+// set gives a setting its value, unless a variable overrides it. That may be the setting's own
+// variable, the one for its file, or one of rivals.
 func (r *reader) set(setting, value, from string, rivals ...string) {
 	if value != "" && !r.has(append(rivals, setting, setting+"_FILE")...) && r.usable(setting, value, from) {
-		r.Values[setting], r.From[setting] = value, from
+		r.Values[setting] = value
+		r.From[setting] = from
 	}
 }
 
@@ -145,8 +149,8 @@ func (r *reader) usable(setting, value, from string) bool {
 	return false
 }
 
-// setPath is set for the name of a file. Kafka's clients look for it from the working directory.
-// If it is not there, it may be beside the properties.
+// setPath is like set, for the name of a file. Kafka's clients look for the file from the working
+// directory. If it is not there, it may be next to the properties file.
 func (r *reader) setPath(setting, value, from string, rivals ...string) {
 	if value == "" || r.has(append(rivals, setting)...) || !r.usable(setting, value, from) {
 		return
@@ -167,7 +171,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// unused warns if the file has one of these properties, though its protocol leaves them out.
+// unused warns if the file has one of these properties, although its protocol does not use them.
 func (r *reader) unused(protocols, result string, names ...string) {
 	if _, name := r.file.First(names...); name != "" {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%s is set, but security.protocol is not %s, so %s", name, protocols, result))

@@ -30,14 +30,16 @@ func (r *reader) tls() {
 	r.versions()
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, isSet := r.file[identification]
-	switch how, _ := r.take(identification); {
+	how, _ := r.take(identification)
+	switch {
 	case !isSet, strings.EqualFold(how, "https"):
 	case input.Unquote(how) == "", strings.EqualFold(how, "none"):
 		r.set(tls+"VERIFY", "chain", identification, tls+"SERVER_NAME")
 	case !r.has(tls + "VERIFY"):
 		r.refuse("%s must be https, none or empty", identification)
 	}
-	if verify, from := r.take("enable.ssl.certificate.verification"); verify != "" && !r.has(tls+"CA_FILE") {
+	verify, from := r.take("enable.ssl.certificate.verification")
+	if verify != "" && !r.has(tls+"CA_FILE") {
 		if on, _ := input.Switch(verify); !on {
 			r.refuse("%s is not true, but Oncegate always checks the brokers' certificates: name their CA in UPSTREAM_TLS_CA_FILE", from)
 		}
@@ -60,7 +62,8 @@ func (r *reader) trust() {
 	if path != "probe" { // librdkafka's word for the system's
 		r.setPath(tls+"CA_FILE", path, from)
 	}
-	if password, from := r.take("ssl.truststore.password"); r.value(tls+"CA_FILE") != "" {
+	password, from := r.take("ssl.truststore.password")
+	if r.value(tls+"CA_FILE") != "" {
 		r.set(tls+"CA_PASSWORD", password, from)
 	}
 }
@@ -76,7 +79,7 @@ func (r *reader) identity() {
 	store, storeFrom := r.take("ssl.keystore.password")
 	if r.value(tls+"KEY_FILE") != "" {
 		r.set(tls+"KEY_PASSWORD", key, keyFrom)
-		if key != "" || !r.has(tls+"KEY_PASSWORD", tls+"KEY_PASSWORD_FILE") { // else it is the key's too, and replaced
+		if key != "" || !r.has(tls+"KEY_PASSWORD", tls+"KEY_PASSWORD_FILE") { // otherwise it is also the private key's password, which a variable overrides
 			r.set(tls+"STORE_PASSWORD", store, storeFrom)
 		}
 	}
@@ -95,7 +98,8 @@ func (r *reader) location(inline []string, names ...string) (path, from string) 
 	return r.path, from
 }
 
-// storeType refuses stores that are no files of a known format. The format itself is told by the content.
+// storeType refuses stores that are not files of a known format. The format itself is detected from
+// the content.
 func (r *reader) storeType(property, setting string) {
 	kind, _ := r.take(property)
 	if !isStoreType(kind) && !r.has(setting) {

@@ -22,7 +22,7 @@ func Scrubbed(err error, secrets ...string) error {
 	return errors.New(clean)
 }
 
-// Remark returns the end of an error's text, if a secret does not look like one.
+// Remark returns a hint to append to an error's text, if a secret looks wrong.
 func Remark(name, secret string) string {
 	if reason := Doubt(secret); reason != "" {
 		return "; " + name + " " + reason

@@ -1,4 +1,4 @@
-// Package sizing says how much room a window of keys needs, and what to set if there is too little.
+// Package sizing says how much room a window of ids needs, and what to set if there is too little.
 package sizing
 
 import (
@@ -10,41 +10,43 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Bytes for each key in a shared store. `go run ./test/fill` measures them.
+// Bytes for each id in a shared store. `go run ./test/fill` measures them.
 const (
 	InRedis   = 170 // of memory
 	InKvrocks = 54  // of disk
 )
 
-// MostBytes is the largest IDEMPOTENCY_BYTES.
-const MostBytes = 64 << 30
+// MaxBytes is the largest IDEMPOTENCY_BYTES.
+const MaxBytes = 64 << 30
 
-// Parts returns the part of each rule's window, from 0 to 1, that fits into so many bytes. wanted has
-// the number of keys in each whole window. The rule with the most keys forgets first.
+// Parts returns the part of each rule's window, from 0 to 1, that fits into the given bytes. wanted
+// has the number of ids in each whole window. The rule with the most ids forgets first.
 func Parts(wanted []float64, bytes int64) []float64 {
-	room, most := float64(bytes/keys.KeyBytes), math.Inf(1)
+	room, maxPerRule := float64(bytes/keys.KeyBytes), math.Inf(1)
 	for i, n := range slices.Sorted(slices.Values(wanted)) {
 		if share := room / float64(len(wanted)-i); n > share {
-			most = share
+			maxPerRule = share
 			break
 		}
 		room -= n
 	}
 	parts := make([]float64, len(wanted))
 	for i, n := range wanted {
-		if parts[i] = 1; n > most {
-			parts[i] = most / n
+		parts[i] = 1
+		if n > maxPerRule {
+			parts[i] = maxPerRule / n
 		}
 	}
 	return parts
 }
 
-// Advice says how to keep so many keys. A store is of no use for rules that only observe.
+// Advice says how to make room for wanted ids. A shared store is of no use for rules that only
+// observe.
 func Advice(wanted float64, observed bool) string {
 	const reserve = 1.1
 	mib := math.Ceil(reserve * wanted * keys.KeyBytes / (1 << 20))
 	advice := fmt.Sprintf("set IDEMPOTENCY_BYTES=%.0fMiB and give Oncegate that much more memory, or shorten the window", mib)
-	if mib*(1<<20) > MostBytes {
+	if mib*(1<<20) > MaxBytes {
 		advice = "shorten the window, since no IDEMPOTENCY_BYTES is large enough"
 	}
 	if observed {
@@ -53,7 +55,7 @@ func Advice(wanted float64, observed bool) string {
 	return advice + "; or use a shared store (IDEMPOTENCY_STORE), which takes " + InStore(wanted)
 }
 
-// InStore says what so many keys take in a shared store.
+// InStore says how much space n ids take in a shared store.
 func InStore(n float64) string {
 	return fmt.Sprintf("about %s of memory in Redis, or %s of disk in Kvrocks", Bytes(n*InRedis), Bytes(n*InKvrocks))
 }

@@ -42,14 +42,14 @@ func plain(text *string) string {
 }
 
 var (
-	// A spreadsheet runs the first kind of text, and rewrites the second: 007 as 7, or 1-2 as a date.
+	// A spreadsheet runs a formula, and rewrites a value: 007 becomes 7, and 1-2 becomes a date.
 	formula  = regexp.MustCompile(`^[\s\pZ'=+\-@＝＋－＠]`)
 	value    = regexp.MustCompile(`(?i)^([\d\s.,:/%()+\-\p{Sc}]+(e[+-]?\d+|[ap]m)?|true|false|[\d\s./-]*(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\d\s.,/-]*)$`)
 	harmless = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`) // a number that is shown as it is
 )
 
-// cell returns a user's text as a cell that stays text in a spreadsheet. It always has quotes, which
-// encoding/csv can't do: some programs also cut at semicolons and tabs.
+// cell returns a user's text as a cell that stays text in a spreadsheet. It always adds quotes,
+// because some programs also split at semicolons and tabs. encoding/csv can't do that.
 func cell(text *string) string {
 	if text == nil {
 		return ""

@@ -23,7 +23,7 @@ type Options struct {
 	Topic   string
 	CSV     bool // otherwise JSON lines
 	Content bool // with value and headers
-	// The id is that of Identity, or else the header KeyHeader. Without both, there is none.
+	// The id is that of Identity, or else the header KeyHeader. With neither, there is none.
 	Identity  *identity.Identity
 	KeyHeader string
 	Registry  *identity.Registry
@@ -86,7 +86,7 @@ func NewWriter(out io.Writer, o Options) (*Writer, error) {
 	return w, nil
 }
 
-// addPart notes a part of the id, unless it is the content.
+// addPart adds a part of the id, unless it is the content.
 func (w *Writer) addPart(text string) error {
 	if text == identity.KindTimestamp.String() { // no rule can have it alone
 		w.parts = append(w.parts, part{kind: identity.KindTimestamp})
@@ -107,8 +107,12 @@ func (w *Writer) addPart(text string) error {
 // Write writes a duplicate. e is nil if the record is gone.
 func (w *Writer) Write(ctx context.Context, d *scan.Duplicate, e *audit.Entry) (err error) {
 	l := line{
-		Topic: w.o.Topic, By: checks[d.Kind], Partition: d.Place.Partition, Offset: d.Place.Offset,
-		FirstTime: timeOf(d.FirstTime), FirstPartition: d.First.Partition,
+		Topic:          w.o.Topic,
+		By:             checks[d.Kind],
+		Partition:      d.Place.Partition,
+		Offset:         d.Place.Offset,
+		FirstTime:      timeOf(d.FirstTime),
+		FirstPartition: d.First.Partition,
 	}
 	if d.First.Offset >= 0 {
 		l.FirstOffset = &d.First.Offset
@@ -172,7 +176,7 @@ func (w *Writer) idOf(ctx context.Context, e *audit.Entry) (id *string, err erro
 	return new(strings.Join(texts, "+")), nil
 }
 
-// textOf returns bytes as they are if they are text, and else in Base64 behind a prefix.
+// textOf returns bytes unchanged if they are text, and otherwise in Base64 after a prefix.
 func textOf(b []byte) *string {
 	const prefix = "base64:"
 	if b == nil {

@@ -19,7 +19,7 @@ const (
 	InMore
 )
 
-// Differences gathers the parts in which pairs of records differ, each with its highest degree.
+// Differences collects the parts in which pairs of records differ, each with its highest degree.
 type Differences map[string]Degree
 
 // Compare returns how much two rows differ, and adds the parts to found.
@@ -27,7 +27,7 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 	if a.Content == b.Content && a.headers == b.headers {
 		return Equal
 	}
-	most, inContent := InTimes, false
+	highest, inContent := InTimes, false
 	for x, y := a.cells, b.cells; len(x) > 0 || len(y) > 0; {
 		var differing Cell
 		inBoth := len(x) > 0 && len(y) > 0 && x[0].column() == y[0].column()
@@ -48,10 +48,10 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 			continue
 		}
 		degree := InMore
-		if c.IsTrace() || inBoth && t.IsTime(c) { // a time that only one has, such as deleted_at, is news
+		if c.IsTrace() || inBoth && t.IsTime(c) { // a time that only one record has, such as deleted_at, is a real difference
 			degree = InTimes
 		}
-		most = max(most, degree)
+		highest = max(highest, degree)
 		if !t.IsRare(c) {
 			found[c.Part] = max(found[c.Part], degree)
 		}
@@ -59,7 +59,7 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 	if a.rest != b.rest || a.Content != b.Content && !inContent {
 		return InMore
 	}
-	return most
+	return highest
 }
 
 // IsRare reports whether few records have a column. Its name may be content, such as a key of a map.
@@ -69,29 +69,30 @@ func (t *Table) IsRare(c *Column) bool {
 }
 
 // Parts returns the parts with this degree or a higher one, sorted. It never returns nil.
-func (d Differences) Parts(least Degree) []string {
+func (d Differences) Parts(minDegree Degree) []string {
 	parts := slices.AppendSeq([]string{}, maps.Keys(d))
 	slices.Sort(parts)
-	return slices.DeleteFunc(parts, func(part string) bool { return d[part] < least })
+	return slices.DeleteFunc(parts, func(part string) bool { return d[part] < minDegree })
 }
 
-// Some names the first few parts in which records differ, for a sentence.
+// Some lists the first few parts in which records differ, for use in a sentence.
 func Some(parts []string) string {
-	const most = 5
+	const maxShown = 5
 	var names []string
-	for _, p := range parts[:min(len(parts), most)] {
+	for _, p := range parts[:min(len(parts), maxShown)] {
 		names = append(names, Short(p))
 	}
 	switch {
 	case len(parts) == 0:
 		return "a part that can't be named"
-	case len(parts) > most:
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(parts)-most)
+	case len(parts) > maxShown:
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(parts)-maxShown)
 	}
 	return strings.Join(names, ", ")
 }
 
-// Short returns a part for a line of text. Its characters can all be printed, but it may be long.
+// Short shortens a part for a line of text. A part has only printable characters, but it may be
+// long.
 func Short(part string) string {
 	const half = 40
 	if all := []rune(part); len(all) > 2*half+3 {

@@ -14,7 +14,7 @@ var (
 	timeEnds     = strings.Fields("ts timestamp at nanos datetime")
 )
 
-// Words cuts a name into words in lower case: at signs, and before capitals.
+// Words splits a name into lower-case words: at punctuation, and before capitals.
 func Words(name string) []string {
 	var b strings.Builder
 	last := ' '
@@ -52,15 +52,17 @@ func (c *Column) readName() {
 // IsTrace reports whether a column belongs to a trace.
 func (c *Column) IsTrace() bool { return c.namesTrace }
 
-// IsContainer reports whether other columns have all that this one has.
+// IsContainer reports whether the column is a Protobuf message, whose fields have their own
+// columns.
 func (c *Column) IsContainer() bool { return c.shapes[Message] == c.Rows }
 
-// IsTime reports whether a column holds times. An id is none, even if its numbers look like times.
+// IsTime reports whether a column holds times. An id does not, even if its numbers look like times.
 func (t *Table) IsTime(c *Column) bool {
 	if c.namesID {
 		return false
 	}
-	switch shape := c.Shape(); {
+	shape := c.Shape()
+	switch {
 	case c.namesTime:
 		return shape != Word && shape != Code && shape != Prose && shape != Random
 	case shape == Time: // an account's number can look like a time, too
@@ -68,7 +70,7 @@ func (t *Table) IsTime(c *Column) bool {
 	}
 	// The nanoseconds of a google.protobuf.Timestamp follow its seconds.
 	message, isSecond := strings.CutSuffix(c.Part, ".2")
-	if c.Kind != identity.KindProtobuf || !isSecond || c.Shape() != Integer || c.Most >= 1e9 {
+	if c.Kind != identity.KindProtobuf || !isSecond || c.Shape() != Integer || c.Max >= 1e9 {
 		return false
 	}
 	seconds := t.byPart[message+".1"]

@@ -15,10 +15,10 @@ import (
 )
 
 // Not all of a record is a candidate: long texts, deep fields and the later items of an array are
-// not. Two records that differ there are two messages. So each row has a digest of that rest. It is a
-// sum over the pieces of the record, less the pieces that are candidates.
+// not. Two records that differ there are different messages. So each row has a digest of that rest.
+// The digest is the sum over all pieces of the record, minus the pieces that are candidates.
 
-// listing says of each part whether it is a candidate, or holds some.
+// listing says for each part whether it is a candidate (leaf), or contains candidates (parent).
 type listing map[string]int
 
 const (
@@ -66,7 +66,7 @@ func (t *Table) restOf(e *identity.Record, parts []identity.Candidate, listed li
 	return sum + digest(nil, e.Value)
 }
 
-// restOfJSON takes strings and numbers for the pieces.
+// restOfJSON uses strings and numbers as the pieces.
 func restOfJSON(value []byte, parts []identity.Candidate) uint64 {
 	sum := sumOfJSON(value, 0)
 	for i := range parts {
@@ -77,11 +77,13 @@ func restOfJSON(value []byte, parts []identity.Candidate) uint64 {
 	return sum
 }
 
-// sumOfJSON returns the sum over the pieces of a value, which lies inside so many strings.
+// sumOfJSON returns the sum over the pieces of a value. inside is the number of strings that the
+// value is nested in.
 func sumOfJSON(value []byte, inside int) (sum uint64) {
 	for i := 0; i < len(value); i++ {
 		start := i
-		switch c := value[i]; {
+		c := value[i]
+		switch {
 		case c == '"':
 			for i++; i < len(value) && value[i] != '"'; i++ {
 				if value[i] == '\\' {
@@ -89,8 +91,8 @@ func sumOfJSON(value []byte, inside int) (sum uint64) {
 				}
 			}
 			sum += sumOfText(unquote(value[start:min(i+1, len(value))]), inside)
-		case c > ' ' && !isSign(c):
-			for i+1 < len(value) && value[i+1] > ' ' && !isSign(value[i+1]) {
+		case c > ' ' && !isPunctuation(c):
+			for i+1 < len(value) && value[i+1] > ' ' && !isPunctuation(value[i+1]) {
 				i++
 			}
 			sum += xxhash.Sum64(value[start : i+1])
@@ -99,7 +101,8 @@ func sumOfJSON(value []byte, inside int) (sum uint64) {
 	return sum
 }
 
-// sumOfText takes a string that holds an object for the pieces of that object.
+// sumOfText returns the digest of a string. If the string holds an object, it sums that object's
+// pieces.
 func sumOfText(text []byte, inside int) uint64 {
 	if inside < identity.MaxStrings && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return sumOfJSON(text, inside+1)
@@ -107,7 +110,7 @@ func sumOfText(text []byte, inside int) uint64 {
 	return xxhash.Sum64(text)
 }
 
-func isSign(c byte) bool { return strings.IndexByte("{}[],:", c) >= 0 }
+func isPunctuation(c byte) bool { return strings.IndexByte("{}[],:", c) >= 0 }
 
 func unquote(quoted []byte) []byte {
 	if bytes.IndexByte(quoted, '\\') < 0 {
@@ -120,18 +123,19 @@ func unquote(quoted []byte) []byte {
 	return []byte(text)
 }
 
-// restOfAvro takes bytes for the pieces, since only the schema knows where a field ends.
+// restOfAvro uses single bytes as the pieces, because only the schema knows where a field ends.
 func restOfAvro(value []byte, parts []identity.Candidate) uint64 {
 	sum := sumOfBytes(value)
-	var room [binary.MaxVarintLen64]byte
+	var buf [binary.MaxVarintLen64]byte
 	for i := range parts {
-		switch is, text := scalarOf(&parts[i]); {
+		typ, text := scalarOf(&parts[i])
+		switch {
 		case parts[i].Kind != identity.KindAvro:
-		case is == typeText:
-			sum -= sumOfBytes(binary.AppendVarint(room[:0], int64(len(text)))) + sumOfBytes(text)
-		case is == typeInteger:
+		case typ == typeText:
+			sum -= sumOfBytes(binary.AppendVarint(buf[:0], int64(len(text)))) + sumOfBytes(text)
+		case typ == typeInteger:
 			n, _ := strconv.ParseInt(string(text), 10, 64)
-			sum -= sumOfBytes(binary.AppendVarint(room[:0], n))
+			sum -= sumOfBytes(binary.AppendVarint(buf[:0], n))
 		}
 	}
 	return sum
@@ -151,7 +155,7 @@ func sumOfBytes(b []byte) (sum uint64) {
 	return sum
 }
 
-// restOfProtobuf takes fields for the pieces.
+// restOfProtobuf uses fields as the pieces.
 func restOfProtobuf(message []byte, path string, listed listing) (sum uint64) {
 	for len(message) > 0 {
 		number, kind, size := protowire.ConsumeField(message)
@@ -159,7 +163,8 @@ func restOfProtobuf(message []byte, path string, listed listing) (sum uint64) {
 			return sum + xxhash.Sum64(message)
 		}
 		field, part := message[:size], path+strconv.Itoa(int(number))
-		switch message = message[size:]; {
+		message = message[size:]
+		switch {
 		case listed[part] == parent && kind == protowire.BytesType:
 			inner, _ := protowire.ConsumeBytes(field[protowire.SizeTag(number):])
 			sum += restOfProtobuf(inner, part+".", listed)

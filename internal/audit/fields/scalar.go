@@ -19,7 +19,7 @@ const (
 	typeNumber                   // a number that may have a fraction. Only JSON gives its text
 )
 
-// In an id, each field of JSON and Avro begins with one of these. Stored keys depend on them, so they
+// In an id, each field of JSON and Avro begins with one of these. Stored ids depend on them, so they
 // don't change.
 const (
 	tagText    = 's'
@@ -33,7 +33,7 @@ const (
 
 // scalarOf returns a candidate's value, so that one can see what it looks like.
 func scalarOf(c *identity.Candidate) (valueType, []byte) {
-	v := c.Value[4:] // behind its length
+	v := c.Value[4:] // after its length
 	switch c.Kind {
 	case identity.KindHeader, identity.KindRecordKey:
 		return typeText, v
@@ -48,7 +48,8 @@ func scalarOf(c *identity.Candidate) (valueType, []byte) {
 		return avroScalarOf(v)
 	case identity.KindProtobuf:
 		n, size := binary.Uvarint(v[1:])
-		switch kind, rest := protowire.Type(v[0]), v[1+size:]; {
+		kind, rest := protowire.Type(v[0]), v[1+size:]
+		switch {
 		case kind == protowire.BytesType && n == uint64(len(rest)):
 			return typeText, rest
 		case len(rest) > 0:
@@ -89,8 +90,9 @@ func avroScalarOf(v []byte) (valueType, []byte) {
 	return typeOther, nil
 }
 
-// Values returns what Reader.Read has returned for an identity of one part, as the record has it: two
-// values for cloudevents, else one. A field that is no string or whole number stays encoded.
+// Values decodes the result of Reader.Read for an identity of one part, into the form that it has
+// in the record. It returns two values for cloudevents, and otherwise one. A field that is neither
+// a string nor a whole number stays encoded.
 func Values(kind identity.Kind, id []byte) [][]byte {
 	if v := id[4:]; kind == identity.KindCloudEvents && v[0] == tagText {
 		end := 5 + int(binary.BigEndian.Uint32(v[1:]))

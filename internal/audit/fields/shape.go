@@ -32,19 +32,19 @@ var (
 )
 
 // shapeOf returns the shape of a value. recordTime is the timestamp of its record, in milliseconds.
-func shapeOf(is valueType, text []byte, recordTime int64) Shape {
+func shapeOf(typ valueType, text []byte, recordTime int64) Shape {
 	switch {
-	case is == typeOther:
+	case typ == typeOther:
 		return Other
-	case is == typeNumber && text == nil:
+	case typ == typeNumber && text == nil:
 		return Fraction
-	case is != typeText || len(text) <= 24 && len(bytes.Trim(text, "-.0123456789")) == 0:
+	case typ != typeText || len(text) <= 24 && len(bytes.Trim(text, "-.0123456789")) == 0:
 		n, err := strconv.ParseFloat(string(text), 64)
 		switch {
 		case err != nil:
 		case isEpoch(n, recordTime):
 			return Time
-		case is == typeNumber || bytes.IndexByte(text, '.') >= 0:
+		case typ == typeNumber || bytes.IndexByte(text, '.') >= 0:
 			return Fraction
 		default:
 			return Integer
@@ -76,7 +76,8 @@ func isEpoch(n float64, recordTime int64) bool {
 	return recordTime > day && math.Abs(n/1e6-float64(recordTime)) < day
 }
 
-// isDistant reports whether a text is a number, and no time within a month of a record's timestamp.
+// isDistant reports whether a text is a number that is not a time within a month of a record's
+// timestamp.
 func isDistant(text []byte, recordTime int64) bool {
 	const month = 30 * 24 * 3600 * 1000
 	n, err := strconv.ParseFloat(string(text), 64)
@@ -124,7 +125,8 @@ func looksRandom(text []byte) bool {
 		default:
 			continue
 		}
-		if length++; class != last && last != 0 {
+		length++
+		if class != last && last != 0 {
 			changes++
 		}
 		last = class
@@ -134,9 +136,9 @@ func looksRandom(text []byte) bool {
 
 // Shape returns the shape of nearly all values of a column.
 func (c *Column) Shape() Shape {
-	for is, n := range c.shapes {
+	for shape, n := range c.shapes {
 		if n*10 >= c.Rows*9 {
-			return Shape(is)
+			return Shape(shape)
 		}
 	}
 	// Some random values look like a code or a word by chance, and some codes like a number.

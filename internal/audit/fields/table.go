@@ -13,13 +13,13 @@ import (
 	"github.com/oncegate/oncegate/internal/match"
 )
 
-// Table is what is known of some records. The zero value is empty.
+// Table holds what is known about some records. The zero value is an empty table.
 type Table struct {
-	Deliveries match.Deliveries // these headers are no columns, but part of each row's Scope
+	Deliveries match.Deliveries // these headers are not columns, but part of each row's Scope
 
 	Rows    []Row
 	Columns []*Column
-	Memory  int64 // about so many bytes are in use
+	Memory  int64 // the approximate number of bytes in use
 
 	byPart map[string]*Column
 }
@@ -27,13 +27,13 @@ type Table struct {
 // Row is a record.
 type Row struct {
 	Content uint64 // a digest of record key and value
-	// Scope tells records that are never repeats of each other: deliveries, and tombstones.
+	// Scope separates records that are never repeats of each other: new deliveries, and tombstones.
 	Scope     uint64
 	Tombstone bool
 
 	cells   []Cell // sorted
 	rest    uint64 // a digest of all that no cell has
-	headers uint64 // a digest of all of them, in any order
+	headers uint64 // a digest of all headers, whatever their order
 }
 
 // Cell is a column's number in 16 bits, and then the digest of its value.
@@ -55,11 +55,11 @@ type Column struct {
 	Number int
 	Part   string
 	Kind   identity.Kind
-	Rows   int // that have it
-	Keys   int // values that are the record key
-	// Of whole numbers, and of those in codes such as A-1041:
-	Numbers     int
-	Least, Most float64
+	Rows   int // how many rows have it
+	Keys   int // how many of its values equal the record key
+	// These describe whole numbers, and the numbers in codes such as A-1041.
+	Numbers  int
+	Min, Max float64
 
 	last    float64
 	rises   int
@@ -70,9 +70,9 @@ type Column struct {
 }
 
 const (
-	mostColumns = 1 << 16
-	// About so many bytes of memory go into a row and a column, without cells and name. A row's
-	// include what the table's user keeps for it.
+	maxColumns = 1 << 16
+	// The approximate memory of a row and of a column, without cells and name. rowBytes includes what
+	// the table's user keeps for the row.
 	rowBytes    = 256
 	columnBytes = 256
 )
@@ -84,8 +84,11 @@ func (t *Table) Column(part string) *Column { return t.byPart[part] }
 func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
 	listed := list(parts)
 	r := Row{
-		Content: digest(record.Key, record.Value), Scope: t.scopeOf(record), Tombstone: record.Value == nil,
-		cells: make([]Cell, 0, len(parts)), rest: t.restOf(record, parts, listed),
+		Content:   digest(record.Key, record.Value),
+		Scope:     t.scopeOf(record),
+		Tombstone: record.Value == nil,
+		cells:     make([]Cell, 0, len(parts)),
+		rest:      t.restOf(record, parts, listed),
 	}
 	for _, h := range record.Headers {
 		r.headers += digest(h.Name, h.Value)
@@ -100,7 +103,7 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
 			r.rest += digest([]byte(p.Part), p.Value)
 			continue
 		}
-		c.see(p, listed[p.Part] == parent, record)
+		c.observe(p, listed[p.Part] == parent, record)
 		r.cells = append(r.cells, Cell(c.Number)<<48|Cell(xxhash.Sum64(p.Value)>>16))
 	}
 	slices.Sort(r.cells)
@@ -111,7 +114,7 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
 // columnFor finds or makes the column of a part. It returns nil if there are too many.
 func (t *Table) columnFor(p *identity.Candidate) *Column {
 	c := t.byPart[p.Part]
-	if c != nil || len(t.Columns) == mostColumns {
+	if c != nil || len(t.Columns) == maxColumns {
 		return c
 	}
 	if t.byPart == nil {
@@ -125,21 +128,21 @@ func (t *Table) columnFor(p *identity.Candidate) *Column {
 	return c
 }
 
-func (c *Column) see(p *identity.Candidate, hasFields bool, record *identity.Record) {
-	of, text := scalarOf(p)
-	is := shapeOf(of, text, record.Timestamp)
+func (c *Column) observe(p *identity.Candidate, hasFields bool, record *identity.Record) {
+	typ, text := scalarOf(p)
+	shape := shapeOf(typ, text, record.Timestamp)
 	if hasFields {
-		is = Message
+		shape = Message
 	}
 	c.Rows++
-	c.shapes[is]++
-	if is == Time && isDistant(text, record.Timestamp) {
+	c.shapes[shape]++
+	if shape == Time && isDistant(text, record.Timestamp) {
 		c.distant++
 	}
 	if len(text) > 0 && bytes.Equal(text, record.Key) {
 		c.Keys++
 	}
-	if is != Integer && is != Code {
+	if shape != Integer && shape != Code {
 		return
 	}
 	n, ok := numberIn(text)
@@ -148,11 +151,13 @@ func (c *Column) see(p *identity.Candidate, hasFields bool, record *identity.Rec
 	}
 	c.Numbers++
 	if c.Numbers == 1 {
-		c.Least, c.Most = n, n
+		c.Min, c.Max = n, n
 	} else if n > c.last {
 		c.rises++
 	}
-	c.Least, c.Most, c.last = min(c.Least, n), max(c.Most, n), n
+	c.Min = min(c.Min, n)
+	c.Max = max(c.Max, n)
+	c.last = n
 }
 
 // scopeOf returns a digest of what a rule adds to every id.

@@ -55,7 +55,7 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 		return fmt.Errorf("client %q seq %d: a record has a client and a seq that isn't negative", e.Client, e.Seq)
 	}
 	r := Record{e.Client, e.Seq}
-	f := c.fate(r)
+	f := c.recordState(r)
 	if e.Event == eventAck && e.Error == "" && f.content != nil {
 		f.acked = true
 		f.content.answered(audit.Place{Partition: e.Partition, Offset: e.Offset})
@@ -72,10 +72,11 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 	case e.Error != "":
 		f.failed = true
 	case f.acked:
-		// A second answer, for example to a retry. Its offset must be right, too.
+		// A second acknowledgement, for example to a retry. Its offset must be right, too.
 		c.client(r).more[r.Seq] = append(c.client(r).more[r.Seq], answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}})
 	default:
-		f.acked, f.answer = true, answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}}
+		f.acked = true
+		f.answer = answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}}
 		s := stream{e.Client, e.Partition}
 		if high, ok := answered[s]; ok && e.Seq < high {
 			c.report.add(Fault{Kind: AnswerOutOfOrder, Record: r, Acked: copyOf(f.answer.place),
@@ -117,10 +118,10 @@ func (c *Checker) Add(e audit.Entry) {
 		c.report.add(Fault{Kind: Corrupt, Record: r, Stored: []audit.Place{place}, Detail: err.Error()})
 	}
 	c.report.Stored++
-	f := c.fate(r)
+	f := c.recordState(r)
 	f.copies++
 	for a := range c.client(r).answers(f, r.Seq) {
-		a.true = a.true || a.place == e.Place()
+		a.found = a.found || a.place == e.Place()
 	}
 	if f.copies > 1 {
 		c.report.add(Fault{Kind: Duplicated, Record: r, Stored: []audit.Place{f.first, e.Place()}})
@@ -155,17 +156,17 @@ func (c *Checker) Report() *Report {
 		for _, n := range slices.Sorted(maps.Keys(cl.chunks)) {
 			chunk := cl.chunks[n]
 			for i := range chunk {
-				c.judge(cl, Record{name, n<<chunkBits | int64(i)}, &chunk[i])
+				c.checkRecord(cl, Record{name, n<<chunkBits | int64(i)}, &chunk[i])
 			}
 		}
 	}
-	c.judgeContents()
+	c.checkContents()
 	c.report.sort()
 	return &c.report
 }
 
-func (c *Checker) judge(cl *client, r Record, f *fate) {
-	if *f == (fate{}) {
+func (c *Checker) checkRecord(cl *client, r Record, f *recordState) {
+	if *f == (recordState{}) {
 		return
 	}
 	rep := &c.report
@@ -174,7 +175,7 @@ func (c *Checker) judge(cl *client, r Record, f *fate) {
 	rep.Failed += count(f.failed && !f.acked)
 	rep.Unanswered += count(f.sent && !f.acked && !f.failed)
 	if f.content != nil {
-		return // judgeContents does the rest
+		return // checkContents does the rest
 	}
 	rep.Distinct += count(f.copies > 0)
 	rep.UnackedStored += count(f.copies > 0 && !f.acked)
@@ -194,7 +195,7 @@ func (c *Checker) judge(cl *client, r Record, f *fate) {
 		switch {
 		case a.place.Offset < 0:
 			rep.UnknownOffset++
-		case !a.true:
+		case !a.found:
 			rep.add(Fault{Kind: WrongOffset, Record: r, Acked: copyOf(a.place), Stored: stored})
 		}
 	}

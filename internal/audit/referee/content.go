@@ -8,35 +8,39 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
-// contentKey identifies equal records. A null key or value counts as an empty one.
+// contentKey identifies equal records. A null record key or value counts as an empty one.
 type contentKey struct{ key, value string }
 
 func (k contentKey) String() string {
 	if k.key == "" {
 		return fmt.Sprintf("%.40q", k.value)
 	}
-	return fmt.Sprintf("%.40q with key %.40q", k.value, k.key)
+	return fmt.Sprintf("%.40q with record key %.40q", k.value, k.key)
 }
 
 // content counts the records with one content. They can't be told apart.
 type content struct {
-	meant  int64                 // messages that clients sent, without retries
-	acked  map[int32]int64       // acknowledgements, by partition
-	told   map[audit.Place]*told // the offsets in acknowledgements
-	copies map[int32]int64       // in the log, by partition
+	meant   int64                        // messages that clients sent, without retries
+	acked   map[int32]int64              // acknowledgements, by partition
+	offsets map[audit.Place]*ackedOffset // the offsets in acknowledgements
+	copies  map[int32]int64              // in the log, by partition
 }
 
-// told is an offset that acknowledgements named.
-type told struct {
+// ackedOffset is an offset that acknowledgements named.
+type ackedOffset struct {
 	times int64
-	true  bool // the log holds a copy there
+	found bool // the log holds a copy there
 }
 
 // contentOf finds or makes the entry of a content.
 func (c *Checker) contentOf(k contentKey) *content {
 	x := c.contents[k]
 	if x == nil {
-		x = &content{acked: make(map[int32]int64), told: make(map[audit.Place]*told), copies: make(map[int32]int64)}
+		x = &content{
+			acked:   make(map[int32]int64),
+			offsets: make(map[audit.Place]*ackedOffset),
+			copies:  make(map[int32]int64),
+		}
 		c.contents[k] = x
 	}
 	return x
@@ -48,17 +52,17 @@ func (x *content) answered(p audit.Place) {
 	if p.Offset < 0 {
 		return
 	}
-	if x.told[p] == nil {
-		x.told[p] = &told{}
+	if x.offsets[p] == nil {
+		x.offsets[p] = &ackedOffset{}
 	}
-	x.told[p].times++
+	x.offsets[p].times++
 }
 
 // stored counts a copy.
 func (x *content) stored(p audit.Place) {
 	x.copies[p.Partition]++
-	if t := x.told[p]; t != nil {
-		t.true = true
+	if t := x.offsets[p]; t != nil {
+		t.found = true
 	}
 }
 
@@ -67,7 +71,7 @@ func (x *content) stored(p audit.Place) {
 func (x *content) unbacked() (n int64) {
 	for partition, acked := range x.acked {
 		shared := int64(0)
-		for p, t := range x.told {
+		for p, t := range x.offsets {
 			if p.Partition == partition {
 				shared += t.times - 1
 			}
@@ -77,8 +81,8 @@ func (x *content) unbacked() (n int64) {
 	return n
 }
 
-// judgeContents compares messages, acknowledgements and copies of each content.
-func (c *Checker) judgeContents() {
+// checkContents compares messages, acknowledgements and copies of each content.
+func (c *Checker) checkContents() {
 	rep := &c.report
 	keys := slices.SortedFunc(maps.Keys(c.contents), func(a, b contentKey) int {
 		return slices.Compare([]string{a.key, a.value}, []string{b.key, b.value})
@@ -89,9 +93,9 @@ func (c *Checker) judgeContents() {
 		rep.Distinct += min(copies, x.meant)
 		rep.UnackedStored += max(0, copies-acked)
 		named, wrong := int64(0), int64(0)
-		for _, t := range x.told {
+		for _, t := range x.offsets {
 			named += t.times
-			if !t.true {
+			if !t.found {
 				wrong += t.times
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
-// fate is what the history and the log say about one record.
-type fate struct {
+// recordState is what the history and the log say about one record.
+type recordState struct {
 	sent, acked, failed bool
 	copies              int32
 	first               audit.Place // the first copy, if there is one
@@ -18,43 +18,43 @@ type fate struct {
 // answer is a place that an acknowledgement named.
 type answer struct {
 	place audit.Place
-	true  bool // the log holds a copy there
+	found bool // the log holds a copy there
 }
 
-// Sequence numbers are mostly dense, so fates lie in chunks.
+// Sequence numbers are mostly dense, so the states are kept in chunks.
 const (
 	chunkBits = 9
 	chunkMask = 1<<chunkBits - 1
 )
 
-// client holds the fates of one client's records.
+// client holds the states of one client's records.
 type client struct {
-	chunks map[int64]*[1 << chunkBits]fate
+	chunks map[int64]*[1 << chunkBits]recordState
 	more   map[int64][]answer // second and later answers, by sequence number
 }
 
 func (c *Checker) client(r Record) *client {
 	cl := c.clients[r.Client]
 	if cl == nil {
-		cl = &client{chunks: make(map[int64]*[1 << chunkBits]fate), more: make(map[int64][]answer)}
+		cl = &client{chunks: make(map[int64]*[1 << chunkBits]recordState), more: make(map[int64][]answer)}
 		c.clients[r.Client] = cl
 	}
 	return cl
 }
 
-// fate finds or makes the entry of a record.
-func (c *Checker) fate(r Record) *fate {
+// recordState finds or makes the entry of a record.
+func (c *Checker) recordState(r Record) *recordState {
 	cl := c.client(r)
 	chunk := cl.chunks[r.Seq>>chunkBits]
 	if chunk == nil {
-		chunk = new([1 << chunkBits]fate)
+		chunk = new([1 << chunkBits]recordState)
 		cl.chunks[r.Seq>>chunkBits] = chunk
 	}
 	return &chunk[r.Seq&chunkMask]
 }
 
 // answers returns all places that acknowledgements of a record named.
-func (cl *client) answers(f *fate, seq int64) iter.Seq[*answer] {
+func (cl *client) answers(f *recordState, seq int64) iter.Seq[*answer] {
 	return func(yield func(*answer) bool) {
 		if f.acked && !yield(&f.answer) {
 			return

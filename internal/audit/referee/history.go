@@ -22,7 +22,7 @@ type Ack struct {
 	At        time.Time // zero: now
 }
 
-// Record is the record that the answer is about.
+// Record returns the record that the acknowledgement is about.
 func (a Ack) Record() Record { return Record{a.Client, a.Seq} }
 
 // history lines: {"event":"sent",…} and {"event":"ack",…}.
@@ -54,16 +54,15 @@ type History struct {
 	file    *os.File
 	out     *bufio.Writer
 	flushed time.Time
-	err     error // of writing, the first
+	err     error // the first write error
 	torn    bool
 }
 
 // NewHistory starts a history that is kept in memory.
 func NewHistory() *History { return &History{} }
 
-// CreateHistory starts a history in a new file. If the process is killed, about the
-// last tenth of a second is missing. Its records count as never sent, or as
-// unanswered.
+// CreateHistory starts a history in a new file. If the process is killed, about the last tenth of a
+// second is missing. Those records count as never sent, or as unanswered.
 func CreateHistory(path string) (*History, error) {
 	f, err := os.Create(path)
 	if err != nil {
@@ -89,25 +88,33 @@ func LoadHistory(path string) (*History, error) {
 	return &History{path: path}, nil
 }
 
-// Sent records that a client is about to send a record for the first time. Call it
-// for all records or for none, each time before the record can reach the log. If
-// the log then has others of that client, this is a fault.
+// Sent records that a client is about to send a record for the first time. Call it for all records
+// or for none, each time before the record can reach the log. If the log then has other records of
+// that client, that is a fault.
 func (h *History) Sent(r Record) {
 	h.add(event{Event: eventSent, Client: r.Client, Seq: r.Seq, At: time.Now()})
 }
 
 // SentEqual is like Sent, for a record that may be equal to others. Such records are
-// only counted. Their key and value must differ from those of all named records.
+// only counted. Their record key and value must differ from those of all named records.
 func (h *History) SentEqual(r Record, key, value string) {
 	h.add(event{Event: eventSent, Client: r.Client, Seq: r.Seq, Key: key, Value: &value, At: time.Now()})
 }
 
-// Ack records an answer.
+// Ack records an acknowledgement or an error.
 func (h *History) Ack(a Ack) {
 	if a.At.IsZero() {
 		a.At = time.Now()
 	}
-	h.add(event{Event: eventAck, Client: a.Client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset, Error: a.Error, At: a.At})
+	h.add(event{
+		Event:     eventAck,
+		Client:    a.Client,
+		Seq:       a.Seq,
+		Partition: a.Partition,
+		Offset:    a.Offset,
+		Error:     a.Error,
+		At:        a.At,
+	})
 }
 
 func (h *History) add(e event) {
@@ -115,15 +122,15 @@ func (h *History) add(e event) {
 	defer h.mu.Unlock()
 	switch {
 	case h.out != nil:
-		h.note(h.write(e))
+		h.keepError(h.write(e))
 	case h.path != "":
-		h.note(errors.New("history: it is closed, or was loaded for checking"))
+		h.keepError(errors.New("history: it is closed, or was loaded for checking"))
 	default:
 		h.events = append(h.events, e)
 	}
 }
 
-func (h *History) note(err error) {
+func (h *History) keepError(err error) {
 	if h.err == nil {
 		h.err = err
 	}
@@ -157,8 +164,8 @@ func (h *History) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.out != nil {
-		h.note(h.flush())
-		h.note(h.file.Close())
+		h.keepError(h.flush())
+		h.keepError(h.file.Close())
 		h.out, h.file = nil, nil
 	}
 	return h.err

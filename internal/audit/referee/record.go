@@ -21,8 +21,8 @@ type Record struct {
 
 func (r Record) String() string { return r.Client + " #" + strconv.FormatInt(r.Seq, 10) }
 
-// Value returns the record's value, padded to size bytes. It is longer if the name
-// alone is.
+// Value returns the record's value, padded to size bytes. It is longer if the name alone does not
+// fit.
 func (r Record) Value(size int) []byte {
 	unit := r.unit()
 	if size < len(unit) {

@@ -16,9 +16,9 @@ type FaultKind string
 
 const (
 	Lost             FaultKind = "lost"                // acknowledged, but not in the log
-	Unbacked         FaultKind = "unbacked"            // of equal records: acknowledged without a copy of its own
+	Unbacked         FaultKind = "unbacked"            // for equal records: acknowledged without a copy of its own
 	Duplicated       FaultKind = "duplicated"          // a copy beyond the first
-	Surplus          FaultKind = "surplus"             // of equal records: more copies than messages
+	Surplus          FaultKind = "surplus"             // for equal records: more copies than messages
 	Reordered        FaultKind = "reordered"           // stored after a later record of its client and partition
 	WrongOffset      FaultKind = "wrong_offset"        // stored, but not where the answer said
 	AnswerOutOfOrder FaultKind = "answer_out_of_order" // acknowledged after a later record of its client and partition
@@ -157,7 +157,7 @@ func (r *Report) sort() {
 func (r *Report) String() string {
 	var b bytes.Buffer
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	row := func(name string, n int64, note string) { fmt.Fprintf(w, "%s\t%d\t%s\n", name, n, note) }
+	row := func(name string, n int64, keepError string) { fmt.Fprintf(w, "%s\t%d\t%s\n", name, n, keepError) }
 	row("sent", r.Sent, fmt.Sprintf("records of %d clients", r.Clients))
 	row("acknowledged", r.Acked, fmt.Sprintf("%d of them without an offset", r.UnknownOffset))
 	row("failed", r.Failed, "the client was told so")

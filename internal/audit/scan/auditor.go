@@ -1,4 +1,4 @@
-// Package scan finds duplicates, gaps and reordering in a log: by sequence number, by key, or by
+// Package scan finds duplicates, gaps and reordering in a log: by sequence number, by id, or by
 // content. It needs nothing but the log.
 package scan
 
@@ -20,15 +20,15 @@ type Options struct {
 	// Identity is what makes a record unique, as in a rule. It takes the place of KeyHeader.
 	Identity *identity.Identity
 	Registry *identity.Registry // for an Identity that reads Avro
-	// Deliveries are further headers that mark a new delivery, for the check by key. Each delivery
+	// Deliveries are further headers that mark a new delivery, for the check by id. Each delivery
 	// is a record of its own.
 	Deliveries match.Deliveries
-	Content    bool // duplicates by key, value and headers
+	Content    bool // duplicates by record key, value and headers
 	Plain      bool // the same, but only among records without a sequence
 
-	// Window limits the checks by key and content. Copies count as duplicates only
-	// if their timestamps are at most this far apart. 0: no limit. With an Identity, that is
-	// the time since the first copy. Otherwise it is the time since the last one.
+	// Window limits the checks by id and by content. Copies count as duplicates only if their
+	// timestamps are at most this far apart. 0 means no limit. With an Identity, the time counts from
+	// the first copy. Otherwise it counts from the last one.
 	Window time.Duration
 
 	Memory  int64  // bytes for the checks; what does not fit is sorted on disk
@@ -50,7 +50,7 @@ type Auditor struct {
 	keys   *spill[digest]
 	bodies *spill[digest]
 	hasher *hasher
-	rule   *keyCheck
+	rule   *idCheck
 	list   *listing
 	result Result
 }
@@ -58,7 +58,7 @@ type Auditor struct {
 // NewAuditor returns an auditor for the topic's ranges. The caller must close it.
 func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	var checks int64
-	for _, on := range []bool{o.Sequence, o.checksKeys(), o.Content || o.Plain} {
+	for _, on := range []bool{o.Sequence, o.checksIDs(), o.Content || o.Plain} {
 		checks += count(on)
 	}
 	if checks == 0 {
@@ -70,13 +70,15 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 		return nil, fmt.Errorf("audit: %d bytes of memory are too little for %d checks; each needs %d", o.Memory, checks, minMemory)
 	}
 	a := &Auditor{opts: o, topic: t, hasher: newHasher(), result: Result{
-		Topic: t.Name, Cleanup: t.Cleanup, Ranges: t.Ranges,
+		Topic:   t.Name,
+		Cleanup: t.Cleanup,
+		Ranges:  t.Ranges,
 	}}
 	if o.Sequence {
 		a.marks = newMarkSpill(o.TempDir, memory)
 	}
-	if o.checksKeys() {
-		a.rule = newKeyCheck(t, &o)
+	if o.checksIDs() {
+		a.rule = newIDCheck(t, &o)
 		a.keys = newDigestSpill(o.TempDir, memory)
 	}
 	if o.Content || o.Plain {
@@ -125,10 +127,10 @@ func (a *Auditor) Add(ctx context.Context, b *audit.Batch) error {
 	if a.keys == nil {
 		return nil
 	}
-	return a.addKeys(ctx, b)
+	return a.addIDs(ctx, b)
 }
 
-func (a *Auditor) addKeys(ctx context.Context, b *audit.Batch) error {
+func (a *Auditor) addIDs(ctx context.Context, b *audit.Batch) error {
 	digests, err := a.rule.read(ctx, b)
 	if err != nil {
 		return err
@@ -148,18 +150,18 @@ func (a *Auditor) Result() (*Result, error) {
 	r.Moved = a.topic.Moved()
 	found := newFindings(a.opts.Keep)
 	if a.marks != nil {
-		if err := a.judgeSequences(found); err != nil {
+		if err := a.checkSequences(found); err != nil {
 			return nil, err
 		}
 	}
 	if a.keys != nil {
-		if err := a.judgeDigests(found, a.keys, DuplicateByKey); err != nil {
+		if err := a.checkDigests(found, a.keys, DuplicateByKey); err != nil {
 			return nil, err
 		}
 		r.Rule = &a.rule.Rule
 	}
 	if a.opts.Content || a.opts.Plain && r.Unsequenced > 0 {
-		if err := a.judgeDigests(found, a.bodies, DuplicateByContent); err != nil {
+		if err := a.checkDigests(found, a.bodies, DuplicateByContent); err != nil {
 			return nil, err
 		}
 	}
@@ -169,7 +171,7 @@ func (a *Auditor) Result() (*Result, error) {
 	return r, nil
 }
 
-func (a *Auditor) judgeSequences(found *findings) error {
+func (a *Auditor) checkSequences(found *findings) error {
 	found.check(DuplicateBySequence, Gap, OrderBreak)
 	s := &sequenceCheck{found: found, list: a.list, whole: make(map[int32]bool), newer: noOffset}
 	for _, r := range a.topic.Ranges {
@@ -188,9 +190,15 @@ func (a *Auditor) judgeSequences(found *findings) error {
 	return a.marks.close()
 }
 
-func (a *Auditor) judgeDigests(found *findings, digests *spill[digest], kind FindingKind) error {
+func (a *Auditor) checkDigests(found *findings, digests *spill[digest], kind FindingKind) error {
 	found.check(kind)
-	c := &digestCheck{kind: kind, window: a.opts.Window, found: found, list: a.list, fromFirst: kind == DuplicateByKey && a.opts.Identity != nil}
+	c := &digestCheck{
+		kind:      kind,
+		window:    a.opts.Window,
+		found:     found,
+		list:      a.list,
+		fromFirst: kind == DuplicateByKey && a.opts.Identity != nil,
+	}
 	for d, err := range digests.sorted() {
 		if err != nil {
 			return err

@@ -70,7 +70,7 @@ func TestAuditFindsRetries(t *testing.T) {
 		&kgo.Record{Topic: "t", Partition: 1, Value: []byte("no header"), Timestamp: at})
 
 	r := auditTopic(t, audited.Open(t, client, "t", audit.Selection{}), Options{Sequence: true, KeyHeader: "id", Content: true})
-	const want = "duplicate by key: 0/2  first at 0/0; duplicate by key: 1/0  first at 0/1; duplicate by key: 1/1  first at 0/2" +
+	const want = "duplicate by id: 0/2  first at 0/0; duplicate by id: 1/0  first at 0/1; duplicate by id: 1/1  first at 0/2" +
 		"; duplicate by content: 0/2  first at 0/0; duplicate by content: 1/0  first at 0/1"
 	if got := strings.ReplaceAll(found(r), "1/1  first at 0/0", "1/1  first at 0/2"); got != want {
 		t.Errorf("found\n%s\nnot\n%s", got, want)

@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
-// digest represents a record in the checks by key and content. With 128 bits of
+// digest represents a record in the checks by id and by content. With 128 bits of
 // SHA-256, equal digests mean equal records.
 type digest struct {
 	high, low uint64
@@ -18,12 +18,13 @@ type digest struct {
 	offset    int64
 	partition int32
 
-	// Only in the check by key:
+	// Only in the check by id:
 	sum           uint16 // of record key and value
 	transactional bool
 }
 
-// repeats reports whether d is a copy of an earlier record, within a window. 0: any time apart.
+// repeats reports whether d is a copy of an earlier record, within a window. A window of 0 means no
+// limit.
 func (d *digest) repeats(earlier *digest, window time.Duration) bool {
 	return d.high == earlier.high && d.low == earlier.low && (window == 0 || d.time-earlier.time <= window.Milliseconds())
 }
@@ -34,7 +35,9 @@ func (d *digest) place() audit.Place { return audit.Place{Partition: d.partition
 // oldest first.
 func newDigestSpill(dir string, memory int64) *spill[digest] {
 	return &spill[digest]{
-		dir: dir, limit: itemsIn(memory, 40), size: 39,
+		dir:   dir,
+		limit: itemsIn(memory, 40),
+		size:  39,
 		compare: func(a, b digest) int {
 			if c := cmp.Compare(a.high, b.high); c != 0 { // nearly always
 				return c
@@ -54,12 +57,13 @@ func newDigestSpill(dir string, memory int64) *spill[digest] {
 		},
 		decode: func(b []byte, d *digest) {
 			*d = digest{
-				high:      binary.BigEndian.Uint64(b),
-				low:       binary.BigEndian.Uint64(b[8:]),
-				time:      int64(binary.BigEndian.Uint64(b[16:])),
-				offset:    int64(binary.BigEndian.Uint64(b[24:])),
-				partition: int32(binary.BigEndian.Uint32(b[32:])),
-				sum:       binary.BigEndian.Uint16(b[36:]), transactional: b[38] != 0,
+				high:          binary.BigEndian.Uint64(b),
+				low:           binary.BigEndian.Uint64(b[8:]),
+				time:          int64(binary.BigEndian.Uint64(b[16:])),
+				offset:        int64(binary.BigEndian.Uint64(b[24:])),
+				partition:     int32(binary.BigEndian.Uint32(b[32:])),
+				sum:           binary.BigEndian.Uint16(b[36:]),
+				transactional: b[38] != 0,
 			}
 		},
 	}
@@ -68,17 +72,17 @@ func newDigestSpill(dir string, memory int64) *spill[digest] {
 // digestCheck finds duplicates among sorted digests.
 type digestCheck struct {
 	kind   FindingKind
-	window time.Duration // 0: any time apart
+	window time.Duration // 0: no limit
 	// fromFirst counts the window from the first copy, as a rule does. Otherwise each copy renews it.
 	fromFirst bool
 	found     *findings
 	list      *listing
 	last      digest
-	any       bool
+	hasLast   bool
 }
 
 func (c *digestCheck) add(d *digest) {
-	if c.any && d.repeats(&c.last, c.window) {
+	if c.hasLast && d.repeats(&c.last, c.window) {
 		first := c.last.place()
 		c.found.add(Finding{Kind: c.kind, Place: d.place(), Records: 1, First: &first})
 		c.list.add(Duplicate{Kind: c.kind, Place: d.place(), First: first, FirstTime: c.last.time})
@@ -87,7 +91,8 @@ func (c *digestCheck) add(d *digest) {
 		}
 		return
 	}
-	c.last, c.any = *d, true
+	c.last = *d
+	c.hasLast = true
 }
 
 // hasher computes digests.
@@ -104,12 +109,15 @@ func (h *hasher) sum(e *audit.Entry) digest {
 	var sum [sha256.Size]byte
 	h.hash.Sum(sum[:0])
 	return digest{
-		high: binary.BigEndian.Uint64(sum[:]), low: binary.BigEndian.Uint64(sum[8:]),
-		time: e.Timestamp, offset: e.Offset, partition: e.Partition,
+		high:      binary.BigEndian.Uint64(sum[:]),
+		low:       binary.BigEndian.Uint64(sum[8:]),
+		time:      e.Timestamp,
+		offset:    e.Offset,
+		partition: e.Partition,
 	}
 }
 
-// content returns the digest of key, value and headers.
+// content returns the digest of record key, value and headers.
 func (h *hasher) content(e *audit.Entry) digest {
 	h.buf = h.buf[:0]
 	h.part(e.Key)

@@ -20,7 +20,13 @@ const (
 	OrderBreak          FindingKind = "order_break"           // a batch that was stored after a later one of its producer
 )
 
-func (k FindingKind) String() string { return strings.ReplaceAll(string(k), "_", " ") }
+// String returns the kind as a person reads it. The JSON form keeps the released name.
+func (k FindingKind) String() string {
+	if k == DuplicateByKey {
+		return "duplicate by id"
+	}
+	return strings.ReplaceAll(string(k), "_", " ")
+}
 
 // FindingKinds lists all kinds, in the order of a result.
 var FindingKinds = []FindingKind{DuplicateBySequence, DuplicateByKey, DuplicateByContent, Gap, OrderBreak}

@@ -21,29 +21,36 @@ type Rule struct {
 	// InTransactions are committed records. A rule neither leaves them out nor remembers them.
 	InTransactions int64 `json:"in_transactions"`
 
-	unused  bool  // the topic is compacted, and the identity is not used there
-	deletes int64 // tombstones that have a record key, and no id
-	lacks   map[identity.Lack]int64
+	skipsTopic bool  // the topic is compacted, and the identity is not used there
+	deletes    int64 // tombstones that have a record key, and no id
+	lacks      map[identity.Lack]int64
 }
 
-// checksKeys reports whether duplicates are looked for by key.
-func (o *Options) checksKeys() bool { return o.KeyHeader != "" || o.Identity != nil }
+// checksIDs reports whether the audit looks for duplicates by id.
+func (o *Options) checksIDs() bool { return o.KeyHeader != "" || o.Identity != nil }
 
-// keyCheck reads keys with the proxy's own code, and counts what the proxy would leave out.
-type keyCheck struct {
+// idCheck reads ids with the proxy's own code, and counts what the proxy would leave out.
+type idCheck struct {
 	Rule
-	id       records.Identity
-	window   time.Duration // 0: no limit
-	original digest        // the last record that the rule would have stored
-	any      bool
+	id          records.Identity
+	window      time.Duration // 0: no limit
+	original    digest        // the last record that the rule would have stored
+	hasOriginal bool
 }
 
-func newKeyCheck(t *audit.Topic, o *Options) *keyCheck {
-	k := &keyCheck{window: o.Window, id: records.Identity{Header: o.KeyHeader, Deliveries: o.Deliveries, Registry: o.Registry, Topic: t.Name}}
-	k.Identity, k.lacks = "header:"+o.KeyHeader, make(map[identity.Lack]int64)
+func newIDCheck(t *audit.Topic, o *Options) *idCheck {
+	k := &idCheck{window: o.Window, id: records.Identity{
+		Header:     o.KeyHeader,
+		Deliveries: o.Deliveries,
+		Registry:   o.Registry,
+		Topic:      t.Name,
+	}}
+	k.Identity = "header:" + o.KeyHeader
+	k.lacks = make(map[identity.Lack]int64)
 	if o.Identity != nil {
 		k.Identity = o.Identity.String()
-		switch by, header, simple := o.Identity.Simple(); {
+		by, header, simple := o.Identity.Simple()
+		switch {
 		case !simple:
 			k.id.By, k.id.Parts = records.ByParts, k.Identity
 		case by == "key":
@@ -54,12 +61,12 @@ func newKeyCheck(t *audit.Topic, o *Options) *keyCheck {
 			k.id.Header = header
 		}
 	}
-	k.unused = t.Compacted() && k.id.OnlyKeyOrContent()
+	k.skipsTopic = t.Compacted() && k.id.OnlyKeyOrContent()
 	return k
 }
 
 // read returns a digest for each of the batch's records that has an id.
-func (k *keyCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
+func (k *idCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 	all := make([]identity.Record, len(b.Entries))
 	for i := range b.Entries {
 		all[i] = b.Entries[i].Record()
@@ -79,36 +86,42 @@ func (k *keyCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 		}
 		e := &b.Entries[i]
 		digests = append(digests, digest{
-			high: r.Key[0], low: r.Key[1], time: e.Timestamp, offset: e.Offset, partition: e.Partition,
-			sum: r.Sum, transactional: b.Transactional,
+			high:          r.Key[0],
+			low:           r.Key[1],
+			time:          e.Timestamp,
+			offset:        e.Offset,
+			partition:     e.Partition,
+			sum:           r.Sum,
+			transactional: b.Transactional,
 		})
 	}
 	return digests, nil
 }
 
 // add takes the digests in sorted order. A repeat does not make the window longer.
-func (k *keyCheck) add(d *digest) {
+func (k *idCheck) add(d *digest) {
 	switch {
-	case d.transactional || k.unused:
-	case k.any && d.repeats(&k.original, k.window):
+	case d.transactional || k.skipsTopic:
+	case k.hasOriginal && d.repeats(&k.original, k.window):
 		k.LeftOut++
 		k.Conflicts += count(d.sum != k.original.sum)
 	default:
-		k.original, k.any = *d, true
+		k.original = *d
+		k.hasOriginal = true
 	}
 }
 
-// notes says where the rule differs from what was found, and why records have no id. Of a check by
-// KeyHeader, it tells only what is unexpected.
+// notes explains where the rule differs from the findings, and why records have no id. For a check
+// by KeyHeader, it mentions only what is unexpected.
 func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	note(o.Identity != nil || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
-	note(r.Conflicts > 0, "duplicates by key whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
+	note(r.Conflicts > 0, "duplicates by id whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
 	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
-	note(r.unused, "the topic is compacted: a rule by record key or content is not enforced there, unless it has compacted=enforce")
+	note(r.skipsTopic, "the topic is compacted: a rule by record key or content is not enforced there, unless it has compacted=enforce")
 	if o.Identity == nil {
 		return
 	}
-	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; behind one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
+	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; after one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
 	for _, lack := range slices.SortedFunc(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
 		note(true, "records without an id: %d; %s", r.lacks[lack], audit.Printable(lack.String()))
 	}

@@ -17,10 +17,12 @@ type Duplicate struct {
 	FirstTime int64       // milliseconds; −1 if it is not known
 }
 
-// newDuplicateSpill returns a spill that sorts duplicates as a topic is read.
+// newDuplicateSpill returns a spill that sorts duplicates in the order in which a topic is read.
 func newDuplicateSpill(dir string, memory int64) *spill[Duplicate] {
 	return &spill[Duplicate]{
-		dir: dir, limit: itemsIn(memory, 56), size: 33,
+		dir:   dir,
+		limit: itemsIn(memory, 56),
+		size:  33,
 		compare: func(a, b Duplicate) int {
 			if c := comparePlaces(a.Place, b.Place); c != 0 {
 				return c
@@ -50,11 +52,11 @@ func comparePlaces(a, b audit.Place) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 }
 
-// listing gathers the places of all duplicates. Nil gathers nothing.
+// listing collects the places of all duplicates. A nil listing collects nothing.
 type listing struct {
 	places *spill[Duplicate]
 	spans  map[int32][2]int64 // by partition: the offsets of the first and the last one
-	err    error              // the first of places
+	err    error              // the first error from places
 }
 
 func (l *listing) add(d Duplicate) {

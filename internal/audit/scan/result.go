@@ -21,14 +21,14 @@ type Result struct {
 	Markers     int64 `json:"markers"`     // control batches: ends of transactions
 	Sessions    int64 `json:"sessions"`    // combinations of producer id, epoch and partition
 	Unsequenced int64 `json:"unsequenced"` // records without a sequence number
-	Aborted     int64 `json:"aborted"`     // records of aborted transactions; not checked by key and content
-	Open        int64 `json:"open"`        // records of open transactions; not checked by key and content
+	Aborted     int64 `json:"aborted"`     // records of aborted transactions; not checked by id or content
+	Open        int64 `json:"open"`        // records of open transactions; not checked by id or content
 	Keyless     int64 `json:"keyless"`     // records without an id, if that was checked
 	Moved       int64 `json:"removed"`     // offsets that retention removed during the audit
 
 	Counts   map[FindingKind]*Count `json:"found"` // by kind; only kinds that were checked
 	Findings []Finding              `json:"findings,omitempty"`
-	Rule     *Rule                  `json:"rule,omitempty"` // if keys were checked
+	Rule     *Rule                  `json:"rule,omitempty"` // if ids were checked
 	Notes    []string               `json:"notes,omitempty"`
 
 	Spilled  int64 `json:"spilled_bytes"` // written to temporary files
@@ -65,16 +65,16 @@ func (r *Result) note(o Options) {
 	switch {
 	case o.Content || o.Plain:
 		compared = "they were compared by content"
-	case o.checksKeys():
-		compared = "they were compared by key"
+	case o.checksIDs():
+		compared = "they were compared by id"
 	}
 	note(o.Sequence && r.Unsequenced > 0, "records without a sequence number: %d, from producers without idempotence; %s", r.Unsequenced, compared)
 	note(o.Plain && r.Records > r.Unsequenced, "records with a sequence number: %d; --by sequence,content shows whether the application sent some of them twice", r.Records-r.Unsequenced)
 	note(o.Sequence && r.Compacted(), "the topic is compacted: gaps are normal and don't count")
 	note(o.Sequence && r.Cleanup == "", "the topic's cleanup.policy is unknown (permission DescribeConfigs is missing): if it is compacted, gaps are normal")
 	note(o.Sequence && truncated > 0, "partitions that are not read from offset 0: %d; earlier records are unknown", truncated)
-	note(r.Aborted > 0 && (o.Content || o.checksKeys()), "records of aborted transactions: %d; they were not checked by key and content, because applications write them again on purpose", r.Aborted)
-	note(r.Open > 0 && (o.Content || o.checksKeys()), "records of open transactions: %d; they were not checked by key and content", r.Open)
+	note(r.Aborted > 0 && (o.Content || o.checksIDs()), "records of aborted transactions: %d; they were not checked by id or content, because applications write them again on purpose", r.Aborted)
+	note(r.Open > 0 && (o.Content || o.checksIDs()), "records of open transactions: %d; they were not checked by id or content", r.Open)
 	note(o.KeyHeader != "" && r.Keyless > 0, "records without the header %q: %d", o.KeyHeader, r.Keyless)
 	if r.Rule != nil {
 		r.Rule.notes(note, &o, r.Found(DuplicateByKey))

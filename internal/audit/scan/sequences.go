@@ -36,7 +36,9 @@ func (m *mark) sequences() *Sequences { return &Sequences{m.producer, m.epoch, m
 // newer one.
 func newMarkSpill(dir string, memory int64) *spill[mark] {
 	return &spill[mark]{
-		dir: dir, limit: itemsIn(memory, 32), size: 30,
+		dir:   dir,
+		limit: itemsIn(memory, 32),
+		size:  30,
 		compare: func(a, b mark) int {
 			return cmp.Or(
 				cmp.Compare(a.partition, b.partition), cmp.Compare(a.producer, b.producer),
@@ -84,14 +86,14 @@ type sequenceCheck struct {
 
 // unseen is a range of sequences that no batch has had so far.
 type unseen struct {
-	from, to int64 // to is not part of it
-	offset   int64 // of the batch that came after them
-	hidden   bool  // they may have been stored before the range that is read
+	from, to    int64 // to is not part of it
+	offset      int64 // of the batch that came after them
+	beforeRange bool  // they may have been stored before the range that is read
 }
 
 type stored struct{ from, to, offset int64 }
 
-// noOffset is higher than any.
+// noOffset is higher than any offset.
 const noOffset = math.MaxInt64
 
 func (s *sequenceCheck) add(m *mark) {
@@ -111,8 +113,13 @@ func (s *sequenceCheck) add(m *mark) {
 	s.batches++
 	s.current = *m
 	if m.offset > s.newer {
-		s.found.add(Finding{Kind: OrderBreak, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: m.records(), Range: m.sequences(),
-			Detail: "after a newer epoch"})
+		s.found.add(Finding{
+			Kind:    OrderBreak,
+			Place:   audit.Place{Partition: m.partition, Offset: m.offset},
+			Records: m.records(),
+			Range:   m.sequences(),
+			Detail:  "after a newer epoch",
+		})
 	}
 }
 
@@ -144,9 +151,9 @@ func (s *sequenceCheck) follow(m *mark) {
 	to := from + m.records()
 	switch {
 	case ahead > 0:
-		s.miss(unseen{s.next, from, m.offset, false})
+		s.addGap(unseen{s.next, from, m.offset, false})
 	case ahead < 0:
-		s.again(m, from, min(to, s.next))
+		s.addOverlap(m, from, min(to, s.next))
 	}
 	s.next = max(s.next, to)
 	s.store(from, m)
@@ -156,7 +163,7 @@ func (s *sequenceCheck) store(from int64, m *mark) {
 	s.recent[s.batches%len(s.recent)] = stored{from, from + m.records(), m.offset}
 }
 
-func (s *sequenceCheck) miss(u unseen) {
+func (s *sequenceCheck) addGap(u unseen) {
 	if len(s.unseen) == maxUnseen {
 		s.dropped = true
 		s.report(s.unseen[0])
@@ -165,21 +172,31 @@ func (s *sequenceCheck) miss(u unseen) {
 	s.unseen = append(s.unseen, u)
 }
 
-// again takes sequences below the expected one. They fill gaps, out of order, or
-// they are duplicates.
-func (s *sequenceCheck) again(m *mark, from, to int64) {
+// addOverlap takes sequences below the expected one. They either fill gaps, out of order, or are
+// duplicates.
+func (s *sequenceCheck) addOverlap(m *mark, from, to int64) {
 	if s.list != nil {
 		s.listRecords(m, from, to)
 	}
 	late := s.seen(from, to)
 	if late > 0 {
-		s.found.add(Finding{Kind: OrderBreak, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: late, Range: m.sequences(),
-			Detail: "after later sequences"})
+		s.found.add(Finding{
+			Kind:    OrderBreak,
+			Place:   audit.Place{Partition: m.partition, Offset: m.offset},
+			Records: late,
+			Range:   m.sequences(),
+			Detail:  "after later sequences",
+		})
 	}
 	if late == to-from {
 		return
 	}
-	f := Finding{Kind: DuplicateBySequence, Place: audit.Place{Partition: m.partition, Offset: m.offset}, Records: to - from - late, Range: m.sequences()}
+	f := Finding{
+		Kind:    DuplicateBySequence,
+		Place:   audit.Place{Partition: m.partition, Offset: m.offset},
+		Records: to - from - late,
+		Range:   m.sequences(),
+	}
 	for i := range min(s.batches, len(s.recent)) {
 		if r := s.recent[i]; r.from < to && from < r.to && (f.First == nil || r.offset < f.First.Offset) {
 			f.First = &audit.Place{Partition: m.partition, Offset: r.offset}
@@ -202,8 +219,10 @@ func (s *sequenceCheck) listRecords(m *mark, from, to int64) {
 			continue
 		}
 		d := Duplicate{
-			Kind: DuplicateBySequence, Place: audit.Place{Partition: m.partition, Offset: m.offset + sequence - from},
-			First: audit.Place{Partition: m.partition, Offset: -1}, FirstTime: -1,
+			Kind:      DuplicateBySequence,
+			Place:     audit.Place{Partition: m.partition, Offset: m.offset + sequence - from},
+			First:     audit.Place{Partition: m.partition, Offset: -1},
+			FirstTime: -1,
 		}
 		if i := slices.IndexFunc(earlier, func(r stored) bool { return r.from <= sequence && sequence < r.to }); i >= 0 {
 			d.First.Offset = earlier[i].offset + sequence - earlier[i].from
@@ -212,7 +231,7 @@ func (s *sequenceCheck) listRecords(m *mark, from, to int64) {
 	}
 }
 
-// firstUnseen returns the index of the first unseen range that ends behind a sequence.
+// firstUnseen returns the index of the first unseen range that ends after a sequence.
 func (s *sequenceCheck) firstUnseen(sequence int64) int {
 	return sort.Search(len(s.unseen), func(i int) bool { return s.unseen[i].to > sequence })
 }
@@ -226,10 +245,10 @@ func (s *sequenceCheck) seen(from, to int64) (n int64) {
 		u := s.unseen[j]
 		n += min(u.to, to) - max(u.from, from)
 		if u.from < from {
-			rest = append(rest, unseen{u.from, from, u.offset, u.hidden})
+			rest = append(rest, unseen{u.from, from, u.offset, u.beforeRange})
 		}
 		if to < u.to {
-			rest = append(rest, unseen{to, u.to, u.offset, u.hidden})
+			rest = append(rest, unseen{to, u.to, u.offset, u.beforeRange})
 		}
 	}
 	s.unseen = slices.Replace(s.unseen, i, j, rest...)
@@ -249,7 +268,7 @@ func (s *sequenceCheck) finish() (first int64) {
 }
 
 func (s *sequenceCheck) report(u unseen) {
-	if u.hidden {
+	if u.beforeRange {
 		return
 	}
 	m := s.current

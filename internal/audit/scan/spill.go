@@ -197,7 +197,8 @@ type runReader[T any] struct {
 }
 
 func (r *runReader[T]) next() (bool, error) {
-	switch _, err := io.ReadFull(r.in, r.encoded); {
+	_, err := io.ReadFull(r.in, r.encoded)
+	switch {
 	case errors.Is(err, io.EOF):
 		return false, nil
 	case err != nil:
@@ -207,7 +208,7 @@ func (r *runReader[T]) next() (bool, error) {
 	return true, nil
 }
 
-// merger is a heap of runs, the one with the least item on top.
+// merger is a heap of runs, the one with the smallest item on top.
 type merger[T any] struct {
 	heads   []*runReader[T]
 	compare func(a, b T) int

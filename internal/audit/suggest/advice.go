@@ -15,13 +15,13 @@ type Advice struct {
 	Error   string        `json:"error,omitempty"` // the topic could not be read
 	Cleanup string        `json:"cleanup_policy"`
 	Ranges  []audit.Range `json:"partitions"` // what was read
-	Records int           `json:"records"`    // that were looked at
+	Records int           `json:"records"`    // how many were examined
 	Offsets int64         `json:"offsets"`    // in the whole selection
 	Sampled bool          `json:"sampled"`    // not all of them were read
 
 	Suggestion *Suggestion  `json:"suggestion"` // nil if there is none
 	NoRule     *Remark      `json:"no_rule"`    // why there is none
-	Others     []Suggestion `json:"others"`     // that fit, too
+	Others     []Suggestion `json:"others"`     // other rules that fit
 	Warnings   []Warning    `json:"warnings"`
 	Refused    []Refused    `json:"refused"`
 	Notes      []string     `json:"notes"`
@@ -44,10 +44,10 @@ type Suggestion struct {
 	deadLetter string // the topic
 }
 
-// Apart says how far duplicates lay from their originals, by their timestamps.
+// Apart says how far duplicates are from their originals, by their timestamps.
 type Apart struct {
 	Median       int64 `json:"median_ms"`
-	Most         int64 `json:"most_ms"`
+	Max          int64 `json:"most_ms"`
 	BeyondWindow int   `json:"beyond_default_window"` // duplicates
 }
 
@@ -62,7 +62,7 @@ type Warning struct {
 	Identity  string   `json:"identity"`
 	WouldLose int      `json:"would_lose"` // records
 	Example   Example  `json:"example"`
-	DifferIn  []string `json:"differ_in"` // the parts that are no times or traces
+	DifferIn  []string `json:"differ_in"` // the parts that are not times or traces
 }
 
 // Example is two messages with one value of a part.
@@ -79,8 +79,15 @@ type Refused struct {
 
 func newAdvice(s *Sample) *Advice {
 	a := &Advice{
-		Topic: s.Topic, Cleanup: s.Cleanup, Ranges: append([]audit.Range{}, s.Ranges...), Records: len(s.Rows), Offsets: s.Offsets,
-		Others: []Suggestion{}, Warnings: []Warning{}, Refused: []Refused{}, Notes: []string{},
+		Topic:    s.Topic,
+		Cleanup:  s.Cleanup,
+		Ranges:   append([]audit.Range{}, s.Ranges...),
+		Records:  len(s.Rows),
+		Offsets:  s.Offsets,
+		Others:   []Suggestion{},
+		Warnings: []Warning{},
+		Refused:  []Refused{},
+		Notes:    []string{},
 	}
 	a.Sampled = a.offsetsRead() < a.Offsets
 	return a
@@ -100,7 +107,7 @@ func (a *Advice) offsetsRead() (n int64) {
 	return n
 }
 
-// Text returns the advice for people to read. It has up to show lines of each list.
+// Text returns the advice for people to read. It prints up to show lines of each list.
 func (a *Advice) Text(show int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "topic %s: records: %d, partitions: %d", audit.Printable(a.Topic), a.Records, len(a.Ranges))
@@ -130,7 +137,7 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 	fmt.Fprintf(b, "\n\n  %s\n\nrecords with this id: %d of %d\n", Setting(s.Rule), s.WithID, records)
 	fmt.Fprintf(b, "duplicates that it would have stopped among these records: %d\n", s.Duplicates)
 	if s.Apart != nil {
-		fmt.Fprintf(b, "time from the original: %s in the median, %s at most\n", span(s.Apart.Median), span(s.Apart.Most))
+		fmt.Fprintf(b, "time from the original: %s in the median, %s at most\n", span(s.Apart.Median), span(s.Apart.Max))
 	}
 	if s.Window != "" {
 		fmt.Fprintf(b, "without window=%s, it would have missed: %d\n", s.Window, s.Apart.BeyondWindow)
@@ -165,7 +172,8 @@ func Setting(rules string) string {
 
 // span returns milliseconds in the largest units that fit.
 func span(ms int64) string {
-	switch d := time.Duration(ms) * time.Millisecond; {
+	d := time.Duration(ms) * time.Millisecond
+	switch {
 	case ms >= 2*day.Milliseconds():
 		return fmt.Sprintf("%.1f days", float64(ms)/float64(day.Milliseconds()))
 	case d >= time.Minute:

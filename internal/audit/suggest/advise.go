@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	day           = 24 * time.Hour
-	longestWindow = 3650 * day // that a rule can have
+	day       = 24 * time.Hour
+	maxWindow = 3650 * day // the longest that a rule can have
 )
 
 // advise puts the results of the trials into words.
@@ -24,8 +24,13 @@ func (j *judge) advise(window time.Duration) *Advice {
 		}
 	}
 	for _, t := range j.conflicting {
-		if t.distinct > 1 { // nobody takes a constant for an id
-			a.Warnings = append(a.Warnings, Warning{Identity: t.id.Part, WouldLose: t.conflicts, Example: t.example, DifferIn: t.differences.Parts(fields.InMore)})
+		if t.distinct > 1 { // nobody mistakes a constant for an id
+			a.Warnings = append(a.Warnings, Warning{
+				Identity:  t.id.Part,
+				WouldLose: t.conflicts,
+				Example:   t.example,
+				DifferIn:  t.differences.Parts(fields.InMore),
+			})
 		}
 	}
 	j.addNotes()
@@ -34,16 +39,20 @@ func (j *judge) advise(window time.Duration) *Advice {
 
 func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 	s := Suggestion{
-		Identity: t.identity(), WithID: t.covered, Duplicates: t.stopped,
-		RepeatsDifferIn: t.differences.Parts(fields.InTimes), Doubts: j.doubts(t), deadLetter: deadLetterOf(j.Topic),
+		Identity:        t.identity(),
+		WithID:          t.covered,
+		Duplicates:      t.stopped,
+		RepeatsDifferIn: t.differences.Parts(fields.InTimes),
+		Doubts:          j.doubts(t),
+		deadLetter:      deadLetterOf(j.Topic),
 	}
 	options := ""
 	if len(t.apart) > 0 {
-		most := t.apart[len(t.apart)-1]
+		longest := t.apart[len(t.apart)-1]
 		within, _ := slices.BinarySearch(t.apart, window.Milliseconds())
-		s.Apart = &Apart{Median: t.apart[len(t.apart)/2], Most: most, BeyondWindow: len(t.apart) - within}
+		s.Apart = &Apart{Median: t.apart[len(t.apart)/2], Max: longest, BeyondWindow: len(t.apart) - within}
 		if s.Apart.BeyondWindow > 0 {
-			s.Window = windowFor(most)
+			s.Window = windowFor(longest)
 			options = " window=" + s.Window
 		}
 	}
@@ -60,13 +69,13 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 
 // deadLetterOf returns a name for a topic's dead-letter topic.
 func deadLetterOf(topic string) string {
-	const longest, end = 249, ".left-out"
-	return topic[:min(len(topic), longest-len(end))] + end
+	const maxTopicName, suffix = 249, ".left-out"
+	return topic[:min(len(topic), maxTopicName-len(suffix))] + suffix
 }
 
-// windowFor returns a window that is about twice as long as so many milliseconds.
+// windowFor returns a window that is about twice as long as ms milliseconds.
 func windowFor(ms int64) string {
-	twice := 2 * time.Duration(min(ms, longestWindow.Milliseconds()/2)) * time.Millisecond
+	twice := 2 * time.Duration(min(ms, maxWindow.Milliseconds()/2)) * time.Millisecond
 	if twice <= day {
 		return fmt.Sprintf("%dh", max(1, (twice+time.Hour-1)/time.Hour))
 	}
@@ -100,9 +109,9 @@ func (j *judge) doubts(t *trial) []Remark {
 	}
 	doubt(t.repeats*2 > t.covered, "mostly_duplicates", "most records would be left out: %d of %d", t.repeats, t.covered)
 	doubt(t.repeats > t.stopped, "transactions", "duplicates in transactions, to which no rule applies: %d", t.repeats-t.stopped)
-	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.valued-t.valued)
-	tombstones := len(j.Rows) - j.valued - (t.covered - t.valued)
-	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and so are the repeats behind it", tombstones)
+	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.withValue-t.withValue)
+	tombstones := len(j.Rows) - j.withValue - (t.covered - t.withValue)
+	doubt(tombstones > 0, "tombstones", "tombstones without this id: %d; if one is sent again it is stored, and so are the repeats after it", tombstones)
 	doubt(t.distinct < manyMessages, "few", "%d messages are a small sample", t.distinct)
 	return all
 }
@@ -118,8 +127,8 @@ func (j *judge) addNotes() {
 	case a.Suggestion != nil:
 	case len(j.Rows) == 0:
 		a.NoRule = &Remark{"empty", "there are no records to look at"}
-	case j.contents < leastMessages && len(j.Rows) < manyMessages:
-		a.NoRule = &Remark{"few", fmt.Sprintf("there are too few records to tell; it takes %d different ones", leastMessages)}
+	case j.contents < minMessages && len(j.Rows) < manyMessages:
+		a.NoRule = &Remark{"few", fmt.Sprintf("there are too few records to tell; it takes %d different ones", minMessages)}
 	default:
 		a.NoRule = &Remark{"no_candidate", "the sample shows no header, record key or field to be the id of a message; the best remedy is that producers send one"}
 	}

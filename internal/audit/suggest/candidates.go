@@ -52,7 +52,7 @@ func fieldsOf(s *Sample) []field {
 	return all
 }
 
-// isDebezium reports whether the records are Debezium's change events. Their key is a row's.
+// isDebezium reports whether the records are Debezium's change events. Their record key is a row's primary key.
 func (s *Sample) isDebezium() bool {
 	return slices.ContainsFunc(s.Columns, func(c *fields.Column) bool {
 		return strings.HasSuffix(c.Part, "source.connector") || c.Part == "json:iodebeziumconnector"
@@ -62,7 +62,7 @@ func (s *Sample) isDebezium() bool {
 // isRecordKey reports whether nearly all of the field's values are their record's key.
 func (f *field) isRecordKey() bool { return f.Keys*10 >= f.Rows*9 }
 
-// looksLikeID reports whether the field's name or its values are those of an id, of whatever.
+// looksLikeID reports whether the field's name or its values look like some kind of id.
 func (f *field) looksLikeID() bool {
 	switch {
 	case f.role == roleUnnamed && f.Kind == identity.KindRecordKey, f.role > roleUnnamed, f.role == roleThing, f.role == roleHalf:
@@ -78,5 +78,5 @@ func (f *field) hasShapeOfID() bool {
 	return f.shape == fields.Random || f.shape == fields.Code || f.shape == fields.Integer || f.shape == fields.Word && f.role > roleUnnamed
 }
 
-// rank says how much the field's name speaks for it.
+// rank returns how strongly the field's name suggests an id.
 func (f *field) rank() role { return max(f.role, roleUnnamed) }

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	leastMessages = 20  // with fewer, nothing is suggested
-	manyMessages  = 100 // with fewer, there is a doubt
-	mostKinds     = 64  // values of a field such as an event's type
-	// So many fields are tried as an id, and as the first and the second part of a pair.
-	mostSingles, mostFirsts, mostSeconds = 48, 8, 24
+	minMessages  = 20  // with fewer, nothing is suggested
+	manyMessages = 100 // with fewer, there is a doubt
+	maxKinds     = 64  // values of a field such as an event's type
+	// How many fields are tried as an id, and as the first and the second part of a pair.
+	maxSingles, maxFirsts, maxSeconds = 48, 8, 24
 )
 
 // judge holds what Judge has found out so far.
 type judge struct {
 	*Sample
-	all      []field
-	byTime   []row
-	valued   int // records that are no tombstones
-	contents int // different ones
-	advice   *Advice
+	all       []field
+	byTime    []row
+	withValue int // records that are not tombstones
+	contents  int // how many different contents there are
+	advice    *Advice
 
 	fit, conflicting []*trial
 }
 
-// Judge says what identifies the messages of a sample. window is what a rule has by default.
+// Judge finds out what identifies the messages of a sample. window is the default window of rules.
 func Judge(s *Sample, window time.Duration) *Advice {
 	j := newJudge(s)
 	j.trySingles()
@@ -50,7 +50,7 @@ func newJudge(s *Sample) *judge {
 		r := row{&s.Rows[i], &s.origins[i]}
 		j.byTime = append(j.byTime, r)
 		contents[r.Content+r.Scope] = true
-		j.valued += number(!r.Tombstone)
+		j.withValue += number(!r.Tombstone)
 	}
 	j.contents = len(contents)
 	slices.SortStableFunc(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
@@ -61,24 +61,24 @@ func (j *judge) isCompacted() bool { return strings.Contains(j.Cleanup, "compact
 
 // isCommon reports whether enough records have something for it to be the topic's id. A topic may
 // have a few formats.
-func (j *judge) isCommon(rows int) bool { return rows*3 >= j.valued }
+func (j *judge) isCommon(rows int) bool { return rows*3 >= j.withValue }
 
 // coversAll reports whether nearly all records have the id.
-func (j *judge) coversAll(t *trial) bool { return t.valued*100 >= j.valued*95 }
+func (j *judge) coversAll(t *trial) bool { return t.withValue*100 >= j.withValue*95 }
 
-// choose returns up to most fields for which is returns true. Those with the best names come first.
-func (j *judge) choose(most int, is func(*field) bool, by func(*field) role) (chosen []*field) {
+// choose returns up to limit fields that match. Those with the best names come first.
+func (j *judge) choose(limit int, matches func(*field) bool, by func(*field) role) (chosen []*field) {
 	for i := range j.all {
-		if f := &j.all[i]; f.distinct > 0 && is(f) {
+		if f := &j.all[i]; f.distinct > 0 && matches(f) {
 			chosen = append(chosen, f)
 		}
 	}
 	slices.SortStableFunc(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
-	return chosen[:min(len(chosen), most)]
+	return chosen[:min(len(chosen), limit)]
 }
 
 func (j *judge) trySingles() {
-	for _, f := range j.choose(mostSingles, (*field).looksLikeID, (*field).rank) {
+	for _, f := range j.choose(maxSingles, (*field).looksLikeID, (*field).rank) {
 		t := j.try(&trial{id: f})
 		if t.conflicts > 0 {
 			j.conflicting = append(j.conflicting, t)
@@ -88,9 +88,9 @@ func (j *judge) trySingles() {
 			j.fit = append(j.fit, t)
 		}
 	}
-	// These are named because they look like an answer.
+	// These fields are mentioned because a user might take them for an id.
 	isUnique := func(f *field) bool { return !f.looksLikeID() && !f.IsContainer() && f.distinct*100 >= j.contents*95 }
-	for _, f := range j.choose(mostSingles, isUnique, (*field).rank) {
+	for _, f := range j.choose(maxSingles, isUnique, (*field).rank) {
 		j.refuse(f, j.faultOfField(f))
 	}
 }
@@ -99,7 +99,7 @@ func (j *judge) refuse(f *field, why Remark) {
 	j.advice.Refused = append(j.advice.Refused, Refused{Identity: f.Part, Remark: why})
 }
 
-// faultOfField says why a field is no id by itself, though it may be unique in the sample.
+// faultOfField returns why a field is not an id by itself, although it may be unique in the sample.
 func (j *judge) faultOfField(f *field) Remark {
 	switch {
 	case f.role == roleTrace:
@@ -116,18 +116,18 @@ func (j *judge) faultOfField(f *field) Remark {
 		return Remark{"needs_source", "is unique only together with the event's source"}
 	case !f.looksLikeID(), !f.hasShapeOfID():
 		return Remark{"chance", "does not look like an id, and may be unique by chance"}
-	case !f.role.namesMessage() && f.numbersByChance():
+	case !f.role.namesMessage() && f.mayBeUniqueByChance():
 		return Remark{"chance", "has numbers that lie far apart, and may be unique by chance"}
 	}
 	return Remark{}
 }
 
-// faultOf says why a trial without conflicts shows too little.
+// faultOf returns why a trial without conflicts proves too little.
 func (j *judge) faultOf(t *trial) Remark {
 	switch {
-	case !j.isCommon(t.valued):
+	case !j.isCommon(t.withValue):
 		return Remark{"rare", fmt.Sprintf("is in only %d of %d records", t.covered, len(j.Rows))}
-	case t.distinct < leastMessages:
+	case t.distinct < minMessages:
 		return Remark{"few", fmt.Sprintf("has too few different values to tell: %d", t.distinct)}
 	case t.distinct*10 < t.covered && !t.id.role.namesMessage():
 		return Remark{"few", fmt.Sprintf("has only %d different values in %d records", t.distinct, t.covered)}
@@ -139,11 +139,12 @@ func (j *judge) faultOf(t *trial) Remark {
 	return Remark{}
 }
 
-// tryPairs looks for a type of event that tells the few messages with one id apart.
+// tryPairs looks for a second field, such as an event type, that tells apart the few messages with
+// the same id.
 func (j *judge) tryPairs() {
-	seconds := j.choose(mostSeconds, j.canBeSecond, func(f *field) role { return role(number(f.role == roleKind)) })
+	seconds := j.choose(maxSeconds, j.canBeSecond, func(f *field) role { return role(number(f.role == roleKind)) })
 	firsts := slices.DeleteFunc(slices.Clone(j.conflicting), func(t *trial) bool { return !j.canBeFirst(t.id) })
-	for _, first := range firsts[:min(len(firsts), mostFirsts)] {
+	for _, first := range firsts[:min(len(firsts), maxFirsts)] {
 		var fit []*trial
 		for _, second := range seconds {
 			if second == first.id {
@@ -176,9 +177,9 @@ func (j *judge) canBeSecond(f *field) bool {
 	case f.role == roleKind:
 		return true
 	case f.role == roleUnnamed:
-		return f.distinct <= mostKinds
+		return f.distinct <= maxKinds
 	}
-	return f.role == roleOther && f.distinct <= mostKinds && (f.shape == fields.Word || f.shape == fields.Code)
+	return f.role == roleOther && f.distinct <= maxKinds && (f.shape == fields.Word || f.shape == fields.Code)
 }
 
 // tryWithContent tries ids that a few other messages share. With +content, only equal ones are left out.
@@ -193,7 +194,7 @@ func (j *judge) tryWithContent() {
 	}
 }
 
-// better puts the better of two trials first.
+// better compares two trials, so that the better one sorts first.
 func (j *judge) better(a, b *trial) int {
 	marks := func(t *trial) []int {
 		return []int{

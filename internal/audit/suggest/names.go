@@ -9,8 +9,9 @@ import (
 	"github.com/oncegate/oncegate/internal/match"
 )
 
-// role is what a part's name says about it. Those from roleUnnamed on may be ids, the better ones last.
-// A name is no proof. It only decides which parts are tried, and in which order they are shown.
+// role is what a part's name says about it. The roles from roleUnnamed on may be ids, with the
+// better ones last. A name is no proof. It only determines which parts are tried, and in which
+// order they are shown.
 type role uint8
 
 const (
@@ -55,7 +56,7 @@ var (
 		cart card wallet phone email ip serial partition routing shard api schema channel conversation thread after before`))
 )
 
-// wordsOf cuts a name into words in lower case, also before a last "id".
+// wordsOf splits a name into lower-case words. It also splits off a final "id".
 func wordsOf(name string) (all words) {
 	for _, word := range fields.Words(name) {
 		first, ok := strings.CutSuffix(word, "id")
@@ -86,7 +87,8 @@ func roleOf(part string, kind identity.Kind) role {
 		before = all[len(all)-2]
 	}
 	inArray := kind != identity.KindHeader && (strings.Contains(name+".", ".0.") || strings.Contains(name+".", ".1."))
-	switch lower := strings.ToLower(name); {
+	lower := strings.ToLower(name)
+	switch {
 	case match.LooksLikeCounter(last) || match.LooksLikeCounter(before+last) && (words{"count", "number", "no", "id"}).has(last):
 		return roleCounter
 	case (strings.Contains(lower, "idempot") || strings.Contains(lower, "dedup")) && !inArray:

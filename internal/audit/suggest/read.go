@@ -12,7 +12,7 @@ import (
 
 // Options say how a sample is taken.
 type Options struct {
-	Records    int64 // at most so many
+	Records    int64 // the maximum number of records
 	Memory     int64 // bytes
 	Registry   *identity.Registry
 	Deliveries match.Deliveries
@@ -22,15 +22,16 @@ type Options struct {
 }
 
 const (
-	// readPerMemory limits the time: a sample ends after so many bytes of records for each byte of memory.
+	// readPerMemory limits the time: a sample ends after this many bytes of records for each byte of
+	// memory.
 	readPerMemory = 8
 	// pilotOffsets are read first, to learn how large the records are.
 	pilotOffsets = 100
 )
 
-// Read takes a sample from the ends of the topic's ranges, and narrows them to it. Each partition
-// gives the same share of its records, so that they span about the same time: a repeat may be in
-// another partition than its original.
+// Read takes a sample from the ends of the topic's ranges, and narrows the ranges to it. Each
+// partition gives the same share of its records, so that all span about the same time. That matters
+// because a repeat may be in another partition than its original.
 func Read(ctx context.Context, t *audit.Topic, o Options) (*Sample, error) {
 	whole, total := t.Ranges, t.Total()
 	offsets := min(o.Records, total)
@@ -124,10 +125,11 @@ func (s *sampler) take(ctx context.Context, reader *identity.Reader, e *audit.En
 
 func isField(k identity.Kind) bool { return k == identity.KindJSON || k == identity.KindProtobuf }
 
-// endAt notes that a record, and all behind it, were not read.
+// endAt records that the record at p, and all after it, were not read.
 func (s *Sample) endAt(p audit.Place) {
 	for i := range s.Ranges {
-		switch r := &s.Ranges[i]; {
+		r := &s.Ranges[i]
+		switch {
 		case r.Partition == p.Partition:
 			r.End = p.Offset
 		case r.Partition > p.Partition:

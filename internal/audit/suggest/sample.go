@@ -23,7 +23,7 @@ type Sample struct {
 
 	origins     []origin // one for each row
 	uncommitted int      // records of aborted and open transactions; they have no rows
-	opaque      int      // values behind a registry's prefix, read without a registry
+	opaque      int      // values with a registry's prefix that were read without a registry
 }
 
 // origin says where, when and how a record was written.

@@ -407,7 +407,7 @@ func TestRepeatsFarApart(t *testing.T) {
 	g.repeat(last)
 	b.produce(g.records)
 	s := b.advise(Options{}).Suggestion
-	if s.Rule != "t json:event_id enforce window=6d" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Most: 3 * day.Milliseconds(), BeyondWindow: 1}) {
+	if s.Rule != "t json:event_id enforce window=6d" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Max: 3 * day.Milliseconds(), BeyondWindow: 1}) {
 		t.Errorf("%+v, %+v", s, s.Apart)
 	}
 }

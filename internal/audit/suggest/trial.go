@@ -13,12 +13,12 @@ type trial struct {
 	id, second  *field // second is nil unless it is a pair
 	withContent bool   // the identity ends with +content
 
-	covered  int     // records that have the id
-	valued   int     // those of them that are no tombstones
-	distinct int     // ids
-	repeats  int     // records that have an earlier one's id, and differ from it at most in times and traces
-	stopped  int     // repeats that a rule leaves out: it does not apply to transactions
-	apart    []int64 // milliseconds from each of these to its original, sorted
+	covered   int     // records that have the id
+	withValue int     // those of them that are not tombstones
+	distinct  int     // ids
+	repeats   int     // records that have an earlier one's id, and differ from it at most in times and traces
+	stopped   int     // repeats that a rule leaves out: it does not apply to transactions
+	apart     []int64 // milliseconds from each of these to its original, sorted
 
 	unequal     int                // repeats that differ from their originals, in times and traces
 	conflicts   int                // records that have an earlier one's id, and differ from it in more
@@ -26,13 +26,13 @@ type trial struct {
 	differences fields.Differences // of repeats and conflicts
 }
 
-// key is an id.
-type key struct {
+// sampleID is an id within a sample.
+type sampleID struct {
 	id, second fields.Cell
 	more       uint64
 }
 
-func (t *trial) keyOf(r row) (k key, ok bool) {
+func (t *trial) idOf(r row) (k sampleID, ok bool) {
 	k.id, ok = r.Get(t.id.Column)
 	if ok && t.second != nil {
 		k.second, ok = r.Get(t.second.Column)
@@ -44,26 +44,29 @@ func (t *trial) keyOf(r row) (k key, ok bool) {
 	return k, ok
 }
 
-// try fills in the trial's results. That of a pair ends at the first conflict.
+// try fills in the trial's results. The trial of a pair ends at the first conflict.
 func (j *judge) try(t *trial) *trial {
 	type originals struct{ first, stored *row } // stored is the first that a rule remembers
-	seen := make(map[key]originals)
+	seen := make(map[sampleID]originals)
 	t.differences = make(fields.Differences)
 	for i := range j.byTime {
 		r := &j.byTime[i]
-		k, ok := t.keyOf(*r)
+		k, ok := t.idOf(*r)
 		if !ok {
 			continue
 		}
 		t.covered++
-		t.valued += number(!r.Tombstone)
+		t.withValue += number(!r.Tombstone)
 		o, known := seen[k]
 		if !known {
 			o.first = r
-		} else if degree := j.Compare(o.first.Row, r.Row, t.differences); degree == fields.InMore {
-			t.addConflict(o.first, r)
 		} else {
-			t.addRepeat(o.stored, r, degree)
+			degree := j.Compare(o.first.Row, r.Row, t.differences)
+			if degree == fields.InMore {
+				t.addConflict(o.first, r)
+			} else {
+				t.addRepeat(o.stored, r, degree)
+			}
 		}
 		if t.conflicts > 0 && t.second != nil {
 			return t
@@ -102,23 +105,25 @@ func (t *trial) addRepeat(stored, r *row, degree fields.Degree) {
 	}
 }
 
-// Something is no chance if chance would bring it about once in e^beyondChance samples, which is
+// A result counts as real if chance would produce it only once in e^beyondChance samples, which is
 // 160,000. That leaves room for the hundreds of pairs that are tried.
 const beyondChance = 12
 
-// pairEvidence returns −ln of the chance that a pair would be unique if its parts had nothing to do
-// with each other.
+// pairEvidence returns −ln of the probability that a pair would be unique if its parts were
+// independent.
 func (j *judge) pairEvidence(t *trial) float64 {
-	seen, firsts, seconds := make(map[key]bool), make(map[key]int), make(map[key]int)
+	seen := make(map[sampleID]bool)
+	firsts := make(map[sampleID]int)
+	seconds := make(map[sampleID]int)
 	for _, r := range j.byTime {
-		if k, ok := t.keyOf(r); ok && !seen[k] {
+		if k, ok := t.idOf(r); ok && !seen[k] {
 			seen[k] = true
-			firsts[key{id: k.id, more: k.more}]++
-			seconds[key{second: k.second}]++
+			firsts[sampleID{id: k.id, more: k.more}]++
+			seconds[sampleID{second: k.second}]++
 		}
 	}
 	pairs := func(n int) float64 { return float64(n) * float64(n-1) / 2 }
-	equal := func(counts map[key]int) (sum float64) {
+	equal := func(counts map[sampleID]int) (sum float64) {
 		for _, n := range counts {
 			sum += pairs(n)
 		}
@@ -130,9 +135,9 @@ func (j *judge) pairEvidence(t *trial) float64 {
 	return -equal(firsts) * math.Log1p(-equal(seconds)/pairs(len(seen)))
 }
 
-// numbersByChance reports whether a field's numbers may be unique only because they are far apart.
-func (f *field) numbersByChance() bool {
+// mayBeUniqueByChance reports whether a field's numbers may be unique only because they are far apart.
+func (f *field) mayBeUniqueByChance() bool {
 	const vast = 1e15 // random numbers or Snowflake ids
-	n, span := float64(f.distinct), f.Most-f.Least+1
-	return f.Numbers*10 >= f.Rows*9 && !f.Counts() && f.Most < vast && n*(n-1)/2/span < beyondChance
+	n, span := float64(f.distinct), f.Max-f.Min+1
+	return f.Numbers*10 >= f.Rows*9 && !f.Counts() && f.Max < vast && n*(n-1)/2/span < beyondChance
 }

@@ -10,21 +10,22 @@ type message struct {
 	id        [2]uint64 // a digest; zero if it has none
 	recordKey string
 	timestamp int64
-	// ruleIDs are its ids under the rules that have left letters out, if the topic is compacted. A letter has only
-	// that of its own rule, which is also the id of its first copy.
+	// ruleIDs are its ids under the rules that have skipped letters. They are set only if the topic
+	// is compacted. A letter has only the id under its own rule, which is also the id of its first
+	// copy.
 	ruleIDs [][2]uint64
 }
 
 func (m message) hasID() bool { return m.id != [2]uint64{} }
 
-// isLater reports whether a letter was surely sent after a stored message. Within a millisecond, that is known only
-// of its first copy.
+// isLater reports whether a letter was certainly sent after a stored message. If both have the same
+// timestamp, that is known only if the stored message is the letter's first copy.
 func (m message) isLater(stored message) bool {
 	isFirstCopy := slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return slices.Contains(stored.ruleIDs, id) })
 	return m.timestamp > stored.timestamp || m.timestamp == stored.timestamp && isFirstCopy
 }
 
-// choice is what becomes of a letter.
+// choice says what happens to a letter.
 type choice uint8
 
 const (
@@ -33,16 +34,18 @@ const (
 	outdated
 )
 
-// chooser decides which letters are put back. It is told of all letters, then of the topic's messages, and then
-// asked about each letter. Its memory grows only with the letters.
+// chooser decides which letters are put back. Call expect for all letters, then stored for the
+// topic's messages, and then choose for each letter. Its memory grows only with the number of
+// letters.
 //
-// On a compacted topic, each record key must end with the value that was sent last. So a letter stays out unless
-// it is surely later than the stored message. It also stays out if compaction has removed its first copy: it may be a
-// true repeat of that, or its record key may be deleted. Once a letter is put back, those after it follow.
+// On a compacted topic, each record key must end with the value that was sent last. So a letter
+// stays out unless it is certainly later than the stored message. It also stays out if compaction
+// has removed its first copy: it may be a true repeat of that copy, or its record key may have been
+// deleted. Once a letter is put back, the later letters with its record key are put back too.
 type chooser struct {
 	compacted bool
-	// byContent says that the id is made of record key and content. On a compacted topic, a known one may then
-	// be a return to an earlier value.
+	// byContent means that the id consists of record key and content. On a compacted topic, a letter
+	// with a known id may then be a return to an earlier value.
 	byContent bool
 
 	isStored map[[2]uint64]bool
@@ -53,17 +56,20 @@ type chooser struct {
 // row is what a compacted topic holds for a record key.
 type row struct {
 	last     message // the newest in the log
-	restored bool    // it is a letter
+	restored bool    // last is a restored letter
 }
 
 func newChooser(compacted, byContent bool) *chooser {
 	return &chooser{
-		compacted: compacted, byContent: byContent,
-		isStored: make(map[[2]uint64]bool), hasFirst: make(map[[2]uint64]bool), rows: make(map[string]*row),
+		compacted: compacted,
+		byContent: byContent,
+		isStored:  make(map[[2]uint64]bool),
+		hasFirst:  make(map[[2]uint64]bool),
+		rows:      make(map[string]*row),
 	}
 }
 
-// expect notes a letter.
+// expect registers a letter.
 func (c *chooser) expect(m message) {
 	if m.hasID() {
 		c.isStored[m.id] = false
@@ -76,7 +82,7 @@ func (c *chooser) expect(m message) {
 	}
 }
 
-// stored notes a message of the topic.
+// stored registers a message of the topic.
 func (c *chooser) stored(m message) {
 	if _, expected := c.isStored[m.id]; expected {
 		c.isStored[m.id] = true
@@ -91,7 +97,7 @@ func (c *chooser) stored(m message) {
 	}
 }
 
-// choose decides on the next letter.
+// choose returns what happens to the next letter.
 func (c *chooser) choose(m message) choice {
 	r, isKnown := c.rows[m.recordKey], c.isStored[m.id]
 	switch {

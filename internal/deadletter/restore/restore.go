@@ -32,7 +32,7 @@ type Job struct {
 type Result struct {
 	Restored  int // put back
 	WithoutID int // those of them that have no id
-	Known     int // the topic has their id, or an earlier letter has
+	Known     int // the topic or an earlier letter has their id
 	Outdated  int // the topic is compacted, and their record key may have a later message
 	Foreign   int // they belong to other topics, or Oncegate has not written them
 }
@@ -40,7 +40,7 @@ type Result struct {
 // sendBytes is about how much is written at once.
 const sendBytes = 4 << 20
 
-// Run does the job. After an error, the result says how far it has come.
+// Run does the job. After an error, the result says how much was done.
 func (j *Job) Run(ctx context.Context) (Result, error) {
 	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent())
 	if j.By != nil {
@@ -48,37 +48,39 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 			return Result{}, err
 		}
 	}
-	var done, now Result
-	var due []deadletter.Message
+	var done, current Result
+	var pending []deadletter.Message
 	size := 0
 	flush := func() error {
-		if err := j.Send(due); err != nil {
+		if err := j.Send(pending); err != nil {
 			return fmt.Errorf("writing to %s: %w", j.Topic.Name, err)
 		}
-		done, due, size = now, due[:0], 0
+		done = current
+		pending = pending[:0]
+		size = 0
 		return nil
 	}
 	foreign, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
 		switch c.choose(m) {
 		case known:
-			now.Known++
+			current.Known++
 			return nil
 		case outdated:
-			now.Outdated++
+			current.Outdated++
 			return nil
 		}
-		now.Restored++
+		current.Restored++
 		if j.By != nil && !m.hasID() {
-			now.WithoutID++
+			current.WithoutID++
 		}
-		due = append(due, deadletter.Message{Record: l.Record, Partition: l.Partition})
-		size += due[len(due)-1].Size()
+		pending = append(pending, deadletter.Message{Record: l.Record, Partition: l.Partition})
+		size += pending[len(pending)-1].Size()
 		if size < sendBytes {
 			return nil
 		}
 		return flush()
 	})
-	now.Foreign = foreign
+	current.Foreign = foreign
 	if err == nil {
 		err = flush()
 	}
@@ -132,7 +134,7 @@ func (j *Job) survey(ctx context.Context, c *chooser) error {
 	return ctx.Err()
 }
 
-// ErrNoIDs says that the identity fits none of the letters. Nothing is put back then.
+// ErrNoIDs means that the identity fits none of the letters. Nothing is put back then.
 var ErrNoIDs = errors.New("none of the dead letters has such an id")
 
 // eachLetter calls f for the topic's letters, in their order. It returns the number of other messages.
@@ -152,7 +154,8 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 			if l.Partition < 0 || int(l.Partition) >= len(j.Topic.Ranges) {
 				return foreign, fmt.Errorf("the dead letter at %v belongs to partition %d, which %s does not have", b.Entries[i].Place(), l.Partition, l.Topic)
 			}
-			letters, all = append(letters, l), append(all, l.Record)
+			letters = append(letters, l)
+			all = append(all, l.Record)
 			j.noteRule(l.Rule)
 		}
 		byRule, err := j.readByRules(ctx, all)
@@ -186,7 +189,8 @@ func (j *Job) noteRule(rule string) {
 	parts, err := identity.Parse(text)
 	if err == nil && (j.By.Registry != nil || !parts.NeedsRegistry()) {
 		id := *j.By
-		id.By, id.Parts = records.ByParts, parts.String()
+		id.By = records.ByParts
+		id.Parts = parts.String()
 		j.rules[rule] = &id
 	}
 }

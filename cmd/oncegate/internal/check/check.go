@@ -21,16 +21,16 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Plan says what Oncegate is to do.
+// Plan says what Oncegate is configured to do.
 type Plan struct {
 	Stamp  bool          // protect producers without idempotence
-	Rules  []Rule        // for idempotency keys; the first one that names a topic counts
-	Window time.Duration // how long it remembers keys
+	Rules  []Rule        // the first one that matches a topic applies
+	Window time.Duration // how long Oncegate remembers ids
 	Room   Room
 
 	Registry *identity.Registry // nil if the settings name none
 	OwnUsers bool               // clients log in to Oncegate
-	Rebuild  bool               // lost keys are to be read from their topics
+	Rebuild  bool               // lost ids are read back from their topics
 }
 
 // Rule says what makes the records of some topics unique.
@@ -42,13 +42,13 @@ type Rule struct {
 
 	Text          string             // the whole rule
 	Identity      *identity.Identity // nil if no record can have it
-	Window        time.Duration      // 0 for that of the plan
+	Window        time.Duration      // 0 means the plan's window
 	RejectMissing bool
 	OnCompacted   bool // compacted=enforce
 
 	RejectConflicts bool
 	DropConflicts   bool   // the rule itself says conflict=drop
-	DeadLetter      string // the topic for what it leaves out; may be empty
+	DeadLetter      string // the topic for skipped records; may be empty
 	Deliveries      match.Deliveries
 }
 
@@ -61,38 +61,38 @@ type checker struct {
 	topics      []topic // nil if they are not known
 }
 
-// Kafka examines the cluster that up leads to, and adds what it finds to the report. Nothing
-// changes in the cluster, but each broker gives out a producer id.
+// Kafka examines the cluster in up, and adds its findings to the report. It changes nothing in the
+// cluster, except that each broker gives out a producer id.
 func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
-	asked := up.Idempotence
+	configured := up.Idempotence
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
-	c := &checker{Report: r, dialer: upstream.NewDialer(up), plan: plan, idempotence: asked}
+	c := &checker{Report: r, dialer: upstream.NewDialer(up), plan: plan, idempotence: configured}
 	for _, rule := range plan.Rules {
 		r.Rules = append(r.Rules, RuleReport{Rule: rule.Text, Samples: []Sample{}})
 	}
-	c.judgeRegistry(ctx)
-	defer c.judgeDoubts()
-	entries := c.visitAll(ctx, up.Brokers, nil)
-	at := slices.IndexFunc(entries, func(v *visit) bool { return v.err == nil })
-	if at < 0 {
-		unusable(entries, r.Problem)
+	c.checkRegistry(ctx)
+	defer c.checkDoubts()
+	bootstrap := c.visitAll(ctx, up.Brokers, nil)
+	i := slices.IndexFunc(bootstrap, func(v *visit) bool { return v.err == nil })
+	if i < 0 {
+		reportUnusable(bootstrap, r.Problem)
 		return
 	}
-	first := entries[at]
+	first := bootstrap[i]
 	r.Cluster = &Cluster{ProducerIDs: Unknown}
-	brokers := c.visitBrokers(ctx, entries, first)
-	c.judgeEntries(entries)
-	c.judgeBrokers(brokers)
+	brokers := c.visitBrokers(ctx, bootstrap, first)
+	c.checkBootstrap(bootstrap)
+	c.checkBrokers(brokers)
 	if first.metadata != nil {
-		c.judgeTopics(ctx, first)
+		c.checkTopics(ctx, first)
 	} else {
-		plan.Stamp = c.judgeClientLogins(first)
+		plan.Stamp = c.checkClientLogins(first)
 	}
-	c.judgeDeadLetters(ctx, first.addr)
+	c.checkDeadLetters(ctx, first.addr)
 	r.Producers = promises(*r.Cluster, plan.Stamp, plan.enforces(), c.emulates())
 }
 
-// visitAll visits all addresses at the same time, but for those that were visited before.
+// visitAll visits all addresses in parallel. It reuses the visits in before.
 func (c *checker) visitAll(ctx context.Context, addrs []string, before []*visit) []*visit {
 	all := make([]*visit, len(addrs))
 	var visiting sync.WaitGroup
@@ -107,11 +107,11 @@ func (c *checker) visitAll(ctx context.Context, addrs []string, before []*visit)
 	return all
 }
 
-// visitBrokers visits the brokers at the addresses that Kafka gives to clients. If Kafka gives
-// none without a login, the bootstrap addresses stand for them.
-func (c *checker) visitBrokers(ctx context.Context, entries []*visit, first *visit) []*visit {
+// visitBrokers visits the brokers at their advertised addresses. If Kafka returns no metadata
+// without a login, it uses the bootstrap addresses instead.
+func (c *checker) visitBrokers(ctx context.Context, bootstrap []*visit, first *visit) []*visit {
 	if first.metadata == nil {
-		return entries
+		return bootstrap
 	}
 	brokers := slices.Clone(first.metadata.Brokers)
 	slices.SortFunc(brokers, func(a, b kmsg.MetadataResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) })
@@ -119,15 +119,15 @@ func (c *checker) visitBrokers(ctx context.Context, entries []*visit, first *vis
 	for i, b := range brokers {
 		addrs[i] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
-	all := c.visitAll(ctx, addrs, entries)
+	all := c.visitAll(ctx, addrs, bootstrap)
 	for i, v := range all {
 		v.broker = &brokers[i].NodeID
 	}
 	return all
 }
 
-// unusable adds a fault for the addresses that can't be used, one for each reason.
-func unusable(visits []*visit, add func(text, do string)) {
+// reportUnusable adds a fault for the addresses that can't be used, one for each reason.
+func reportUnusable(visits []*visit, add func(text, do string)) {
 	names := make(map[[2]string][]string)
 	var reasons [][2]string
 	for _, v := range visits {
@@ -146,28 +146,28 @@ func unusable(visits []*visit, add func(text, do string)) {
 	}
 }
 
-// judgeEntries looks for faults of UPSTREAM_BROKERS.
-func (c *checker) judgeEntries(entries []*visit) {
-	var gates, others []*visit
-	var ids, each []string
-	for _, v := range entries {
+// checkBootstrap looks for errors in UPSTREAM_BROKERS.
+func (c *checker) checkBootstrap(bootstrap []*visit) {
+	var oncegates, others []*visit
+	var ids, descriptions []string
+	for _, v := range bootstrap {
 		switch {
-		case v.broker != nil && v.err != nil: // judgeBrokers reports it
+		case v.broker != nil && v.err != nil: // checkBrokers reports it
 		case errors.Is(v.err, upstream.ErrOncegate):
-			gates = append(gates, v)
+			oncegates = append(oncegates, v)
 		case v.err != nil:
 			others = append(others, v)
 		case v.metadata != nil && v.metadata.ClusterID != nil:
 			ids = append(ids, *v.metadata.ClusterID)
-			each = append(each, v.addr+" leads to "+*v.metadata.ClusterID)
+			descriptions = append(descriptions, v.addr+" leads to "+*v.metadata.ClusterID)
 		}
 	}
-	unusable(gates, c.Problem)
-	unusable(others, c.Note) // Oncegate uses the other addresses
+	reportUnusable(oncegates, c.Problem)
+	reportUnusable(others, c.Note) // Oncegate uses the other addresses
 	if len(ids) > 0 {
 		c.Cluster.ID = ids[0]
 	}
 	if slices.ContainsFunc(ids, func(id string) bool { return id != ids[0] }) {
-		c.Problem("UPSTREAM_BROKERS has addresses of different clusters: "+strings.Join(each, ", "), "set it to the addresses of one cluster")
+		c.Problem("UPSTREAM_BROKERS has addresses of different clusters: "+strings.Join(descriptions, ", "), "set it to the addresses of one cluster")
 	}
 }

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// hindrance is a reason why a rule can't be enforced on a topic. Topics take the place of %s in text.
-type hindrance struct {
+// obstacle is a reason why a rule can't be enforced on a topic. The topics replace %s in text.
+type obstacle struct {
 	holds    func(*Rule, *topic) bool
 	text, do string
 }
 
-var hindrances = []hindrance{
+var obstacles = []obstacle{
 	{
 		func(_ *Rule, t *topic) bool { return t.lacks(write) },
-		"Oncegate's user may not write to %s, so the rule for idempotency keys has no effect there", "give it WRITE and READ on these topics",
+		"Oncegate's user may not write to %s, so the rule has no effect there", "give it WRITE and READ on these topics",
 	}, {
 		func(_ *Rule, t *topic) bool { return t.lacks(read) },
 		"Oncegate's user may not read %s, and enforce needs this right", "give it READ on these topics",
@@ -24,39 +24,40 @@ var hindrances = []hindrance{
 	},
 }
 
-// judgeEffect finds the rules that say enforce, and would not. That is a problem if it holds for all
-// topics of a rule, or for one that the rule names. A pattern may also match topics that no client of
-// Oncegate writes to.
-func (c *checker) judgeEffect(all []topic) {
+// checkEnforcement finds the rules that say enforce, but can't be enforced. That is a problem if it
+// affects all topics of a rule, or a topic that the rule names explicitly. It is no problem for
+// some topics of a pattern, because Oncegate's clients may never write to them.
+func (c *checker) checkEnforcement(all []topic) {
 	works := make([]bool, len(c.plan.Rules))
-	why := make([]int, len(all)) // the index of each topic's first hindrance, or −1
+	why := make([]int, len(all)) // the index of each topic's first obstacle, or −1
 	for i := range all {
 		why[i] = -1
-		if n := c.plan.numberOf(all[i].name); n >= 0 && c.plan.Rules[n].Enforce {
-			why[i] = slices.IndexFunc(hindrances, func(h hindrance) bool { return h.holds(&c.plan.Rules[n], &all[i]) })
+		if n := c.plan.ruleIndex(all[i].name); n >= 0 && c.plan.Rules[n].Enforce {
+			why[i] = slices.IndexFunc(obstacles, func(h obstacle) bool { return h.holds(&c.plan.Rules[n], &all[i]) })
 			works[n] = works[n] || why[i] < 0
 		}
 	}
-	names := make([][]string, len(hindrances))
-	var closed []string
+	names := make([][]string, len(obstacles))
+	var unreadable []string
 	for i := range all {
 		t := &all[i]
-		switch n := c.plan.numberOf(t.name); {
+		switch n := c.plan.ruleIndex(t.name); {
 		case why[i] >= 0 && (!works[n] || slices.Contains(strings.Split(c.plan.Rules[n].Topics, ","), t.name)):
-			t.hindered, names[why[i]] = true, append(names[why[i]], t.name)
+			t.unenforceable = true
+			names[why[i]] = append(names[why[i]], t.name)
 		case n >= 0 && t.lacks(read):
-			closed = append(closed, t.name)
+			unreadable = append(unreadable, t.name)
 		}
 	}
-	for i, h := range hindrances {
-		about(names[i], c.Problem, h.text, h.do)
+	for i, h := range obstacles {
+		reportTopics(names[i], c.Problem, h.text, h.do)
 	}
-	about(closed, c.Note, "Oncegate's user may not read %s: the check can't look for ids there, and enforce needs this right", "give it READ on these topics")
+	reportTopics(unreadable, c.Note, "Oncegate's user may not read %s: the check can't look for ids there, and enforce needs this right", "give it READ on these topics")
 }
 
-// judgeClientLogins says what follows if Kafka asks for a login, and Oncegate has none. It reports
-// whether producers without idempotence can be protected.
-func (c *checker) judgeClientLogins(first *visit) (stamps bool) {
+// checkClientLogins reports the consequences if Kafka requires a login and Oncegate has none. It
+// returns true if producers without idempotence can be protected.
+func (c *checker) checkClientLogins(first *visit) (stamps bool) {
 	const ownUser = "set UPSTREAM_SASL_MECHANISM, and give Oncegate a user of its own"
 	asks := "Kafka asks for a login (" + strings.Join(first.mechanisms, ", ") + "), and UPSTREAM_SASL_MECHANISM is not set: "
 	if c.plan.OwnUsers {
@@ -65,18 +66,18 @@ func (c *checker) judgeClientLogins(first *visit) (stamps bool) {
 	}
 	c.Note(asks+"clients log in by themselves, and have to connect again after a connection to Kafka broke", "if Oncegate should repair such connections, "+ownUser)
 	if !first.hasTopicIDs() {
-		c.noKeys("Kafka gives topics no ids", needsTopicIDs)
+		c.cannotEnforce("Kafka gives topics no ids", needsTopicIDs)
 		if c.plan.Stamp {
 			c.Note("Kafka is older than 2.8: clients that log in by themselves are not protected if they have no idempotence", ownUser)
 		}
 		return false
 	}
 	if len(c.plan.Rules) > 0 {
-		c.Note("the rules for idempotency keys were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",
+		c.Note("the rules were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",
 			"run the check once more with a client's login: add --command-config with its client.properties")
 	}
 	if c.plan.Rebuild && c.plan.enforces() {
-		c.Note("IDEMPOTENCY_REBUILD has no effect: without a login, Oncegate can't read lost keys from the topics", "keep the keys in STATE_DIR or IDEMPOTENCY_STORE; or "+ownUser)
+		c.Note("IDEMPOTENCY_REBUILD has no effect: without a login, Oncegate can't read lost ids from the topics", "keep the ids in STATE_DIR or IDEMPOTENCY_STORE; or "+ownUser)
 	}
 	if c.plan.Stamp {
 		c.Note("the rights of the clients' users were not checked: without READ and DESCRIBE_CONFIGS, Oncegate can't always tell a retry from a new message",

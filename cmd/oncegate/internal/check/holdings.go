@@ -11,17 +11,17 @@ import (
 	"syscall"
 )
 
-// holdingsHeader is in the answers of /readyz. With it, a check beside a running Oncegate tells what
-// that one holds from what another process holds.
+// holdingsHeader is a header in the responses of /readyz. It lets a check tell the ports and the
+// STATE_DIR of a running Oncegate from those of another process.
 const holdingsHeader = "Oncegate-Holds"
 
-// holdings are what an Oncegate has taken on its machine. Nil has nothing.
+// holdings are the ports and the STATE_DIR that an Oncegate uses. A nil value holds nothing.
 type holdings struct {
 	Ports [][2]int `json:"ports"` // the first and the last of each range
 	State string   `json:"state"` // see folderID
 }
 
-// holdings returns what an Oncegate with these settings takes.
+// holdings returns what an Oncegate with these settings uses.
 func (m *Machine) holdings() *holdings {
 	h := &holdings{Ports: [][2]int{{m.BrokerBase, m.BrokerBase + m.BrokerCount - 1}}, State: folderID(m.StateDir)}
 	for _, addr := range []string{m.Listen, m.Admin, m.Quit} {
@@ -32,7 +32,7 @@ func (m *Machine) holdings() *holdings {
 	return h
 }
 
-// Announce returns admin, with the holdings of m in its answers of /readyz.
+// Announce wraps admin, and adds the holdings of m to the responses of /readyz.
 func (m Machine) Announce(admin http.Handler) http.Handler {
 	text, _ := json.Marshal(m.holdings())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -64,7 +64,8 @@ func portOf(addr string) int {
 	return port
 }
 
-// folderID is the same for all paths of a folder, and does not reveal one.
+// folderID identifies a folder without revealing its path. It is the same for all paths to the
+// folder.
 func folderID(dir string) string {
 	info, err := os.Stat(dir)
 	if err != nil {

@@ -15,16 +15,17 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
-// Limits of the look at records.
+// Limits for sampling records.
 const (
-	mostTopics = 10 // of one rule
-	mostTime   = 20 * time.Second
-	mostNames  = 20 // that are shown for a topic
-	longest    = 200
+	maxTopics     = 10 // of one rule
+	maxCheckTime  = 20 * time.Second
+	maxNames      = 20 // that are shown for a topic
+	maxNameLength = 200
 )
 
-// judgeRegistry asks the Schema Registry. That it fails is a problem only if a rule needs it.
-func (c *checker) judgeRegistry(ctx context.Context) {
+// checkRegistry sends a request to the Schema Registry. A failure is a problem only if a rule needs
+// the registry.
+func (c *checker) checkRegistry(ctx context.Context) {
 	if c.plan.Registry == nil {
 		return
 	}
@@ -34,29 +35,29 @@ func (c *checker) judgeRegistry(ctx context.Context) {
 		if slices.ContainsFunc(c.plan.Rules, func(r Rule) bool { return r.Identity != nil && r.Identity.NeedsRegistry() }) {
 			add = c.Problem
 		}
-		add(asText(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
+		add(printable(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
 		c.Registry, c.plan.Registry = No, nil
 	}
 }
 
-// judgeIDs looks for ids in the newest records of each rule's topics. The rules take turns, so
+// checkIDs looks for ids in the newest records of each rule's topics. The rules take turns, so
 // that each gets some of the time.
-func (c *checker) judgeIDs(ctx context.Context, all []topic) {
-	ctx, cancel := context.WithTimeout(ctx, mostTime)
+func (c *checker) checkIDs(ctx context.Context, all []topic) {
+	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
 	defer cancel()
-	logs := newest{c.dialer, make(map[string]net.Conn)}
+	logs := tailReader{c.dialer, make(map[string]net.Conn)}
 	defer logs.close()
 	queues := make([][]*topic, len(c.plan.Rules))
 	for i := range all {
 		t := &all[i]
-		if n := c.plan.numberOf(t.name); n >= 0 {
+		if n := c.plan.ruleIndex(t.name); n >= 0 {
 			c.Rules[n].Topics++
 			if id := c.plan.Rules[n].Identity; id != nil && !t.lacks(read) && (c.plan.Registry != nil || !id.NeedsRegistry()) {
 				queues[n] = append(queues[n], t)
 			}
 		}
 	}
-	for turn := 0; turn < mostTopics && ctx.Err() == nil; turn++ {
+	for turn := 0; turn < maxTopics && ctx.Err() == nil; turn++ {
 		for n, queue := range queues {
 			if turn >= len(queue) {
 				continue
@@ -70,25 +71,25 @@ func (c *checker) judgeIDs(ctx context.Context, all []topic) {
 				t.closed = true
 				continue
 			case err != nil && ctx.Err() != nil:
-				found.Error = fmt.Sprintf("%v were not enough to read all topics", mostTime)
+				found.Error = fmt.Sprintf("%v were not enough to read all topics", maxCheckTime)
 			case err != nil:
-				found.Error = asText(err.Error())
+				found.Error = printable(err.Error())
 			}
 			c.Rules[n].Samples = append(c.Rules[n].Samples, found)
 			if !rule.skipsCompacted() || !t.compacts() {
-				c.judgeRepeats(rule, &found)
+				c.checkRepeats(rule, &found)
 			}
 		}
 	}
 	for n := range c.plan.Rules {
-		c.judgeSamples(&c.plan.Rules[n], c.Rules[n].Samples)
-		c.judgeTransactions(c.Rules[n].Samples)
+		c.checkSamples(&c.plan.Rules[n], c.Rules[n].Samples)
+		c.checkTransactions(c.Rules[n].Samples)
 	}
 }
 
-// judgeSamples names the topics where a rule finds no ids. The topics may
-// have records of an older producer, so that is a problem only if the rule would refuse all.
-func (c *checker) judgeSamples(rule *Rule, samples []Sample) {
+// checkSamples reports the topics in which a rule finds no ids. The records may come from an older
+// producer, so that is a problem only if the rule would refuse them all.
+func (c *checker) checkSamples(rule *Rule, samples []Sample) {
 	var none, few, unread []string
 	for _, s := range samples {
 		switch {
@@ -104,19 +105,19 @@ func (c *checker) judgeSamples(rule *Rule, samples []Sample) {
 	if rule.Identity == nil {
 		return
 	}
-	id := strings.ReplaceAll(asText(rule.Identity.String()), "%", "%%")
-	const find = "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
-	add, then := c.Note, "the rule does not protect them"
+	id := strings.ReplaceAll(printable(rule.Identity.String()), "%", "%%")
+	const findID = "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
+	add, effect := c.Note, "the rule does not protect them"
 	if rule.RejectMissing && rule.Enforce {
-		add, then = c.Problem, "missing=reject refuses such records"
+		add, effect = c.Problem, "missing=reject refuses such records"
 	}
-	about(none, add, "none of the newest records of %s has "+id+", and "+then, find)
-	about(few, c.Note, "some of the newest records of %s lack "+id+", and "+then, find)
-	about(unread, c.Note, "not all of the newest records of %s could be read", "see the reason under the rule, and run the check again")
+	reportTopics(none, add, "none of the newest records of %s has "+id+", and "+effect, findID)
+	reportTopics(few, c.Note, "some of the newest records of %s lack "+id+", and "+effect, findID)
+	reportTopics(unread, c.Note, "not all of the newest records of %s could be read", "see the reason under the rule, and run the check again")
 }
 
-// asText escapes what a terminal would not show as text.
-func asText(text string) string {
+// printable escapes what a terminal would not show as text.
+func printable(text string) string {
 	var b strings.Builder
 	for _, c := range strings.ToValidUTF8(text, "\ufffd") {
 		if strconv.IsPrint(c) {

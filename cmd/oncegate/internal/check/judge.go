@@ -12,12 +12,12 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// judgeBrokers finds out what the brokers can do, and whether Oncegate may use it.
-func (c *checker) judgeBrokers(all []*visit) {
+// checkBrokers finds out what the brokers can do, and whether Oncegate may use it.
+func (c *checker) checkBrokers(all []*visit) {
 	var versions []string
 	var lacking []*visit
 	reached, transactions := 0, 0
-	unusable(slices.DeleteFunc(slices.Clone(all), func(v *visit) bool { return v.broker == nil }), c.Problem)
+	reportUnusable(slices.DeleteFunc(slices.Clone(all), func(v *visit) bool { return v.broker == nil }), c.Problem)
 	for _, v := range all {
 		b := Broker{ID: -1, Address: v.addr, Reachable: v.err == nil}
 		if v.broker != nil {
@@ -72,39 +72,42 @@ func (c *checker) emulates() bool {
 	return c.idempotence == upstream.ByOncegate || c.idempotence == upstream.AskBrokers && c.Cluster.Idempotence == No
 }
 
-// promises says what producers get.
-func promises(k Cluster, stamp, keys, emulates bool) []Producer {
+// promises returns what each kind of producer gets.
+func promises(cluster Cluster, stamp, enforces, emulates bool) []Producer {
 	rarely := ""
 	if emulates {
-		k.Idempotence, k.Transactions, k.ProducerIDs, rarely = Yes, No, Yes, ", with rare exceptions"
+		cluster.Idempotence = Yes
+		cluster.Transactions = No
+		cluster.ProducerIDs = Yes
+		rarely = ", with rare exceptions"
 	}
 	with := Producer{"with_idempotence", "once", "the library's retries are stored once" + rarely + "; what your program sends again needs a rule"}
 	without := Producer{"without_idempotence", "retry_once", "a retry is stored once if it is unchanged and goes to the same partition (docs/guarantees.md has the exceptions)"}
 	transactional := Producer{"transactions", "kafka", "what Kafka itself promises"}
-	unconfirmed := Producer{"acks_0", "kafka", "no protection: set acks=all in the client (kafka-go's default is 0)"}
-	if keys {
-		transactional.Text += "; idempotency keys are not used"
-		unconfirmed.Text = "no protection, unless a rule for idempotency keys is enforced: set acks=all in the client (kafka-go's default is 0)"
+	acks0 := Producer{"acks_0", "kafka", "no protection: set acks=all in the client (kafka-go's default is 0)"}
+	if enforces {
+		transactional.Text += "; rules do not apply"
+		acks0.Text = "no protection, unless a rule is enforced: set acks=all in the client (kafka-go's default is 0)"
 	}
 	none := func(p *Producer, text string) { p.Promise, p.Text = "none", text }
-	if !stamp || k.Idempotence != Yes || k.ProducerIDs == No {
+	if !stamp || cluster.Idempotence != Yes || cluster.ProducerIDs == No {
 		none(&without, "nothing: retries may be stored twice")
 	}
-	if k.Transactions != Yes {
+	if cluster.Transactions != Yes {
 		none(&transactional, "an error: Kafka does not support them")
 	}
-	if k.Idempotence != Yes {
+	if cluster.Idempotence != Yes {
 		none(&with, "an error: Kafka does not support them")
 	}
-	if k.ProducerIDs == No {
+	if cluster.ProducerIDs == No {
 		for _, p := range []*Producer{&with, &transactional} {
 			none(p, "an error: Oncegate's user lacks rights")
 		}
 	}
-	if k.Topics != nil && k.Topics.MayWrite == 0 && (k.Topics.Seen > 0 || k.ProducerIDs == No) {
-		for _, p := range []*Producer{&with, &without, &transactional, &unconfirmed} {
+	if cluster.Topics != nil && cluster.Topics.MayWrite == 0 && (cluster.Topics.Seen > 0 || cluster.ProducerIDs == No) {
+		for _, p := range []*Producer{&with, &without, &transactional, &acks0} {
 			none(p, "an error: Oncegate's user lacks rights")
 		}
 	}
-	return []Producer{with, without, transactional, unconfirmed}
+	return []Producer{with, without, transactional, acks0}
 }

@@ -109,7 +109,7 @@ func TestRuleThatWorksOnSomeTopics(t *testing.T) {
 	t.Parallel()
 	for topics, ready := range map[string]bool{"*": true, "orders": true, "orders,state": false, "sta*": false} {
 		c := checker{Report: New(), plan: Plan{Rules: []Rule{{Topics: topics, Has: match.Topics(topics).Has, By: "content", Enforce: true}}}}
-		c.judgeEffect([]topic{{name: "orders", rights: -1}, {name: "state", rights: -1, settings: map[string]string{policy: "compact"}}})
+		c.checkEnforcement([]topic{{name: "orders", rights: -1}, {name: "state", rights: -1, settings: map[string]string{policy: "compact"}}})
 		if c.Ready != ready {
 			t.Errorf("%s:\n%s", topics, c.Report)
 		}

@@ -22,21 +22,22 @@ type Machine struct {
 	Listen, Admin, Quit     string // host:port; Quit may be empty
 	TLS, Redirected         bool   // of Listen
 	BrokerBase, BrokerCount int
-	// DefaultPorts means that no setting names an address. The caller may only ask about Kafka, which
-	// often has these ports itself. So a port that is taken gets a warning.
+	// DefaultPorts means that no setting names an address. The user may only want to check Kafka,
+	// which often uses these ports itself. So a port that is in use only causes a warning.
 	DefaultPorts bool
 
 	StateDir      string
-	Batches, Keys journal.Config // the parts of StateDir. One that is not used has no Dir
+	Batches, Keys journal.Config // the parts of StateDir; an unused part has no Dir
 }
 
 // Machine adds what would keep Oncegate from starting on this machine. If Kafka was called before,
-// that includes the brokers' ports. An Oncegate that runs at LISTEN_ADDRESS or ADMIN_ADDRESS is taken
-// for the one that is meant, so what it holds is no fault. It is not disturbed.
+// it also checks the brokers' ports. If an Oncegate runs at LISTEN_ADDRESS or ADMIN_ADDRESS, it is
+// assumed to be the one that is checked, so the ports and the STATE_DIR that it uses are no fault.
+// The check does not disturb it.
 func (r *Report) Machine(ctx context.Context, m Machine) {
 	held := m.heldByOncegate(ctx)
 	if held != nil {
-		r.Note("an Oncegate runs with this LISTEN_ADDRESS or ADMIN_ADDRESS, so the check takes ports and a STATE_DIR that are in use for its own",
+		r.Note("an Oncegate runs with this LISTEN_ADDRESS or ADMIN_ADDRESS, so ports and a STATE_DIR that are in use are assumed to belong to it",
 			"stop it before you start another, or give the other its own")
 	}
 	taken := func(addr string) error {
@@ -70,7 +71,7 @@ func (r *Report) Machine(ctx context.Context, m Machine) {
 			fault(fmt.Sprintf("Oncegate can't listen on %s, so clients could not reach broker %d: %v", addr, b.id, err), "free the port, or set BROKER_LISTEN_BASE to a free range")
 		}
 	}
-	r.judgeState(&m, held.hasState(m.StateDir))
+	r.checkStateDir(&m, held.hasState(m.StateDir))
 }
 
 func remedy(setting string, err error) string {
@@ -80,7 +81,7 @@ func remedy(setting string, err error) string {
 	return "set " + setting + " to an address of this machine, with a port above 1023; or run the check where Oncegate will run"
 }
 
-func (r *Report) judgeState(m *Machine, ownState bool) {
+func (r *Report) checkStateDir(m *Machine, ownState bool) {
 	var room journal.Room
 	var err error
 	if m.Batches.Dir != "" {
@@ -90,7 +91,8 @@ func (r *Report) judgeState(m *Machine, ownState bool) {
 		err = journal.ProbeKeys(m.Keys)
 	}
 	text := fmt.Sprintf("STATE_DIR=%s can't be used: %v", m.StateDir, err)
-	switch inUse := errors.Is(err, journal.ErrInUse); {
+	inUse := errors.Is(err, journal.ErrInUse)
+	switch {
 	case inUse && ownState:
 	case inUse:
 		r.Problem(text, "give each Oncegate its own directory")
@@ -102,54 +104,56 @@ func (r *Report) judgeState(m *Machine, ownState bool) {
 	}
 }
 
-// heldByOncegate returns what an Oncegate holds that runs at ADMIN_ADDRESS or LISTEN_ADDRESS, or nil.
+// heldByOncegate returns the holdings of the Oncegate that runs at ADMIN_ADDRESS or LISTEN_ADDRESS.
+// It returns nil if none runs there.
 func (m *Machine) heldByOncegate(ctx context.Context) *holdings {
 	inUse := func(addr string) bool { return errors.Is(tryPort(ctx, addr), syscall.EADDRINUSE) }
-	var told *holdings
-	answers := false
+	var announced *holdings
+	responds := false
 	if inUse(m.Admin) {
-		answer, text, err := askAdmin(ctx, m.Admin, "/readyz", patience)
-		if answers = err == nil && strings.HasPrefix(strings.TrimPrefix(text, "not "), "ready"); answers {
-			told = holdingsIn(answer.Header)
+		resp, text, err := getAdmin(ctx, m.Admin, "/readyz", adminTimeout)
+		responds = err == nil && strings.HasPrefix(strings.TrimPrefix(text, "not "), "ready")
+		if responds {
+			announced = holdingsIn(resp.Header)
 		}
 	}
-	if told.hasPort(m.Listen) || !inUse(m.Listen) {
-		return told
+	if announced.hasPort(m.Listen) || !inUse(m.Listen) {
+		return announced
 	}
-	if !m.TLS || !answers || told != nil { // with TLS, it may want a client's certificate
-		_, err := upstream.NewDialer(upstream.Config{ClientID: wire.Checker, DialTimeout: patience}).Greet(ctx, m.Listen)
+	if !m.TLS || !responds || announced != nil { // with TLS, it may want a client's certificate
+		_, err := upstream.NewDialer(upstream.Config{ClientID: wire.Checker, DialTimeout: adminTimeout}).Greet(ctx, m.Listen)
 		if !errors.Is(err, upstream.ErrOncegate) {
-			return told
+			return announced
 		}
 	}
-	// It has another ADMIN_ADDRESS, or is of a release that does not tell what it holds.
+	// It has another ADMIN_ADDRESS, or its release does not announce its holdings.
 	assumed := *m
-	if !answers {
+	if !responds {
 		assumed.Admin = ""
 	}
 	return assumed.holdings()
 }
 
-// patience is how long a running Oncegate may take to answer.
-const patience = 5 * time.Second
+// adminTimeout is how long a running Oncegate may take to answer.
+const adminTimeout = 5 * time.Second
 
 // Readiness asks the Oncegate at an ADMIN_ADDRESS whether it is ready.
 func Readiness(ctx context.Context, admin string) (ready bool, text string, err error) {
-	answer, text, err := askAdmin(ctx, admin, "/readyz", patience)
-	return answer != nil && answer.StatusCode == http.StatusOK, text, err
+	resp, text, err := getAdmin(ctx, admin, "/readyz", adminTimeout)
+	return resp != nil && resp.StatusCode == http.StatusOK, text, err
 }
 
-func askAdmin(ctx context.Context, admin, path string, within time.Duration) (_ *http.Response, text string, err error) {
+func getAdmin(ctx context.Context, admin, path string, timeout time.Duration) (_ *http.Response, text string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+path, nil)
 	if err != nil {
 		return nil, "", err
 	}
-	client := http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}} // it ignores HTTP_PROXY
-	answer, err := client.Do(req)
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}} // it ignores HTTP_PROXY
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, "", err
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, 64<<10))
-	return answer, string(body), err
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
+	return resp, string(body), err
 }

@@ -16,7 +16,8 @@ type brokerPort struct {
 	offset int
 }
 
-// ports shares a range of count ports among the brokers that Kafka has found, and adds what is wrong.
+// ports assigns a range of count ports to the brokers that the method Kafka has found. It adds any
+// faults to the report.
 func (r *Report) ports(count int) (all []brokerPort) {
 	if r.Cluster == nil {
 		return nil
@@ -44,8 +45,9 @@ func (r *Report) ports(count int) (all []brokerPort) {
 
 var errBound = errors.New("the address is free")
 
-// tryPort returns why nobody could listen on addr. It binds a socket, but does not listen. So it takes
-// no client's connection, and on Linux an Oncegate that starts at that moment still gets the port.
+// tryPort returns an error if it is not possible to listen on addr. It binds a socket, but does not
+// listen. So it takes no client's connection, and on Linux an Oncegate that starts at that moment
+// still gets the port.
 func tryPort(ctx context.Context, addr string) error {
 	// Package net chooses the address and sets the socket's options. The error keeps it from listening.
 	c := net.ListenConfig{Control: func(network, chosen string, socket syscall.RawConn) error {
@@ -53,7 +55,8 @@ func tryPort(ctx context.Context, addr string) error {
 		if err != nil {
 			return err
 		}
-		if failed := socket.Control(func(fd uintptr) { err = syscall.Bind(int(fd), at) }); failed != nil {
+		failed := socket.Control(func(fd uintptr) { err = syscall.Bind(int(fd), at) })
+		if failed != nil {
 			return failed
 		}
 		if err == nil {

@@ -6,11 +6,11 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/fields"
 )
 
-// judgeRepeats says what a rule would do to those of a topic's newest records that differ from an earlier
-// one with the same id.
-func (c *checker) judgeRepeats(rule *Rule, s *Sample) {
+// checkRepeats reports what a rule would do to the sampled records that have the id of an earlier
+// record, but differ from it.
+func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
-	same := "have the " + asText(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
+	same := "have the " + printable(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
 	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
 
 	// conflict=reject refuses another record key or value, but leaves out a record with other headers.
@@ -30,7 +30,8 @@ func (c *checker) judgeRepeats(rule *Rule, s *Sample) {
 	case rule.Identity.HasContent():
 		accept = "add dead-letter=TOPIC; if not, add the header to the identity"
 	}
-	switch text := "enforce would leave out " + count(different) + ": they " + same; {
+	text := "enforce would leave out " + count(different) + ": they " + same
+	switch {
 	case different > 0 && rule.DeadLetter != "":
 		c.Note(text, "if they are messages of their own, correct the rule; until then, they go to "+rule.DeadLetter)
 	case different > 0 && rule.DropConflicts:
@@ -45,8 +46,8 @@ func (c *checker) judgeRepeats(rule *Rule, s *Sample) {
 	}
 }
 
-// judgeTransactions names the topics that are written in transactions, where no rule applies.
-func (c *checker) judgeTransactions(samples []Sample) {
+// checkTransactions reports the topics that are written in transactions, where no rule applies.
+func (c *checker) checkTransactions(samples []Sample) {
 	var all, some []string
 	for _, s := range samples {
 		switch s.InTransactions {
@@ -58,6 +59,6 @@ func (c *checker) judgeTransactions(samples []Sample) {
 		}
 	}
 	const do = "a repeat in a transaction is stored; let the producer write without transactions, or exclude the topic from the rule"
-	about(all, c.Note, "the newest records of %s were all written in transactions, so the rule does nothing there", do)
-	about(some, c.Note, "some of the newest records of %s were written in transactions, where the rule does nothing", do)
+	reportTopics(all, c.Note, "the newest records of %s were all written in transactions, so the rule does nothing there", do)
+	reportTopics(some, c.Note, "some of the newest records of %s were written in transactions, where the rule does nothing", do)
 }

@@ -12,21 +12,21 @@ type Report struct {
 	Ready    bool    `json:"ready"`
 	Problems []Fault `json:"problems"`
 	Warnings []Fault `json:"warnings"`
-	// Cluster is nil, and Producers is empty, if no broker could be asked.
+	// Cluster is nil, and Producers is empty, if no broker could be reached.
 	Cluster   *Cluster   `json:"cluster"`
 	Producers []Producer `json:"producers"`
 
 	Rules []RuleReport `json:"rules"`
-	// Registry says whether the Schema Registry answers. It is unknown if none was asked.
+	// Registry says whether the Schema Registry responds. It is unknown if none was tried.
 	Registry Answer `json:"registry"`
-	// Store says whether the shared store of keys can be used. It is unknown if there is none.
+	// Store says whether the shared store can be used. It is unknown if there is none.
 	Store Answer `json:"store"`
 }
 
-// RuleReport is what a rule for idempotency keys finds in the cluster.
+// RuleReport is what a rule finds in the cluster.
 type RuleReport struct {
 	Rule    string   `json:"rule"`
-	Topics  int      `json:"topics"`  // to how many it applies
+	Topics  int      `json:"topics"`  // how many topics it applies to
 	Samples []Sample `json:"samples"` // of some of them
 	// Estimate is nil if the topics have no messages in the window.
 	Estimate *Estimate `json:"estimate"`
@@ -43,26 +43,27 @@ type Sample struct {
 	Error     string   `json:"error"`     // why some were not read; may be empty
 
 	InTransactions int `json:"in_transactions"` // a rule does not apply to them
-	// Repeats have an earlier one's id, within the window. Different and Retimed are among them.
+	// Repeats have the id of an earlier record, within the window. They include Different and
+	// Retimed.
 	Repeats   int      `json:"repeats"`
-	Different int      `json:"different"` // they differ from it in more than times and traces
+	Different int      `json:"different"` // they differ from that record in more than times and traces
 	Retimed   int      `json:"retimed"`   // they differ only in times and traces
-	DifferIn  []string `json:"differ_in"` // the parts in which Different differ, or else Retimed
+	DifferIn  []string `json:"differ_in"` // the parts that differ in Different or, if there are none, in Retimed
 
 	otherContent int // repeats with another record key or value
 	otherHeaders int // those of Different that differ only in headers
 }
 
-// Fault is something that is wrong, or that may be intended.
+// Fault is a problem or a warning.
 type Fault struct {
 	Text string `json:"text"`
 	Do   string `json:"do"` // may be empty
 }
 
-// Cluster is what Kafka tells about itself.
+// Cluster is what Kafka reports about itself.
 type Cluster struct {
 	ID           string   `json:"id"`
-	Version      string   `json:"version"` // a guess, since brokers tell only which requests they know
+	Version      string   `json:"version"` // a guess, since brokers report only which requests they support
 	Brokers      []Broker `json:"brokers"`
 	Idempotence  Answer   `json:"idempotence"`
 	Transactions Answer   `json:"transactions"`
@@ -70,7 +71,7 @@ type Cluster struct {
 	Topics       *Topics  `json:"topics"`       // nil if Kafka doesn't tell
 }
 
-// Broker is a broker at the address that Kafka gives to clients.
+// Broker is a broker at its advertised address.
 type Broker struct {
 	ID        int32  `json:"id"` // −1 if it is not known
 	Address   string `json:"address"`
@@ -117,7 +118,15 @@ func howMany(n, of int) Answer {
 
 // New returns a report without faults.
 func New() *Report {
-	return &Report{Ready: true, Problems: []Fault{}, Warnings: []Fault{}, Producers: []Producer{}, Rules: []RuleReport{}, Registry: Unknown, Store: Unknown}
+	return &Report{
+		Ready:     true,
+		Problems:  []Fault{},
+		Warnings:  []Fault{},
+		Producers: []Producer{},
+		Rules:     []RuleReport{},
+		Registry:  Unknown,
+		Store:     Unknown,
+	}
 }
 
 // Problem adds something that has to be repaired first.
@@ -126,7 +135,7 @@ func (r *Report) Problem(text, do string) {
 	r.Problems = append(r.Problems, Fault{text, do})
 }
 
-// Note adds something that may be intended.
+// Note adds a warning about something that may be intended.
 func (r *Report) Note(text, do string) { r.Warnings = append(r.Warnings, Fault{text, do}) }
 
 // String returns the report for a person to read.
@@ -163,7 +172,7 @@ func (r *Report) String() string {
 		fmt.Fprintf(w, "\nSchema Registry\n  answers\t%s\n", r.Registry)
 	}
 	if r.Store != Unknown {
-		fmt.Fprintf(w, "\nShared store of keys\n  can be used\t%s\n", r.Store)
+		fmt.Fprintf(w, "\nShared store of ids\n  can be used\t%s\n", r.Store)
 	}
 	for i := range r.Rules {
 		r.Rules[i].print(w)
@@ -173,7 +182,7 @@ func (r *Report) String() string {
 }
 
 func (r *RuleReport) print(w *tabwriter.Writer) {
-	fmt.Fprintf(w, "\nRule: %s\n", asText(r.Rule))
+	fmt.Fprintf(w, "\nRule: %s\n", printable(r.Rule))
 	for _, s := range r.Samples {
 		var lines []string
 		if s.Records > 0 {
@@ -196,7 +205,8 @@ func (r *RuleReport) print(w *tabwriter.Writer) {
 		}
 		fmt.Fprintf(w, "  %s\t%s\n", s.Topic, cmp.Or(strings.Join(lines, "\n\t"), "no records"))
 	}
-	switch unread := r.Topics - len(r.Samples); {
+	unread := r.Topics - len(r.Samples)
+	switch {
 	case r.Topics == 0:
 		fmt.Fprintln(w, "  Oncegate sees no topic for it")
 	case unread > 0:

@@ -13,43 +13,43 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// problemsPath answers with what keeps producers from writing, a line for each problem. With ?quick,
-// one broker that answers is enough.
+// problemsPath responds with what keeps producers from writing, one problem on each line. With
+// ?quick, one responding broker is enough.
 const problemsPath = "/problems"
 
 const (
-	// quickPatience keeps `oncegate check` fast enough for a probe.
-	quickPatience = 400 * time.Millisecond
-	// reuseFor limits the connections that requests cause, since other pods can reach the path.
-	reuseFor = time.Second
+	// quickTimeout keeps `oncegate check` fast enough for a probe.
+	quickTimeout = 400 * time.Millisecond
+	// cacheTime limits the connections that requests cause, since other pods can reach the path.
+	cacheTime = time.Second
 )
 
-// Running looks for the problems of a running Oncegate. It asks the brokers anew: an idle Oncegate
-// doesn't know that they are gone.
+// Running looks for the problems of a running Oncegate. It contacts the brokers itself, because an
+// idle Oncegate doesn't notice that they are gone.
 type Running struct {
-	Known     func() []string // the problems that Oncegate knows of without asking
+	Known     func() []string // returns the problems that Oncegate already knows
 	Cluster   *upstream.Cluster
 	Dialer    *upstream.Dialer
-	Bootstrap []string           // they stand for the brokers, while none is known
+	Bootstrap []string           // used while no broker is known
 	Registry  *identity.Registry // nil unless a rule needs it
 
-	quick, thorough look
+	quick, thorough cachedProbe
 }
 
-// look is the last result of asking the brokers.
-type look struct {
+// cachedProbe holds the last result of probing the brokers.
+type cachedProbe struct {
 	mu       sync.Mutex
 	ended    time.Time
 	problems []string
 }
 
-func (l *look) get(patience time.Duration, ask func(context.Context) []string) []string {
+func (l *cachedProbe) get(timeout time.Duration, probe func(context.Context) []string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.ended) > reuseFor {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+	if time.Since(l.ended) > cacheTime {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		l.problems = ask(ctx)
+		l.problems = probe(ctx)
 		l.ended = time.Now()
 	}
 	return l.problems
@@ -68,7 +68,7 @@ func (r *Running) Serve(admin http.Handler) http.Handler {
 			return
 		}
 		for i := range problems {
-			problems[i] = asText(strings.ReplaceAll(problems[i], "\n", "; "))
+			problems[i] = printable(strings.ReplaceAll(problems[i], "\n", "; "))
 		}
 		http.Error(w, strings.Join(problems, "\n"), http.StatusServiceUnavailable)
 	})
@@ -76,18 +76,18 @@ func (r *Running) Serve(admin http.Handler) http.Handler {
 
 func (r *Running) problems(quick bool) (all []string) {
 	if quick {
-		all = append(all, r.quick.get(quickPatience, r.askAny)...)
+		all = append(all, r.quick.get(quickTimeout, r.probeAny)...)
 	} else {
-		all = append(all, r.thorough.get(patience, r.askAll)...)
+		all = append(all, r.thorough.get(adminTimeout, r.probeAll)...)
 	}
 	if _, err := r.Cluster.Silent(); err != nil && len(all) == 0 {
-		all = append(all, "Kafka does not answer Oncegate's questions: "+err.Error())
+		all = append(all, "Kafka does not answer Oncegate's requests: "+err.Error())
 	}
 	return append(all, r.Known()...)
 }
 
-// askAny greets one broker after the other, until one answers.
-func (r *Running) askAny(ctx context.Context) []string {
+// probeAny tries one broker after the other, until one responds.
+func (r *Running) probeAny(ctx context.Context) []string {
 	var addrs []string
 	for _, b := range r.Cluster.Brokers() {
 		addrs = append(addrs, b.Addr)
@@ -108,29 +108,29 @@ func (r *Running) askAny(ctx context.Context) []string {
 	return []string{fmt.Sprintf("no broker can be reached, so nothing can be produced: %v", err)}
 }
 
-// askAll asks each broker, with Oncegate's login if it has one, and the registry.
-func (r *Running) askAll(ctx context.Context) (problems []string) {
+// probeAll tries each broker, with Oncegate's login if it has one. It also tries the registry.
+func (r *Running) probeAll(ctx context.Context) (problems []string) {
 	brokers := r.Cluster.Brokers()
 	errs := make([]error, len(brokers))
-	var registry error
-	var asking sync.WaitGroup
+	var registryErr error
+	var wg sync.WaitGroup
 	for i, b := range brokers {
-		asking.Go(func() { errs[i] = r.reach(ctx, b.Addr) })
+		wg.Go(func() { errs[i] = r.reach(ctx, b.Addr) })
 	}
 	if r.Registry != nil {
-		asking.Go(func() { registry = r.Registry.Check(ctx) })
+		wg.Go(func() { registryErr = r.Registry.Check(ctx) })
 	}
 	if len(brokers) == 0 {
-		problems = r.askAny(ctx)
+		problems = r.probeAny(ctx)
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, b := range brokers {
 		if errs[i] != nil {
 			problems = append(problems, fmt.Sprintf("broker %d can't be reached, so nothing can be produced to its partitions: %v", b.ID, errs[i]))
 		}
 	}
-	if registry != nil {
-		problems = append(problems, fmt.Sprintf("messages with a schema that is not known yet get errors: %v", registry))
+	if registryErr != nil {
+		problems = append(problems, fmt.Sprintf("messages with a schema that is not known yet get errors: %v", registryErr))
 	}
 	return problems
 }
@@ -148,22 +148,22 @@ func (r *Running) reach(ctx context.Context, addr string) error {
 	return nil
 }
 
-// ErrNoProblemsPath says that the running Oncegate can't be asked for its problems.
+// ErrNoProblemsPath means that the running Oncegate can't be asked for its problems.
 var ErrNoProblemsPath = errors.New("the running Oncegate is of an earlier release, which does not tell its problems; restart it")
 
 // Problems asks the Oncegate at an ADMIN_ADDRESS what keeps producers from writing.
 func Problems(ctx context.Context, admin string, quick bool) ([]string, error) {
-	path, within := problemsPath, 3*patience // another look may be under way
+	path, timeout := problemsPath, 3*adminTimeout // another probe may be running
 	if quick {
-		path, within = path+"?quick", 2*quickPatience
+		path, timeout = path+"?quick", 2*quickTimeout
 	}
-	answer, text, err := askAdmin(ctx, admin, path, within)
+	resp, text, err := getAdmin(ctx, admin, path, timeout)
 	switch {
 	case err != nil:
 		return nil, err
-	case answer.StatusCode == http.StatusOK:
+	case resp.StatusCode == http.StatusOK:
 		return nil, nil
-	case answer.StatusCode == http.StatusServiceUnavailable:
+	case resp.StatusCode == http.StatusServiceUnavailable:
 		return strings.Split(strings.TrimSpace(text), "\n"), nil
 	}
 	return nil, ErrNoProblemsPath

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
-// tally counts the ids in the records of one topic. It keeps nothing of their content.
+// tally counts the ids in the records of one topic. It keeps none of their content.
 type tally struct {
 	Sample
 	id       *identity.Identity
@@ -37,15 +37,20 @@ type row struct {
 
 func newTally(rule *Rule, plan *Plan, topic string) *tally {
 	return &tally{
-		Sample: Sample{Topic: topic, Names: []string{}},
-		id:     rule.Identity, window: cmp.Or(rule.Window, plan.Window), reader: identity.Reader{Registry: plan.Registry, Topic: topic},
-		seed: maphash.MakeSeed(), contents: make(map[uint64]uint64), lacks: make(map[string]int), names: make(map[string]int),
-		table: fields.Table{Deliveries: rule.Deliveries},
+		Sample:   Sample{Topic: topic, Names: []string{}},
+		id:       rule.Identity,
+		window:   cmp.Or(rule.Window, plan.Window),
+		reader:   identity.Reader{Registry: plan.Registry, Topic: topic},
+		seed:     maphash.MakeSeed(),
+		contents: make(map[uint64]uint64),
+		lacks:    make(map[string]int),
+		names:    make(map[string]int),
+		table:    fields.Table{Deliveries: rule.Deliveries},
 	}
 }
 
 func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool) error {
-	what, lack, err := t.reader.Read(ctx, t.id, r)
+	rawID, lack, err := t.reader.Read(ctx, t.id, r)
 	switch {
 	case err != nil:
 		return err
@@ -61,7 +66,7 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 		return nil
 	}
 	t.WithID++
-	id := maphash.Bytes(t.seed, what)
+	id := maphash.Bytes(t.seed, rawID)
 	if r.Value != nil {
 		t.countConflict(id, r)
 	}
@@ -74,14 +79,14 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 }
 
 func (t *tally) addLacking(ctx context.Context, r *identity.Record, lack identity.Lack) {
-	t.lacks[asText(lack.String())]++
+	t.lacks[printable(lack.String())]++
 	if t.WithID > 0 {
 		return
 	}
-	parts, _ := t.reader.Candidates(ctx, r) // after an error it has the headers
+	parts, _ := t.reader.Candidates(ctx, r) // after an error, only the headers
 	for _, p := range parts {
-		if len(p.Part) <= longest {
-			t.names[asText(p.Part)]++
+		if len(p.Part) <= maxNameLength {
+			t.names[printable(p.Part)]++
 		}
 	}
 }
@@ -95,7 +100,7 @@ func (t *tally) countConflict(id uint64, r *identity.Record) {
 	}
 }
 
-// enforce finds the records that the rule would leave out, and compares each with its original.
+// enforce finds the records that the rule would skip, and compares each with its original.
 func (t *tally) enforce() {
 	slices.SortStableFunc(t.rows, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	stored, found := make(map[[2]uint64]row), make(fields.Differences)
@@ -127,14 +132,14 @@ func (t *tally) enforce() {
 	} else {
 		t.DifferIn = found.Parts(fields.InTimes)
 	}
-	t.DifferIn = t.DifferIn[:min(len(t.DifferIn), mostNames)]
+	t.DifferIn = t.DifferIn[:min(len(t.DifferIn), maxNames)]
 }
 
 // sample returns the counts. It must be called only once.
 func (t *tally) sample() Sample {
 	t.enforce()
 	s := t.Sample
-	if lacks := commonest(t.lacks); len(lacks) > 0 {
+	if lacks := byFrequency(t.lacks); len(lacks) > 0 {
 		s.Lack = lacks[0]
 	}
 	if s.WithID > 0 {
@@ -142,13 +147,14 @@ func (t *tally) sample() Sample {
 	}
 	// A name that few records have may be content, such as a key of a map.
 	maps.DeleteFunc(t.names, func(_ string, n int) bool { return n < min(2, s.Records) || 4*n < s.Records })
-	s.Names = append(s.Names, commonest(t.names)...)
-	s.Names = s.Names[:min(len(s.Names), mostNames)]
+	s.Names = append(s.Names, byFrequency(t.names)...)
+	s.Names = s.Names[:min(len(s.Names), maxNames)]
 	return s
 }
 
-// commonest sorts texts by their counts. Of equal ones, headers and fields near the top come first.
-func commonest(counts map[string]int) []string {
+// byFrequency sorts texts by their counts, the highest first. With equal counts, headers and less
+// nested fields come first.
+func byFrequency(counts map[string]int) []string {
 	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(counts[b]-counts[a], strings.Count(a, ".")-strings.Count(b, "."), strings.Compare(a, b))
 	})

@@ -14,15 +14,15 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// topic is what Kafka tells about a topic.
+// topic is what Kafka reports about a topic.
 type topic struct {
-	name     string
-	lacksID  bool
-	rights   int32             // a bit for each kmsg.ACLOperation; negative if Kafka doesn't tell
-	refused  bool              // Kafka has refused to tell its settings
-	settings map[string]string // nil if they are not known
-	closed   bool              // Kafka has refused to hand out its records
-	hindered bool              // a problem says that its rule can't be enforced
+	name          string
+	lacksID       bool
+	rights        int32             // a bit for each kmsg.ACLOperation; negative if Kafka doesn't tell
+	refused       bool              // Kafka has refused DescribeConfigs
+	settings      map[string]string // nil if they are not known
+	closed        bool              // Kafka has refused Fetch
+	unenforceable bool              // a problem was reported: its rule can't be enforced
 
 	partitions []partition
 }
@@ -37,7 +37,7 @@ const (
 	read, write, describeConfigs = kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs
 )
 
-// lacks reports whether Oncegate's user surely lacks a right.
+// lacks reports whether Oncegate's user certainly lacks a right.
 func (t *topic) lacks(right kmsg.ACLOperation) bool {
 	if right == describeConfigs && (t.refused || t.settings != nil) {
 		return t.refused
@@ -47,59 +47,63 @@ func (t *topic) lacks(right kmsg.ACLOperation) bool {
 
 func (t *topic) compacts() bool { return strings.Contains(t.settings[policy], "compact") }
 
-// judgeTopics finds out what Oncegate may do with the topics that it sees.
-func (c *checker) judgeTopics(ctx context.Context, from *visit) {
-	all, err := c.askTopics(ctx, from)
+// checkTopics finds out what Oncegate may do with the topics that it sees.
+func (c *checker) checkTopics(ctx context.Context, from *visit) {
+	all, err := c.listTopics(ctx, from)
 	switch {
 	case err != nil && c.plan.enforces():
-		c.Problem(fmt.Sprintf("the topics could not be listed, so the rules for idempotency keys were not tried: %v", err), "run the check again")
+		c.Problem(fmt.Sprintf("the topics could not be listed, so the rules were not tried: %v", err), "run the check again")
 	case err != nil:
 		c.Note(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
 	}
 	c.topics = all
-	c.judgeIDs(ctx, all)
-	c.judgeEffect(all)
+	c.checkIDs(ctx, all)
+	c.checkEnforcement(all)
 	if from.hasTopicIDs() {
-		c.judgeKeys(all)
+		c.checkRuleTopics(all)
 	} else {
-		c.noKeys("Kafka gives topics no ids", needsTopicIDs)
+		c.cannotEnforce("Kafka gives topics no ids", needsTopicIDs)
 	}
 	if err == nil {
-		for n, estimate := range c.judgeRoom(ctx, all, c.plan.Room) {
+		for n, estimate := range c.checkRoom(ctx, all, c.plan.Room) {
 			c.Rules[n].Estimate = estimate
 		}
-		c.judgeRights(all)
-		c.judgeCompaction(all)
+		c.checkRights(all)
+		c.checkCompaction(all)
 	}
 }
 
-// askTopics returns the topics that are not Kafka's own, sorted by name.
-func (c *checker) askTopics(ctx context.Context, from *visit) (all []topic, err error) {
+// listTopics returns the topics, sorted by name, without Kafka's internal ones.
+func (c *checker) listTopics(ctx context.Context, from *visit) (all []topic, err error) {
 	conn, err := c.dialer.Dial(ctx, from.addr)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	answer, err := c.askMetadata(ctx, conn, from, nil)
+	resp, err := c.fetchMetadata(ctx, conn, from, nil)
 	if err != nil {
 		return nil, err
 	}
 	addrs := make(map[int32]string)
-	for _, b := range answer.Brokers {
+	for _, b := range resp.Brokers {
 		addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		if !t.IsInternal && t.Topic != nil {
-			all = append(all, topic{name: *t.Topic, lacksID: t.ErrorCode == 0 && t.TopicID == [16]byte{}, rights: t.AuthorizedOperations})
+			all = append(all, topic{
+				name:    *t.Topic,
+				lacksID: t.ErrorCode == 0 && t.TopicID == [16]byte{},
+				rights:  t.AuthorizedOperations,
+			})
 			for _, p := range t.Partitions {
 				all[len(all)-1].partitions = append(all[len(all)-1].partitions, partition{p.Partition, addrs[p.Leader]})
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b topic) int { return strings.Compare(a.name, b.name) })
-	if newest, _ := from.versions.LookupMaxKeyVersion(int16(kmsg.DescribeConfigs)); newest >= 1 {
-		for some := range slices.Chunk(all, 500) {
-			if err := c.askSettings(ctx, conn, some); err != nil {
+	if maxVersion, _ := from.versions.LookupMaxKeyVersion(int16(kmsg.DescribeConfigs)); maxVersion >= 1 {
+		for chunk := range slices.Chunk(all, 500) {
+			if err := c.describeTopicConfigs(ctx, conn, chunk); err != nil {
 				c.Note(fmt.Sprintf("the settings of topics were not checked: %v", err), "run the check again")
 				break
 			}
@@ -108,23 +112,24 @@ func (c *checker) askTopics(ctx context.Context, from *visit) (all []topic, err 
 	return all, nil
 }
 
-// askSettings fills in the settings of some topics.
-func (c *checker) askSettings(ctx context.Context, conn net.Conn, all []topic) error {
+// describeTopicConfigs fills in the settings of some topics.
+func (c *checker) describeTopicConfigs(ctx context.Context, conn net.Conn, all []topic) error {
 	names := make([]string, len(all))
 	for i := range all {
 		names[i] = all[i].name
 	}
-	answer, err := c.dialer.Ask(ctx, conn, upstream.AboutSettings(names, retention, policy))
+	resp, err := c.dialer.Ask(ctx, conn, upstream.AboutSettings(names, retention, policy))
 	if err != nil {
 		return err
 	}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
-		i, asked := slices.BinarySearch(names, r.ResourceName)
-		if !asked {
+	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
+		i, requested := slices.BinarySearch(names, r.ResourceName)
+		if !requested {
 			continue
 		}
 		t := &all[i]
-		if t.refused = r.ErrorCode == kerr.TopicAuthorizationFailed.Code; r.ErrorCode != 0 {
+		t.refused = r.ErrorCode == kerr.TopicAuthorizationFailed.Code
+		if r.ErrorCode != 0 {
 			continue
 		}
 		t.settings = make(map[string]string)
@@ -137,8 +142,8 @@ func (c *checker) askSettings(ctx context.Context, conn net.Conn, all []topic) e
 	return nil
 }
 
-// judgeRights counts what Oncegate's user may do, if Kafka tells that.
-func (c *checker) judgeRights(all []topic) {
+// checkRights counts what Oncegate's user may do, if Kafka reports that.
+func (c *checker) checkRights(all []topic) {
 	topics := &Topics{Seen: len(all), WriteOnly: []string{}}
 	for _, t := range all {
 		if t.rights < 0 {
@@ -162,42 +167,42 @@ func (c *checker) judgeRights(all []topic) {
 	case topics.MayWrite == 0:
 		c.Problem("Oncegate's user may not write to any topic", "give it WRITE and READ on the topics that clients write to")
 	default:
-		about(topics.WriteOnly, c.Note, "Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice",
+		reportTopics(topics.WriteOnly, c.Note, "Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice",
 			"give it READ on the topics that clients write to")
 	}
 }
 
-// judgeCompaction names the rights that Oncegate lacks to tell a retry from a value that is
-// written again. If only READ is missing, judgeRights has named it.
-func (c *checker) judgeCompaction(all []topic) {
-	var blind, untold []string
+// checkCompaction reports the rights that Oncegate lacks to tell a retry from a value that is
+// written again. If only READ is missing, checkRights has reported it.
+func (c *checker) checkCompaction(all []topic) {
+	var noReadNoDescribe, noDescribe []string
 	for _, t := range all {
 		switch {
 		case !c.plan.Stamp || c.Cluster.ProducerIDs == No || t.lacks(write) || !t.lacks(describeConfigs):
 		case t.lacks(read):
-			blind = append(blind, t.name)
+			noReadNoDescribe = append(noReadNoDescribe, t.name)
 		default:
-			untold = append(untold, t.name)
+			noDescribe = append(noDescribe, t.name)
 		}
 	}
-	about(blind, c.Note, "Oncegate's user may neither ask whether Kafka compacts %s, nor read there: on a compacted topic, a value that is written again after an error may be left out",
+	reportTopics(noReadNoDescribe, c.Note, "Oncegate's user may neither ask whether Kafka compacts %s, nor read there: on a compacted topic, a value that is written again after an error may be left out",
 		"give it DESCRIBE_CONFIGS and READ on the topics that clients write to")
-	about(untold, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: a retry is stored twice if another value of its record key was written since",
+	reportTopics(noDescribe, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: a retry is stored twice if another value of its record key was written since",
 		"give it DESCRIBE_CONFIGS on the topics that clients write to")
 }
 
-// about adds a fault if there are topics. Their names take the place of %s in text.
-func about(topics []string, add func(text, do string), text, do string) {
+// reportTopics adds a fault if there are topics. Their names replace %s in text.
+func reportTopics(topics []string, add func(text, do string), text, do string) {
 	if len(topics) > 0 {
 		add(fmt.Sprintf(text, some(topics)), do)
 	}
 }
 
-// some names up to three of the names.
+// some joins up to three of the names, and counts the rest.
 func some(names []string) string {
-	const most = 3
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:most], ", "), len(names)-most)
+	const maxShown = 3
+	if len(names) > maxShown {
+		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:maxShown], ", "), len(names)-maxShown)
 	}
 	return strings.Join(names, ", ")
 }

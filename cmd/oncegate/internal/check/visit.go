@@ -18,10 +18,10 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// visit is what one address tells. If err is set, later fields are missing.
+// visit holds what was learned from one address. If err is set, the later fields are missing.
 type visit struct {
 	addr       string
-	broker     *int32             // its id, if Kafka gives this address to clients
+	broker     *int32             // its node id, if this is an advertised address
 	versions   *kversion.Versions // nil if the address does not lead to Kafka
 	mechanisms []string           // for SASL, if the broker asks for a login and Oncegate has none
 	metadata   *kmsg.MetadataResponse
@@ -31,17 +31,18 @@ type visit struct {
 
 func (c *checker) visit(ctx context.Context, addr string) *visit {
 	v := &visit{addr: addr}
-	greeting, err := c.dialer.Greet(ctx, addr)
+	apiVersions, err := c.dialer.Greet(ctx, addr)
 	if err != nil {
 		v.err = err
 		return v
 	}
-	v.versions = kversion.FromApiVersionsResponse(greeting)
-	switch newest, ok := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce)); {
+	v.versions = kversion.FromApiVersionsResponse(apiVersions)
+	maxVersion, ok := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce))
+	switch {
 	case !ok:
 		v.err = &upstream.DialError{Err: errors.New("it takes no messages; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
 		return v
-	case newest < wire.MinProduce:
+	case maxVersion < wire.MinProduce:
 		v.err = &upstream.DialError{Err: errors.New("it is older than Kafka 0.11"), Advice: "use a newer Kafka"}
 		return v
 	}
@@ -51,11 +52,13 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 		return v
 	}
 	defer conn.Close()
-	if v.metadata, v.err = c.askMetadata(ctx, conn, v, []kmsg.MetadataRequestTopic{}); v.err == nil {
-		v.noID, v.err = c.askProducerID(ctx, conn, v)
+	v.metadata, v.err = c.fetchMetadata(ctx, conn, v, []kmsg.MetadataRequestTopic{})
+	if v.err == nil {
+		v.noID, v.err = c.initProducerID(ctx, conn, v)
 	} else if !c.dialer.Authenticates() {
-		// Before a login, brokers answer only greetings.
-		if v.mechanisms = c.dialer.Mechanisms(ctx, addr); v.mechanisms != nil {
+		// Before a login, brokers answer only ApiVersions and the SASL requests.
+		v.mechanisms = c.dialer.Mechanisms(ctx, addr)
+		if v.mechanisms != nil {
 			v.err = nil
 			if !v.versions.HasKey(int16(kmsg.InitProducerID)) {
 				v.noID = errNoIdempotence
@@ -65,34 +68,36 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 	return v
 }
 
-// askMetadata asks for the brokers and for topics, nil for all. From Kafka 2.3 on, the answer
-// says what Oncegate may do with each topic (KIP-430).
-func (c *checker) askMetadata(ctx context.Context, conn net.Conn, v *visit, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
+// fetchMetadata requests the brokers and the given topics, or all topics for nil. From Kafka 2.3
+// on, the response says what Oncegate may do with each topic (KIP-430).
+func (c *checker) fetchMetadata(ctx context.Context, conn net.Conn, v *visit, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	newest, _ := v.versions.LookupMaxKeyVersion(req.Key())
-	req.Version, req.Topics, req.IncludeTopicAuthorizedOperations = min(newest, withTopicIDs), topics, true
-	answer, err := c.dialer.Ask(ctx, conn, req)
+	maxVersion, _ := v.versions.LookupMaxKeyVersion(req.Key())
+	req.Version = min(maxVersion, metadataWithTopicIDs)
+	req.Topics = topics
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := c.dialer.Ask(ctx, conn, req)
 	if err != nil {
 		return nil, fmt.Errorf("no answer to a request for metadata: %w", err)
 	}
-	return answer.(*kmsg.MetadataResponse), nil
+	return resp.(*kmsg.MetadataResponse), nil
 }
 
 var (
 	errNoIdempotence = errors.New("the request InitProducerId is unknown")
-	errCloses        = errors.New("the connection ends at the request InitProducerId")
+	errClosedAtInit  = errors.New("the connection ends at the request InitProducerId")
 )
 
-// askProducerID tries to get a producer id, as a producer with idempotence does. refusal says why
+// initProducerID tries to get a producer id, as a producer with idempotence does. refusal says why
 // the broker will never give one. err is any other error.
-func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (refusal, err error) {
+func (c *checker) initProducerID(ctx context.Context, conn net.Conn, v *visit) (refusal, err error) {
 	if !v.versions.HasKey(int16(kmsg.InitProducerID)) {
 		return errNoIdempotence, nil
 	}
 	for wait := 10 * time.Millisecond; ; wait *= 2 {
-		answer, err := c.dialer.Ask(ctx, conn, kmsg.NewPtrInitProducerIDRequest())
+		resp, err := c.dialer.Ask(ctx, conn, kmsg.NewPtrInitProducerIDRequest())
 		if err == nil {
-			err = kerr.ErrorForCode(answer.(*kmsg.InitProducerIDResponse).ErrorCode)
+			err = kerr.ErrorForCode(resp.(*kmsg.InitProducerIDResponse).ErrorCode)
 		}
 		var code *kerr.Error
 		switch {
@@ -101,7 +106,7 @@ func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (r
 		case errors.Is(err, kerr.UnsupportedVersion):
 			return errNoIdempotence, nil
 		case errors.Is(err, io.EOF): // brokers close the connection at an unknown request
-			return errCloses, nil
+			return errClosedAtInit, nil
 		case kerr.IsRetriable(err) && wait <= 2*time.Second:
 			time.Sleep(wait) // the broker waits for the controller, mostly after a start
 		case errors.As(err, &code) && !code.Retriable, c.idempotence == upstream.ByOncegate:
@@ -112,17 +117,17 @@ func (c *checker) askProducerID(ctx context.Context, conn net.Conn, v *visit) (r
 	}
 }
 
-// withTopicIDs is the first Metadata version with topic ids.
-const withTopicIDs = 10
+// metadataWithTopicIDs is the first Metadata version with topic ids.
+const metadataWithTopicIDs = 10
 
-// hasTopicIDs reports whether topics have ids (KIP-516, Kafka 2.8). Oncegate needs them to add
-// producer ids with a client's own login, and for idempotency keys.
+// hasTopicIDs reports whether topics have topic ids (KIP-516, Kafka 2.8). Oncegate needs them for
+// rules, and to add producer ids for a client that logs in itself.
 func (v *visit) hasTopicIDs() bool {
-	newest, _ := v.versions.LookupMaxKeyVersion(int16(kmsg.Metadata))
-	return newest >= withTopicIDs
+	maxVersion, _ := v.versions.LookupMaxKeyVersion(int16(kmsg.Metadata))
+	return maxVersion >= metadataWithTopicIDs
 }
 
-// name returns how a person calls the address.
+// name returns the address as the report shows it.
 func (v *visit) name() string {
 	if v.broker == nil {
 		return v.addr

@@ -40,10 +40,10 @@ type Result struct {
 	} `json:"stamped"`
 	// The producer is killed and sends its last payments again.
 	Killed         Killed `json:"killed"`           // without Oncegate
-	KilledWithKeys Killed `json:"killed_with_keys"` // through an Oncegate that knows their keys
+	KilledWithKeys Killed `json:"killed_with_keys"` // through an Oncegate that has a rule for their ids
 }
 
-// Demo is an embedded broker, the faulty network before it, and an Oncegate that
+// Demo is an embedded broker, the faulty network in front of it, and an Oncegate that
 // reaches the broker over that network.
 type Demo struct {
 	broker   *kfake.Cluster
@@ -58,19 +58,29 @@ const (
 	gateTopic   = "payments-oncegate"
 	stampTopic  = "payments-stamped"
 	payments    = 1000
-	keptBytes   = 4 << 20 // of each partition, while the demo stays
+	keptBytes   = 4 << 20 // of each partition, with --stay
 )
 
-// Start starts all three. With stay, they use the documented ports if these are free.
+// Start starts the broker, the network and Oncegate. With stay, they use the documented ports if
+// these are free.
 func Start(stay bool) (*Demo, error) {
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, directTopic, gateTopic, stampTopic), kfake.SeedTopics(2, killedTopic, keyedTopic), kfake.SeedTopics(3, liveTopics...), kfake.AllowAutoTopicCreation(),
-		kfake.BrokerConfigs(map[string]string{"log.retention.bytes": strconv.Itoa(keptBytes), "log.segment.bytes": strconv.Itoa(keptBytes / 4)}))
+	broker, err := kfake.NewCluster(
+		kfake.NumBrokers(1),
+		kfake.SeedTopics(1, directTopic, gateTopic, stampTopic),
+		kfake.SeedTopics(2, killedTopic, keyedTopic),
+		kfake.SeedTopics(3, liveTopics...),
+		kfake.AllowAutoTopicCreation(),
+		kfake.BrokerConfigs(map[string]string{
+			"log.retention.bytes": strconv.Itoa(keptBytes),
+			"log.segment.bytes":   strconv.Itoa(keptBytes / 4),
+		}),
+	)
 	if err != nil {
 		return nil, fmt.Errorf("the embedded broker can't start: %w", err)
 	}
 	d := &Demo{broker: broker, stay: stay}
 	d.plan = &faults.Plan{Seed: 7, Odds: map[faults.Kind]float64{faults.LoseAck: 0.15}, Watch: d.delay}
-	d.network, err = faults.Listen(at(stay, networkPort), d.Broker(), d.plan)
+	d.network, err = faults.Listen(listenAddress(stay, networkPort), d.Broker(), d.plan)
 	if err != nil {
 		broker.Close()
 		return nil, err
@@ -78,7 +88,7 @@ func Start(stay bool) (*Demo, error) {
 	d.network.Advertise = true // otherwise clients would learn the broker's own address
 	port, err := portOfBroker(stay)
 	if err == nil {
-		d.oncegate, err = startOncegate(d.network.Addr(), at(stay, oncegatePort), port, keyed.Config{})
+		d.oncegate, err = startOncegate(d.network.Addr(), listenAddress(stay, oncegatePort), port, keyed.Config{})
 	}
 	if err != nil {
 		d.network.Close()
@@ -88,30 +98,30 @@ func Start(stay bool) (*Demo, error) {
 	return d, nil
 }
 
-// Close ends all three.
+// Close stops Oncegate, the network and the broker.
 func (d *Demo) Close() {
 	d.oncegate.close()
 	d.network.Close()
 	d.broker.Close()
 }
 
-// Broker is the embedded broker's own address, where no acknowledgement is lost.
+// Broker returns the embedded broker's own address, where no acknowledgement is lost.
 func (d *Demo) Broker() string { return d.broker.ListenAddrs()[0] }
 
-// Oncegate is the address to point clients at.
+// Oncegate returns the address to point clients at.
 func (d *Demo) Oncegate() string { return d.oncegate.Addr().String() }
 
-// Network is the address of the network before the broker: clients that use it do without
-// Oncegate, and some of their acknowledgements get lost.
+// Network returns the address of the faulty network. Clients that use it bypass Oncegate, and some
+// of their acknowledgements get lost.
 func (d *Demo) Network() string { return d.network.Addr() }
 
-// Progress is told how far a scenario has come: records acknowledged of total,
-// and acknowledgements lost.
+// Progress receives the state of a scenario: the acknowledged records, the total, and the lost
+// acknowledgements.
 type Progress func(scenario string, acked, total, lost int)
 
-// Run sends payments five times: to the broker with idempotence off, through
-// Oncegate with it on, and through Oncegate with it off. After that the producer is
-// killed: without Oncegate, and with one that knows the payments' keys.
+// Run sends payments five times: to the broker with idempotence off, through Oncegate with it on,
+// and through Oncegate with it off. In the last two runs the producer is killed: once without
+// Oncegate, and once with an Oncegate that has a rule for the payments' ids.
 func (d *Demo) Run(ctx context.Context, progress Progress) (r Result, err error) {
 	r.Without, err = d.scenario(ctx, "without Oncegate, idempotence off", d.network.Addr(), directTopic, false, progress)
 	if err != nil {
@@ -133,10 +143,11 @@ func (d *Demo) Run(ctx context.Context, progress Progress) (r Result, err error)
 		return r, err
 	}
 	direct := func() (string, error) { return d.network.Addr(), nil }
-	if r.Killed, err = d.killed(ctx, "killed, without Oncegate", killedTopic, direct, progress); err != nil {
+	r.Killed, err = d.killed(ctx, "killed, without Oncegate", killedTopic, direct, progress)
+	if err != nil {
 		return r, err
 	}
-	r.KilledWithKeys, err = d.killedWithKeys(ctx, "killed, with Oncegate and keys", progress)
+	r.KilledWithKeys, err = d.killedWithKeys(ctx, "killed, with Oncegate and a rule", progress)
 	return r, err
 }
 
@@ -144,7 +155,7 @@ func (d *Demo) Run(ctx context.Context, progress Progress) (r Result, err error)
 func (d *Demo) scenario(ctx context.Context, name, target, topic string, idempotent bool, progress Progress) (Count, error) {
 	before := d.plan.Count(faults.LoseAck)
 	lost := func() int { return d.plan.Count(faults.LoseAck) - before }
-	p := &producing{target: target, topic: topic, idempotent: idempotent}
+	p := &paymentProducer{target: target, topic: topic, idempotent: idempotent}
 	p.progress = func(acked int) { progress(name, acked, payments, lost()) }
 	h, err := p.run(ctx)
 	if err != nil {

@@ -21,20 +21,22 @@ const (
 	killedTopic  = "payments-killed"
 	keyedTopic   = "payments-keyed"
 	killedAfter  = 500 // payments
-	paymentsBack = 100 // that a producer starts before the last payment it knows to be stored
+	paymentsBack = 100 // a restarted producer goes back this far from its last acknowledged payment
 )
 
-// Killed is what became of the payments of a producer that was killed and started again.
+// Killed is the result for a producer that was killed and started again.
 type Killed struct {
 	Count
 	SentAgain int `json:"sent_again"` // payments that both runs sent
 }
 
-// killed has a producer with idempotence send half of the payments. It is killed, starts again
-// a little before that point, and sends the rest to another partition. start returns the
-// address for each of the two.
+// killed sends half of the payments with an idempotent producer. The producer is killed, starts
+// again a little before that point, and sends the rest to another partition. start returns the
+// address for each of the two runs.
 func (d *Demo) killed(ctx context.Context, name, topic string, start func() (string, error), progress Progress) (k Killed, err error) {
-	before, h, acked := d.plan.Count(faults.LoseAck), referee.NewHistory(), 0
+	before := d.plan.Count(faults.LoseAck)
+	h := referee.NewHistory()
+	acked := 0
 	first := 0
 	for run, last := range []int{killedAfter, payments} {
 		target, err := start()
@@ -42,7 +44,7 @@ func (d *Demo) killed(ctx context.Context, name, topic string, start func() (str
 			return k, err
 		}
 		sent, err := d.sendUntil(ctx, target, topic, int32(run), first, last, func(r referee.Record, partition int32, offset int64) {
-			if int(r.Seq) == acked { // else the first run has told it already
+			if int(r.Seq) == acked { // otherwise the first run has counted it
 				h.Ack(referee.Ack{Client: r.Client, Seq: r.Seq, Partition: partition, Offset: offset})
 				acked++
 				progress(name, acked, payments, d.plan.Count(faults.LoseAck)-before)
@@ -61,12 +63,18 @@ func (d *Demo) killed(ctx context.Context, name, topic string, start func() (str
 	return k, err
 }
 
-// sendUntil sends payments from first on to a partition, until the last one is acknowledged.
-// Then it drops the connections, as if the process was killed: up to 50 more payments may be on
-// their way. It returns the number of the next payment.
+// sendUntil sends payments to a partition, starting with first, until the last one is acknowledged.
+// Then it drops the connections, as if the process was killed: up to 50 more payments may be in
+// flight. It returns the number of the next payment.
 func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition int32, first, last int, acked func(referee.Record, int32, int64)) (next int, err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(target), kgo.ClientID("payments"), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MaxBufferedRecords(50), kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }))
+	client, err := kgo.NewClient(
+		kgo.SeedBrokers(target),
+		kgo.ClientID("payments"),
+		kgo.DefaultProduceTopic(topic),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.MaxBufferedRecords(50),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }),
+	)
 	if err != nil {
 		return 0, err
 	}
@@ -81,7 +89,8 @@ func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition in
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil && running.Err() == nil {
-				if acked(r, sent.Partition, sent.Offset); int(r.Seq) == last-1 {
+				acked(r, sent.Partition, sent.Offset)
+				if int(r.Seq) == last-1 {
 					kill()
 				}
 			}
@@ -92,8 +101,8 @@ func (d *Demo) sendUntil(ctx context.Context, target, topic string, partition in
 	return next, ctx.Err()
 }
 
-// killedWithKeys is killed through an Oncegate that knows the payments by the id in their value.
-// Between the two runs, Oncegate starts anew.
+// killedWithKeys runs killed through an Oncegate that identifies the payments by the id in their
+// value. Oncegate restarts between the two runs.
 func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progress) (k Killed, err error) {
 	dir, err := os.MkdirTemp("", "oncegate-demo-")
 	if err != nil {
@@ -101,8 +110,10 @@ func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progres
 	}
 	defer os.RemoveAll(dir)
 	keys := keyed.Config{
-		Rules:  []keyed.Rule{{Topics: keyedTopic, By: records.ByParts, Parts: "json:id"}},
-		Window: time.Hour, Bytes: 1 << 20, Journal: journal.Config{Dir: dir, Log: zap.NewNop()},
+		Rules:   []keyed.Rule{{Topics: keyedTopic, By: records.ByParts, Parts: "json:id"}},
+		Window:  time.Hour,
+		Bytes:   1 << 20,
+		Journal: journal.Config{Dir: dir, Log: zap.NewNop()},
 	}
 	var current *oncegate
 	defer func() {
@@ -119,7 +130,8 @@ func (d *Demo) killedWithKeys(ctx context.Context, name string, progress Progres
 		if err != nil {
 			return "", err
 		}
-		if current, err = startOncegate(d.network.Addr(), at(false, 0), port, keys); err != nil {
+		current, err = startOncegate(d.network.Addr(), listenAddress(false, 0), port, keys)
+		if err != nil {
 			return "", err
 		}
 		return current.Addr().String(), nil

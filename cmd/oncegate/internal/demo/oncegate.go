@@ -23,15 +23,34 @@ type oncegate struct {
 // startOncegate starts an Oncegate and waits until the broker has answered it. brokerPort is its
 // port for the one broker.
 func startOncegate(broker, listen string, brokerPort int, keys keyed.Config) (*oncegate, error) {
-	up := upstream.Config{Brokers: []string{broker}, ClientID: "oncegate", DialTimeout: 5 * time.Second, RefreshInterval: time.Minute, Log: zap.NewNop()}
+	up := upstream.Config{
+		Brokers:         []string{broker},
+		ClientID:        "oncegate",
+		DialTimeout:     5 * time.Second,
+		RefreshInterval: time.Minute,
+		Log:             zap.NewNop(),
+	}
 	dialer := upstream.NewDialer(up)
 	o := &oncegate{cluster: upstream.NewCluster(up, dialer), ended: make(chan struct{})}
 	var err error
 	o.Proxy, err = proxy.Start(proxy.Config{
-		Dialer: dialer, Cluster: o.cluster, Bootstrap: up.Brokers,
-		Listen: listen, BrokerBase: brokerPort, BrokerCount: 1,
-		MaxFrame: 100 << 20, MemoryBudget: 256 << 20, FrameTimeout: 30 * time.Second, GiveUp: 25 * time.Second,
-		Idle: 5 * time.Minute, CacheBytes: 64 << 20, RaiseAcks: true, Stamp: true, InDoubtTTL: 10 * time.Minute, Keys: keys, Log: up.Log,
+		Dialer:       dialer,
+		Cluster:      o.cluster,
+		Bootstrap:    up.Brokers,
+		Listen:       listen,
+		BrokerBase:   brokerPort,
+		BrokerCount:  1,
+		MaxFrame:     100 << 20,
+		MemoryBudget: 256 << 20,
+		FrameTimeout: 30 * time.Second,
+		GiveUp:       25 * time.Second,
+		Idle:         5 * time.Minute,
+		CacheBytes:   64 << 20,
+		RaiseAcks:    true,
+		Stamp:        true,
+		InDoubtTTL:   10 * time.Minute,
+		Keys:         keys,
+		Log:          up.Log,
 	})
 	if err != nil {
 		return nil, err

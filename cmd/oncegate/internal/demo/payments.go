@@ -12,8 +12,8 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/referee"
 )
 
-// producing is one run of a payment producer. It uses sarama as an application would.
-type producing struct {
+// paymentProducer is one run of a payment producer. It uses sarama as an application would.
+type paymentProducer struct {
 	target     string // the address it is given
 	topic      string
 	idempotent bool
@@ -21,12 +21,12 @@ type producing struct {
 }
 
 // run sends all payments and records the answers.
-func (p *producing) run(ctx context.Context) (*referee.History, error) {
+func (p *paymentProducer) run(ctx context.Context) (*referee.History, error) {
 	client, err := sarama.NewAsyncProducer([]string{p.target}, p.config())
 	if err != nil {
 		return nil, err
 	}
-	// All answers are there by then. A producer that is being closed sends nothing again.
+	// All responses have arrived by then. That matters, because a closing producer does not retry.
 	defer client.Close()
 	h := referee.NewHistory()
 	acked, failed := 0, 0
@@ -56,7 +56,7 @@ func (p *producing) run(ctx context.Context) (*referee.History, error) {
 }
 
 // config has the settings of an application, but with shorter pauses between retries.
-func (p *producing) config() *sarama.Config {
+func (p *paymentProducer) config() *sarama.Config {
 	cfg := sarama.NewConfig()
 	cfg.ClientID = "payments"
 	cfg.Version = sarama.V2_8_0_0

@@ -19,12 +19,12 @@ import (
 const (
 	oncegatePort = 9092 // Oncegate's default
 	brokerPort   = 9093 // Oncegate's port for the one broker
-	networkPort  = 9094 // the network before the broker
+	networkPort  = 9094 // the network in front of the broker
 	pagePort     = 9191 // the status page, and the metrics
 )
 
-// at returns a loopback address. With stay, it has this port if the port is free.
-func at(stay bool, port int) string {
+// listenAddress returns a loopback address. With stay, it has this port if the port is free.
+func listenAddress(stay bool, port int) string {
 	if stay {
 		wanted := fmt.Sprintf("127.0.0.1:%d", port)
 		if l, err := net.Listen("tcp", wanted); err == nil {
@@ -37,7 +37,7 @@ func at(stay bool, port int) string {
 
 // portOfBroker returns a free port for the listener through which clients reach the broker.
 func portOfBroker(stay bool) (int, error) {
-	l, err := net.Listen("tcp", at(stay, brokerPort))
+	l, err := net.Listen("tcp", listenAddress(stay, brokerPort))
 	if err != nil {
 		return 0, err
 	}
@@ -48,7 +48,7 @@ func portOfBroker(stay bool) (int, error) {
 // ShowPage serves Oncegate's status page and metrics, until stop is called. It returns the
 // page's address.
 func (d *Demo) ShowPage(version string) (url string, stop func(), err error) {
-	listener, err := net.Listen("tcp", at(d.stay, pagePort))
+	listener, err := net.Listen("tcp", listenAddress(d.stay, pagePort))
 	if err != nil {
 		return "", nil, err
 	}
@@ -79,7 +79,14 @@ func (d *Demo) KeepWriting(ctx context.Context) error {
 	front.Advertise = true
 	writing, ctx := errgroup.WithContext(ctx)
 	for _, app := range []*application{
-		{clientID: "payments", topic: "payments", target: front.Addr(), idempotent: true, acks: sarama.WaitForAll, pause: 40 * time.Millisecond},
+		{
+			clientID:   "payments",
+			topic:      "payments",
+			target:     front.Addr(),
+			idempotent: true,
+			acks:       sarama.WaitForAll,
+			pause:      40 * time.Millisecond,
+		},
 		{clientID: "orders", topic: "orders", target: d.Oncegate(), acks: sarama.WaitForLocal, pause: 60 * time.Millisecond},
 		{clientID: "clicks", topic: "clicks", target: d.Oncegate(), acks: sarama.NoResponse, pause: 100 * time.Millisecond},
 	} {
@@ -105,7 +112,7 @@ func (d *Demo) dropOld(ctx context.Context) {
 	}
 }
 
-// delay makes answers as slow as those from another data centre. Otherwise the status page would
+// delay makes responses as slow as those from another data centre. Otherwise the status page would
 // never show a batch in flight.
 func (d *Demo) delay(p faults.Passage) {
 	if d.stay && p.Moment == faults.Answered {
@@ -122,7 +129,7 @@ type application struct {
 }
 
 func (a *application) write(ctx context.Context) error {
-	cfg := (&producing{idempotent: a.idempotent}).config()
+	cfg := (&paymentProducer{idempotent: a.idempotent}).config()
 	cfg.ClientID, cfg.Producer.RequiredAcks = a.clientID, a.acks
 	cfg.Producer.Return.Errors = true
 	to, err := sarama.NewSyncProducer([]string{a.target}, cfg)
@@ -137,6 +144,10 @@ func (a *application) write(ctx context.Context) error {
 			return nil
 		}
 		text := fmt.Sprintf("%s %d", a.clientID, n)
-		to.SendMessage(&sarama.ProducerMessage{Topic: a.topic, Key: sarama.StringEncoder(text), Value: sarama.StringEncoder(text)})
+		to.SendMessage(&sarama.ProducerMessage{
+			Topic: a.topic,
+			Key:   sarama.StringEncoder(text),
+			Value: sarama.StringEncoder(text),
+		})
 	}
 }

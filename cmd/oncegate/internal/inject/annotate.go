@@ -5,22 +5,23 @@ import (
 	"strings"
 )
 
-// annotationWarned holds the warnings about a pod, one on each line. The answer to a review goes to
-// whoever creates the pod, and that is mostly a controller. The sidecar reads the annotation, too.
+// annotationWarned holds the warnings about a pod, one on each line. They are needed there because
+// the response to a review goes to the pod's creator, which is usually a controller. The sidecar
+// reads the annotation, too.
 //
-// Its prefix is not that of the other annotations. Older injectors refuse a pod with an unknown
-// one of those, and they review pods during an upgrade.
+// Its prefix differs from that of the other annotations. Older injectors refuse a pod that has an
+// unknown annotation with their prefix, and they still review pods during an upgrade.
 const annotationWarned = "injector.oncegate.io/warnings"
 
 const (
-	// mostAnnotated is Kubernetes' limit for all annotations of an object, in bytes.
-	mostAnnotated = 256 << 10
-	// mostWarned limits the annotation, in bytes. It becomes a variable, whose size Linux limits.
-	mostWarned = 16 << 10
+	// maxAnnotationBytes is Kubernetes' limit for all annotations of an object, in bytes.
+	maxAnnotationBytes = 256 << 10
+	// maxWarningBytes limits the annotation, in bytes. It becomes a variable, whose size Linux limits.
+	maxWarningBytes = 16 << 10
 )
 
-// annotate returns the steps that note the warnings of an answer on its pod.
-func annotate(m *metadata, a *answer) []operation {
+// annotate returns the patch operations that record a decision's warnings on its pod.
+func annotate(m *metadata, a *decision) []operation {
 	old, has := m.Annotations[annotationWarned]
 	var lines []string
 	if a.outcome == already && old != "" { // otherwise it was copied from another pod
@@ -35,7 +36,8 @@ func annotate(m *metadata, a *answer) []operation {
 		}
 	}
 	const path = "/metadata/annotations"
-	switch text := strings.Join(lines, "\n"); {
+	text := strings.Join(lines, "\n")
+	switch {
 	case text == old:
 		return nil
 	case text == "" && has:
@@ -49,11 +51,11 @@ func annotate(m *metadata, a *answer) []operation {
 
 // roomForWarnings returns how many bytes the annotation may have.
 func (m *metadata) roomForWarnings() int {
-	room := mostAnnotated - len(annotationWarned)
+	room := maxAnnotationBytes - len(annotationWarned)
 	for name, value := range m.Annotations {
 		if name != annotationWarned {
 			room -= len(name) + len(value)
 		}
 	}
-	return min(room, mostWarned)
+	return min(room, maxWarningBytes)
 }

@@ -40,10 +40,10 @@ func TestAnnotate(t *testing.T) {
 		"a second review adds":      {map[string]string{annotationWarned: "a"}, already, []string{"a", "b"}, fmt.Sprintf(step, "add", `,"value":"a\nb"`)},
 		"a copy is replaced":        {map[string]string{annotationWarned: "a"}, injected, []string{"b\n c"}, fmt.Sprintf(step, "add", `,"value":"b c"`)},
 		"a copy is removed":         {map[string]string{annotationWarned: "a"}, injected, nil, fmt.Sprintf(step, "remove", "")},
-		"the pod must stay valid":   {map[string]string{"big": strings.Repeat("x", mostAnnotated-10)}, injected, []string{"a"}, "null"},
-		"the sidecar must start up": {map[string]string{}, injected, []string{strings.Repeat("x", mostWarned), "a"}, fmt.Sprintf(step, "add", `,"value":"a"`)},
+		"the pod must stay valid":   {map[string]string{"big": strings.Repeat("x", maxAnnotationBytes-10)}, injected, []string{"a"}, "null"},
+		"the sidecar must start up": {map[string]string{}, injected, []string{strings.Repeat("x", maxWarningBytes), "a"}, fmt.Sprintf(step, "add", `,"value":"a"`)},
 	} {
-		got, _ := json.Marshal(annotate(&metadata{Annotations: c.has}, &answer{outcome: c.outcome, warnings: named(c.warnings)}))
+		got, _ := json.Marshal(annotate(&metadata{Annotations: c.has}, &decision{outcome: c.outcome, warnings: withPrefix(c.warnings)}))
 		if string(got) != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}

@@ -24,13 +24,13 @@ func TestAnnotationsAsPeopleTypeThem(t *testing.T) {
 		"env.DRAIN_TIMEOUT":    {"1m30s", "90 Seconds"},
 		"env.IDEMPOTENCY_KEYS": {"a key enforce"},
 	} {
-		want, err := readWishes(map[string]string{prefix + name: forms[0]})
+		want, err := readPodOptions(map[string]string{prefix + name: forms[0]})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, form := range forms {
 			for _, text := range []string{form, form + "\n", " '" + form + "'"} {
-				if got, err := readWishes(map[string]string{prefix + name: text}); err != nil || !reflect.DeepEqual(got, want) {
+				if got, err := readPodOptions(map[string]string{prefix + name: text}); err != nil || !reflect.DeepEqual(got, want) {
 					t.Errorf("%s: %q gives %+v, %v", name, text, got, err)
 				}
 			}
@@ -46,7 +46,7 @@ func TestDoubtfulAnnotationsNameTheCause(t *testing.T) {
 		"oncegate.io/bootstrap-env=KAFKA SERVERS": "has a space in it", "oncegate.io/log-level=debug": "did you mean oncegate.io/env.LOG_LEVEL?",
 	} {
 		name, value, _ := strings.Cut(annotation, "=")
-		if _, err := readWishes(map[string]string{name: value}); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := readPodOptions(map[string]string{name: value}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", annotation, err)
 		}
 	}

@@ -43,8 +43,8 @@ var resourceAnnotations = map[string]resource{
 	prefix + "memory-limit":   {"limits", "memory"},
 }
 
-// wishes holds a pod's annotations after parsing.
-type wishes struct {
+// podOptions holds a pod's annotations after parsing.
+type podOptions struct {
 	settings    map[string]string
 	configMaps  []string
 	secrets     []string
@@ -66,10 +66,14 @@ var (
 	quantity     = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?(m|k|Ki|M|Mi|G|Gi|T|Ti)?$`)
 )
 
-// readWishes parses a pod's annotations. An unknown one that starts with
+// readPodOptions parses a pod's annotations. An unknown one that starts with
 // oncegate.io/ is an error: a misspelt annotation must not be ignored silently.
-func readWishes(annotations map[string]string) (*wishes, error) {
-	w := &wishes{settings: make(map[string]string), containers: make(map[string]bool), resources: make(map[resource]string)}
+func readPodOptions(annotations map[string]string) (*podOptions, error) {
+	w := &podOptions{
+		settings:   make(map[string]string),
+		containers: make(map[string]bool),
+		resources:  make(map[resource]string),
+	}
 	for _, name := range slices.Sorted(maps.Keys(annotations)) {
 		if len(name) < len(prefix) || !strings.EqualFold(name[:len(prefix)], prefix) {
 			continue
@@ -87,7 +91,7 @@ func readWishes(annotations map[string]string) (*wishes, error) {
 	return w, nil
 }
 
-func (w *wishes) read(name, value string) (err error) {
+func (w *podOptions) read(name, value string) (err error) {
 	if setting, ok := strings.CutPrefix(name, settingPrefix); ok {
 		if !settingName.MatchString(setting) {
 			return fmt.Errorf("is for %s, which is not a setting: settings are in upper case", setting)
@@ -137,8 +141,9 @@ func (w *wishes) read(name, value string) (err error) {
 			w.containers[name] = true
 		}
 	case annotationEnv:
-		switch on, notSwitch := input.Switch(value); {
-		case notSwitch != nil || len(value) == 1 && variableName.MatchString(value):
+		on, switchErr := input.Switch(value)
+		switch {
+		case switchErr != nil || len(value) == 1 && variableName.MatchString(value):
 			w.bootstrap, err = list(value, variableName, "the name of a variable, or true")
 		case on:
 			w.bootstrap = []string{defaultBootstrap}
@@ -168,7 +173,8 @@ func (r resource) quantity(value string) (string, error) {
 	} else if cores, err := strconv.ParseFloat(value, 64); err == nil { // .5
 		value = strconv.FormatFloat(cores, 'f', -1, 64)
 	}
-	if value = strings.ReplaceAll(value, " m", "m"); !quantity.MatchString(value) {
+	value = strings.ReplaceAll(value, " m", "m")
+	if !quantity.MatchString(value) {
 		return "", fmt.Errorf("is not a quantity such as 250m or 512Mi")
 	}
 	return value, nil
@@ -205,7 +211,8 @@ func nearAnnotation(name string) string {
 		return prefix + meant
 	}
 	setting := strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToUpper(name))
-	if setting = config.Nearest(strings.TrimPrefix(setting, "ENV_")); setting != "" {
+	setting = config.Nearest(strings.TrimPrefix(setting, "ENV_"))
+	if setting != "" {
 		return settingPrefix + setting
 	}
 	return ""

@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// skew is how far in the past a certificate's validity begins, for machines whose
-// clocks are behind.
+// skew is how far in the past a certificate's validity begins, for machines whose clocks are slow.
 const skew = 5 * time.Minute
 
-// pair is a certificate and its key, in PEM form.
+// pair is a certificate and its private key, in PEM form.
 type pair struct{ certificate, key []byte }
 
 // newPair makes a self-signed certificate. The API server is told to trust only this
@@ -30,7 +29,7 @@ func newPair(now time.Time, validity time.Duration, names []string) (pair, error
 	if err != nil {
 		return pair{}, err
 	}
-	form := &x509.Certificate{
+	template := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "oncegate injector"},
 		DNSNames:              names,
@@ -41,7 +40,7 @@ func newPair(now time.Time, validity time.Duration, names []string) (pair, error
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, form, form, &key.PublicKey, key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		return pair{}, err
 	}

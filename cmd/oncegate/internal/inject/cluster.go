@@ -48,8 +48,10 @@ func newCluster(folder string, getenv func(string) string) (*cluster, error) {
 		return nil, err
 	}
 	return &cluster{
-		base: "https://" + net.JoinHostPort(host, port), account: folder, namespace: strings.TrimSpace(string(namespace)),
-		http: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}},
+		base:      "https://" + net.JoinHostPort(host, port),
+		account:   folder,
+		namespace: strings.TrimSpace(string(namespace)),
+		http:      &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}},
 	}, nil
 }
 

@@ -14,7 +14,7 @@ import (
 // keyPassword is the file with the password of an encrypted key or a store.
 const keyPassword = "tls.password"
 
-// readFolder reads tls.crt and tls.key, or else a store by one of cert-manager's names.
+// readFolder reads tls.crt and tls.key, or else a store with one of cert-manager's file names.
 func readFolder(folder string) (*tls.Certificate, error) {
 	find := func(names ...string) string {
 		for _, name := range names {

@@ -20,23 +20,23 @@ const (
 	refused  outcome = "refused"
 )
 
-// answer is the answer for an object that a webhook allows.
-type answer struct {
+// decision is the result for an object that the webhook allows.
+type decision struct {
 	outcome  outcome
 	patch    []operation
 	warnings []string
 }
 
-// pod decides about a pod. byNamespace means that the pod's namespace asks for the
-// sidecar, not the pod itself. An error refuses the pod. Its author reads the text.
-func (s *template) pod(p *pod, byNamespace bool) (*answer, error) {
+// pod reviews a pod. byNamespace means that the pod's namespace asks for the sidecar, not the pod
+// itself. An error refuses the pod, and the pod's author reads its text.
+func (s *template) pod(p *pod, byNamespace bool) (*decision, error) {
 	if !byNamespace {
-		asks, err := input.Switch(p.Metadata.says())
+		asks, err := input.Switch(p.Metadata.injectValue())
 		if err != nil {
-			return nil, fmt.Errorf("%s is %q: it must be true or false", annotationInject, p.Metadata.says())
+			return nil, fmt.Errorf("%s is %q: it must be true or false", annotationInject, p.Metadata.injectValue())
 		}
 		if !asks {
-			return &answer{outcome: skipped}, nil
+			return &decision{outcome: skipped}, nil
 		}
 	}
 	if _, mirror := p.Metadata.Annotations["kubernetes.io/config.mirror"]; mirror {
@@ -50,15 +50,15 @@ func (s *template) pod(p *pod, byNamespace bool) (*answer, error) {
 	return a, nil
 }
 
-// change decides about a pod that wants the sidecar, and that a webhook can change.
-func (s *template) change(p *pod, byNamespace bool) (*answer, error) {
+// change reviews a pod that wants the sidecar, and that a webhook can change.
+func (s *template) change(p *pod, byNamespace bool) (*decision, error) {
 	if p.windows() {
 		return skip("the pod is for Windows nodes, and Oncegate has no image for Windows: the pod starts without a sidecar"), nil
 	}
 	if p.hasContainer(containerName) {
 		return nil, fmt.Errorf("the pod has a container named %s, but the sidecar needs this name: rename the container", containerName)
 	}
-	w, err := readWishes(p.Metadata.Annotations)
+	w, err := readPodOptions(p.Metadata.Annotations)
 	if err != nil {
 		return nil, err
 	}
@@ -82,17 +82,17 @@ func (s *template) change(p *pod, byNamespace bool) (*answer, error) {
 		}
 	}
 	if at := p.initContainer(containerName); at >= 0 {
-		return s.again(p, w, at)
+		return s.reinject(p, w, at)
 	}
-	return s.first(p, w)
+	return s.inject(p, w)
 }
 
-func skip(why string) *answer {
-	return &answer{outcome: skipped, warnings: []string{warningPrefix + why}}
+func skip(why string) *decision {
+	return &decision{outcome: skipped, warnings: []string{warningPrefix + why}}
 }
 
-// first injects the sidecar.
-func (s *template) first(p *pod, w *wishes) (*answer, error) {
+// inject adds the sidecar to a pod that has none.
+func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
 	at, err := s.place(p, w)
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		return nil, fmt.Errorf("ADMIN_ADDRESS=%s can't be reached by Kubernetes' probes: leave its host empty", settings["ADMIN_ADDRESS"])
 	}
 	setAdminPort(c, admin)
-	if p.ends() {
+	if p.runsToCompletion() {
 		fitToJob(c, w)
 	}
 	resources, resourceWarnings, err := s.resourcesFor(p, w)
@@ -124,16 +124,17 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		}
 	}
 
-	a := &answer{outcome: injected}
-	if a.patch, err = bootstrap(p, w, settings, at); err != nil {
+	a := &decision{outcome: injected}
+	a.patch, err = bootstrap(p, w, settings, at)
+	if err != nil {
 		return nil, err
 	}
-	wrong := checkSettings(w, settings)
-	if wrong != nil {
-		if !p.ofJob() {
-			return nil, wrong
+	settingsErr := checkSettings(w, settings)
+	if settingsErr != nil {
+		if !p.ownedByJob() {
+			return nil, settingsErr
 		}
-		a.warnings = []string{wrong.Error()}
+		a.warnings = []string{settingsErr.Error()}
 	}
 	if p.Spec.InitContainers == nil {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers", []any{c}})
@@ -147,29 +148,37 @@ func (s *template) first(p *pod, w *wishes) (*answer, error) {
 		}
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), rules})
 	}
-	if p.needsCheck(wrong == nil && allKnown(w, settings)) {
+	if p.needsCheck(settingsErr == nil && allKnown(w, settings)) {
 		a.patch = append(a.patch, operation{"add", "/spec/initContainers/" + strconv.Itoa(at), checkFor(c)})
 	}
-	fresh := p.Spec.Volumes == nil
+	noVolumes := p.Spec.Volumes == nil
 	for _, v := range s.volumesFor(w) {
 		switch name, _ := v["name"].(string); {
 		case p.hasVolume(name):
-		case fresh:
+		case noVolumes:
 			a.patch = append(a.patch, operation{"add", "/spec/volumes", []any{v}})
-			fresh = false
+			noVolumes = false
 		default:
 			a.patch = append(a.patch, operation{"add", "/spec/volumes/-", v})
 		}
 	}
 	a.patch = append(a.patch, setLabel(p.Metadata.Labels, labelInjected, "true")...)
-	a.warnings = named(slices.Concat(a.warnings, podWarnings(p, settings, admin), annotationWarnings(w), keyWarnings(w, settings),
-		s.propertiesWarnings(w), meshWarnings, resourceWarnings, memoryWarnings(w, settings, resources["memory"].limit)))
+	a.warnings = withPrefix(slices.Concat(
+		a.warnings,
+		podWarnings(p, settings, admin),
+		annotationWarnings(w),
+		idWarnings(w, settings),
+		s.propertiesWarnings(w),
+		meshWarnings,
+		resourceWarnings,
+		memoryWarnings(w, settings, resources["memory"].limit),
+	))
 	return a, nil
 }
 
-// again handles a pod that has the sidecar already. Other webhooks may have added
-// containers since. These get their variables, and the probes are fitted to a mesh.
-func (s *template) again(p *pod, w *wishes, at int) (*answer, error) {
+// reinject handles a pod that has the sidecar already. Other webhooks may have added containers
+// since. These get their variables, and the probes are adapted to a mesh.
+func (s *template) reinject(p *pod, w *podOptions, at int) (*decision, error) {
 	if p.Spec.InitContainers[at].RestartPolicy != "Always" {
 		return nil, fmt.Errorf("the pod has an init container named %s, but the sidecar needs this name: rename the container", containerName)
 	}
@@ -183,12 +192,12 @@ func (s *template) again(p *pod, w *wishes, at int) (*answer, error) {
 	}
 	probes, warnings := s.reprobe(p, w, at)
 	patch = slices.Concat(patch, probes, setLabel(p.Metadata.Labels, labelInjected, "true"))
-	return &answer{outcome: already, patch: patch, warnings: named(warnings)}, nil
+	return &decision{outcome: already, patch: patch, warnings: withPrefix(warnings)}, nil
 }
 
 // place returns the sidecar's position among the init containers. It comes first,
 // since others may need Kafka, but after those that set up the network.
-func (s *template) place(p *pod, w *wishes) (int, error) {
+func (s *template) place(p *pod, w *podOptions) (int, error) {
 	at := 0
 	for _, name := range w.startAfter {
 		if p.initContainer(name) < 0 {
@@ -203,7 +212,7 @@ func (s *template) place(p *pod, w *wishes) (int, error) {
 
 // bootstrap sets the variables that hold Oncegate's address. It does so in the
 // containers, and in the init containers from index first on.
-func bootstrap(p *pod, w *wishes, settings map[string]string, first int) (patch []operation, err error) {
+func bootstrap(p *pod, w *podOptions, settings map[string]string, first int) (patch []operation, err error) {
 	if len(w.bootstrap) == 0 {
 		return nil, nil
 	}
@@ -238,7 +247,8 @@ func (c *container) set(path string, names []string, value string) (patch []oper
 	added := 0
 	for _, name := range names {
 		want := variable{Name: name, Value: value}
-		switch i := slices.IndexFunc(c.Env, func(v variable) bool { return v.Name == name }); {
+		i := slices.IndexFunc(c.Env, func(v variable) bool { return v.Name == name })
+		switch {
 		case i < 0:
 			patch = append(patch, operation{"add", path + "/0", want})
 			added++
@@ -253,7 +263,8 @@ func (c *container) set(path string, names []string, value string) (patch []oper
 func addressOf(name string, settings map[string]string) (host string, port int, err error) {
 	_, address, err := input.Address(settings[name], 0)
 	host, digits, _ := net.SplitHostPort(address)
-	if port, _ = strconv.Atoi(digits); err != nil || port == 0 {
+	port, _ = strconv.Atoi(digits)
+	if err != nil || port == 0 {
 		return "", 0, fmt.Errorf("%s=%q is not host:port, with a port from 1 to 65535", name, settings[name])
 	}
 	return host, port, nil

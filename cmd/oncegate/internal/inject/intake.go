@@ -14,19 +14,19 @@ const (
 	// maxReview limits the body of one review. The API server accepts objects of up to
 	// 3 MiB, and a review adds little to the object.
 	maxReview = 3<<20 + 64<<10
-	// maxReviews limits the bodies that are held at the same time, all together.
+	// maxReviews limits the total size of the bodies that are held at the same time.
 	maxReviews = 4 * maxReview
 	// maxValues limits the memory that a review takes once it is decoded: 3 MiB can
 	// hold a million empty containers. A large pod has a few thousand values.
 	maxValues = 50_000
 )
 
-// intake limits the memory for reviews. Everyone in the cluster can send reviews,
-// since the API server shows no certificate. So a client that sends slowly is dropped
-// when others need its memory.
+// intake limits the memory for reviews. Everyone in the cluster can send reviews, because the API
+// server presents no client certificate. So a client that sends slowly is dropped when others need
+// its memory.
 type intake struct {
 	bodies *limit.Pool
-	one    chan struct{} // holds the review that is being decided
+	one    chan struct{} // lets one review be processed at a time
 }
 
 func newIntake() *intake {
@@ -46,7 +46,7 @@ func (i *intake) take(w http.ResponseWriter, r *http.Request, decide func(body [
 	if err != nil {
 		return err
 	}
-	if n := values(body); n > maxValues {
+	if n := countValues(body); n > maxValues {
 		return fmt.Errorf("it has %d values, more than %d", n, maxValues)
 	}
 	select {
@@ -80,9 +80,9 @@ func (i *intake) read(w http.ResponseWriter, r *http.Request, drop func()) ([]by
 	}
 }
 
-// values estimates how many values a JSON text has. It counts the commas outside of
+// countValues estimates how many values a JSON text has. It counts the commas outside of
 // strings, so it leaves out the last value of each list and object.
-func values(text []byte) (n int) {
+func countValues(text []byte) (n int) {
 	inString := false
 	for i := 0; i < len(text); i++ {
 		switch text[i] {

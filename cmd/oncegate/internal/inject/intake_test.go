@@ -51,7 +51,7 @@ func TestUnfinishedReviews(t *testing.T) {
 func TestTooLargeReviews(t *testing.T) {
 	address, roots := serving(t)
 	for name, c := range map[string]struct {
-		object, says string
+		object, injectValue string
 	}{
 		"too long":             {`"` + strings.Repeat("x", maxReview) + `"`, "request body too large"},
 		"a million containers": {`{"spec":{"containers":[` + strings.Repeat("{},", 1_000_000) + `{}]}}`, "it has 1000004 values, more than 50000"},
@@ -65,7 +65,7 @@ func TestTooLargeReviews(t *testing.T) {
 		text := make([]byte, 500)
 		n, _ := r.Body.Read(text)
 		r.Body.Close()
-		if r.StatusCode != http.StatusBadRequest || !strings.Contains(string(text[:n]), c.says) {
+		if r.StatusCode != http.StatusBadRequest || !strings.Contains(string(text[:n]), c.injectValue) {
 			t.Errorf("%s: %d %s", name, r.StatusCode, text[:n])
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// keeper holds the server's certificate, and replaces it while the server runs.
-type keeper struct {
+// certKeeper holds the server's certificate, and replaces it while the server runs.
+type certKeeper struct {
 	serving  atomic.Pointer[tls.Certificate]
 	interval time.Duration
 	// renew returns the certificate to serve now, which the API server trusts.
@@ -25,9 +25,9 @@ type keeper struct {
 const maxInterval = 30 * time.Second
 
 // fromFolder serves the certificate that cert-manager writes into a folder.
-func fromFolder(folder string, log *zap.Logger) *keeper {
+func fromFolder(folder string, log *zap.Logger) *certKeeper {
 	read := func(context.Context, time.Time) (*tls.Certificate, error) { return readFolder(folder) }
-	return &keeper{interval: maxInterval, renew: read, log: log}
+	return &certKeeper{interval: maxInterval, renew: read, log: log}
 }
 
 // ownCertificate keeps a certificate in a Secret. It also writes the certificate into
@@ -38,13 +38,15 @@ type ownCertificate struct {
 	rotation         rotation
 }
 
-// selfMade serves certificates that the injector makes itself.
-func selfMade(c *cluster, secret, webhooks, service string, validity time.Duration, log *zap.Logger) *keeper {
+// selfSigned serves certificates that the injector makes itself.
+func selfSigned(c *cluster, secret, webhooks, service string, validity time.Duration, log *zap.Logger) *certKeeper {
 	interval := min(maxInterval, validity/20)
 	o := &ownCertificate{cluster: c, secret: secret, webhooks: webhooks, rotation: rotation{
-		names: []string{service + "." + c.namespace + ".svc"}, validity: validity, settle: 2 * interval,
+		names:    []string{service + "." + c.namespace + ".svc"},
+		validity: validity,
+		settle:   2 * interval,
 	}}
-	return &keeper{interval: interval, renew: o.renew, log: log}
+	return &certKeeper{interval: interval, renew: o.renew, log: log}
 }
 
 // attempts is how often a change is tried if another replica makes one at the same
@@ -107,11 +109,11 @@ func trustedBy(w *webhooks) (bundle []byte) {
 }
 
 // run checks the certificate at every interval, until ctx ends.
-func (k *keeper) run(ctx context.Context) {
+func (k *certKeeper) run(ctx context.Context) {
 	tick := time.NewTicker(k.interval)
 	defer tick.Stop()
 	for {
-		k.look(ctx)
+		k.refresh(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -120,9 +122,9 @@ func (k *keeper) run(ctx context.Context) {
 	}
 }
 
-// look replaces the certificate if there is a new one. If something fails, the old
+// refresh replaces the certificate if there is a new one. If something fails, the old
 // one stays in use.
-func (k *keeper) look(ctx context.Context) {
+func (k *certKeeper) refresh(ctx context.Context) {
 	c, err := k.renew(ctx, time.Now())
 	if err != nil {
 		if ctx.Err() == nil {
@@ -139,7 +141,7 @@ func (k *keeper) look(ctx context.Context) {
 }
 
 // get is the GetCertificate of the server's tls.Config.
-func (k *keeper) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (k *certKeeper) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if c := k.serving.Load(); c != nil {
 		return c, nil
 	}

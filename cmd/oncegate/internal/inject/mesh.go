@@ -33,32 +33,33 @@ func (p *pod) mesh() *mesh {
 
 // The commands of probes. The image has the binary at /oncegate.
 var (
-	askStarted = []string{"/oncegate", "check", "--startup"}
-	askAlive   = []string{"/oncegate", "check", "--live"}
+	startupCommand  = []string{"/oncegate", "check", "--startup"}
+	livenessCommand = []string{"/oncegate", "check", "--live"}
 )
 
-// probeCommands returns the commands that replace the HTTP probes of a sidecar at position at, by
-// the probe's name. It returns none if these work.
+// probeCommands returns the commands that replace the HTTP probes of the sidecar at position at, by
+// probe name. It returns none if the HTTP probes work.
 //
-// In a mesh they don't. Strict mutual TLS refuses Kubernetes' plain requests, and Istio sends them
-// to its proxy instead. A proxy that is an ordinary container starts only after the sidecar's
+// In a mesh they don't work. Strict mutual TLS refuses Kubernetes' plain requests, and Istio sends
+// them to its proxy instead. A proxy that is an ordinary container starts only after the sidecar's
 // startup probe has succeeded. So that probe can't wait for Kafka either.
-func probeCommands(p *pod, w *wishes, at int) (commands map[string][]string, warnings []string) {
+func probeCommands(p *pod, w *podOptions, at int) (commands map[string][]string, warnings []string) {
 	m := p.mesh()
 	if m == nil && !w.startAtOnce {
 		return nil, nil
 	}
-	commands = map[string][]string{"startupProbe": askAlive, "livenessProbe": askAlive}
+	commands = map[string][]string{"startupProbe": livenessCommand, "livenessProbe": livenessCommand}
 	if w.startAtOnce {
 		return commands, nil
 	}
-	switch proxy := p.initContainer(m.proxy); {
+	proxy := p.initContainer(m.proxy)
+	switch {
 	case proxy < 0:
 		warnings = append(warnings, fmt.Sprintf("%s is not a native sidecar, so Kafka can't be reached before it starts or after it ends: the application starts without waiting for Kafka; to change that, use %s", m.proxy, m.native))
 	case proxy >= at:
 		warnings = append(warnings, fmt.Sprintf("%s starts after the sidecar, so the application starts without waiting for Kafka: add %[1]s to sidecar.startAfter in the chart", m.proxy))
-	case w.mustWait || !p.ends():
-		commands["startupProbe"] = askStarted
+	case w.mustWait || !p.runsToCompletion():
+		commands["startupProbe"] = startupCommand
 	}
 	return commands, warnings
 }
@@ -77,9 +78,9 @@ func (s *template) probe(name string, command []string) map[string]any {
 	return probe
 }
 
-// reprobe returns the steps that fit the probes of the sidecar at position at to a mesh that has
-// joined the pod after it.
-func (s *template) reprobe(p *pod, w *wishes, at int) (patch []operation, warnings []string) {
+// reprobe returns the patch operations that adapt the probes of the sidecar at position at, if a
+// mesh was injected after the sidecar.
+func (s *template) reprobe(p *pod, w *podOptions, at int) (patch []operation, warnings []string) {
 	commands, warnings := probeCommands(p, w, at)
 	c := &p.Spec.InitContainers[at]
 	has := map[string]*probe{"startupProbe": c.StartupProbe, "livenessProbe": c.LivenessProbe}

@@ -10,10 +10,11 @@ import (
 // namespace copies a namespace's annotation into a label of the same name, since the
 // API server selects namespaces only by label. If the annotation is removed, the
 // label is removed too.
-func namespace(m *metadata) (*answer, error) {
-	a := &answer{outcome: labelled}
+func namespace(m *metadata) (*decision, error) {
+	a := &decision{outcome: labelled}
 	value, annotated := m.Annotations[annotationInject]
-	switch asks, err := input.Switch(value); {
+	asks, err := input.Switch(value)
+	switch {
 	case annotated && err == nil:
 		clean := strconv.FormatBool(asks)
 		a.patch = setLabel(m.Labels, annotationInject, clean)

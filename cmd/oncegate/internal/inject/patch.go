@@ -14,9 +14,10 @@ func segment(name string) string {
 	return strings.NewReplacer("~", "~0", "/", "~1").Replace(name)
 }
 
-// setLabel returns the steps that give an object a label.
+// setLabel returns the patch operations that give an object a label.
 func setLabel(labels map[string]string, name, value string) []operation {
-	switch old, ok := labels[name]; {
+	old, ok := labels[name]
+	switch {
 	case ok && old == value:
 		return nil
 	case labels == nil:

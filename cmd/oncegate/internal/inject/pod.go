@@ -9,9 +9,9 @@ type metadata struct {
 	OwnerReferences []struct{ Kind string }
 }
 
-// says returns the object's value of oncegate.io/inject. The annotation takes
+// injectValue returns the object's value of oncegate.io/inject. The annotation takes
 // precedence over the label.
-func (m *metadata) says() string {
+func (m *metadata) injectValue() string {
 	if value, ok := m.Annotations[annotationInject]; ok {
 		return value
 	}

@@ -119,7 +119,7 @@ func ask(t *testing.T, s *template, text string, byNamespace bool, fields []stri
 
 // podAfter returns the answer and the patched pod. If the pod is refused, it returns
 // nil and the reason.
-func podAfter(t *testing.T, s *template, raw []byte, byNamespace bool) (*answer, []byte) {
+func podAfter(t *testing.T, s *template, raw []byte, byNamespace bool) (*decision, []byte) {
 	t.Helper()
 	var p pod
 	if err := json.Unmarshal(raw, &p); err != nil {

@@ -12,8 +12,8 @@ const redirectName = "oncegate-redirect"
 type redirection struct {
 	// Container is the init container, without name and arguments.
 	Container map[string]any `json:"container"`
-	// User is the sidecar's user, whose connections are not redirected. The image's own user
-	// won't do: many applications have the same.
+	// User is the sidecar's user, whose connections are not redirected. It can't be the image's
+	// default user, because many applications run as that user, too.
 	User uint32 `json:"user"`
 }
 

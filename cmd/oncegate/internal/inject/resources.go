@@ -31,7 +31,7 @@ var (
 	}
 )
 
-// value returns the amount as a number, or zero if it is none.
+// value returns the amount as a number, or zero if it is not a valid quantity.
 func (a amount) value() *big.Rat {
 	if found := amountForm.FindStringSubmatch(string(a)); found != nil && amountUnits[found[2]] != nil {
 		if n, ok := new(big.Rat).SetString(found[1]); ok {
@@ -45,8 +45,8 @@ func (a amount) compare(b amount) int { return a.value().Cmp(b.value()) }
 
 func (a amount) above(b amount) bool { return a.compare(b) > 0 }
 
-// mostProcessors is more than a sidecar can use. A higher amount has lost its unit, or has a wrong one.
-const mostProcessors amount = "32"
+// maxCPUs is more than a sidecar can use. A higher amount lacks its unit, or has a wrong one.
+const maxCPUs amount = "32"
 
 // requirements are the resources of a container or of a whole pod.
 type requirements struct {
@@ -70,8 +70,8 @@ func (r *requirements) of(name string) bounds {
 }
 
 // guaranteed reports whether the containers give the pod the QoS class Guaranteed: each has limits
-// for CPU and memory, and requests as much. A missing request is the same as the limit. If the pod
-// has resources as a whole, only these count.
+// for CPU and memory, and equal requests. A missing request equals the limit. If the pod has
+// pod-level resources, only these count.
 func (p *pod) guaranteed() bool {
 	for _, name := range resourceNames {
 		loose := func(c container) bool {
@@ -117,26 +117,29 @@ func (p *pod) hasDefaultLimit(name string) bool {
 	return false
 }
 
-// addedLimits has a sidecar's usual requests, and the range of a limit that it gets unasked. 500m
-// is enough for about 9,000 requests a second, and leaves most of a quota to the applications.
-var addedLimits = map[string]struct{ request, least, most amount }{
+// addedLimits holds a sidecar's default requests, and the range of a limit that the injector adds
+// by itself. 500m is enough for about 9,000 requests a second, and leaves most of a quota to the
+// applications.
+var addedLimits = map[string]struct{ request, lowest, highest amount }{
 	"cpu":    {"50m", "200m", "500m"},
 	"memory": {"64Mi", "512Mi", "512Mi"},
 }
 
-// addedLimit returns the limit that a sidecar gets unasked. Within its range, it is the highest limit
-// of the pod's containers, since a LimitRange's maximum for containers is known to allow that.
+// addedLimit returns the limit that the injector adds by itself. Within its range, it is the
+// highest limit of the pod's containers, because a LimitRange's maximum for containers must allow
+// that value.
 func (p *pod) addedLimit(name string) amount {
-	limit := addedLimits[name].least
+	limit := addedLimits[name].lowest
 	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
 		limit = slices.MaxFunc([]amount{limit, c.Resources.of(name).limit}, amount.compare)
 	}
-	return slices.MinFunc([]amount{addedLimits[name].most, limit}, amount.compare)
+	return slices.MinFunc([]amount{addedLimits[name].highest, limit}, amount.compare)
 }
 
-// limitedLike adds a missing limit if all containers of the pod have one. A ResourceQuota on limits
-// refuses a pod in which one container has none. Unless the pod has chosen the request for CPU,
-// it is raised to the pod's own share of the limit, which a LimitRange's maxLimitRequestRatio allows.
+// limitedLike adds a missing limit if all containers of the pod have one, because a ResourceQuota
+// on limits refuses a pod in which one container has none. Unless the pod has chosen the CPU
+// request, it also raises that request to the pod's own ratio of request to limit. A LimitRange's
+// maxLimitRequestRatio must allow that ratio.
 func (b bounds) limitedLike(p *pod, name string, chosen bool) bounds {
 	share := p.lowestShare(name)
 	if b.limit != "" || share == nil || p.hasDefaultLimit(name) {
@@ -144,32 +147,32 @@ func (b bounds) limitedLike(p *pod, name string, chosen bool) bounds {
 	}
 	b.request = cmp.Or(b.request, addedLimits[name].request) // otherwise Kubernetes requests the whole limit
 	b.limit = slices.MaxFunc([]amount{p.addedLimit(name), b.request}, amount.compare)
-	least := share.Mul(share, b.limit.value())
-	if name == "cpu" && !chosen && least.Cmp(b.request.value()) > 0 {
-		thousandths, _ := least.Quo(least, amountUnits["m"]).Float64()
-		b.request = amount(fmt.Sprintf("%.0fm", math.Ceil(thousandths)))
+	minRequest := share.Mul(share, b.limit.value())
+	if name == "cpu" && !chosen && minRequest.Cmp(b.request.value()) > 0 {
+		millis, _ := minRequest.Quo(minRequest, amountUnits["m"]).Float64()
+		b.request = amount(fmt.Sprintf("%.0fm", math.Ceil(millis)))
 	}
 	return b
 }
 
-// resourcesFor returns the bounds of the sidecar's CPU and memory. The pod's annotations win over
-// the template, whose values give way where Kubernetes would refuse the mix.
-func (s *template) resourcesFor(p *pod, w *wishes) (all map[string]bounds, warnings []string, err error) {
+// resourcesFor returns the bounds of the sidecar's CPU and memory. The pod's annotations override
+// the template. If Kubernetes would refuse the combination, the template's values are adjusted.
+func (s *template) resourcesFor(p *pod, w *podOptions) (all map[string]bounds, warnings []string, err error) {
 	all = make(map[string]bounds)
 	guaranteed := p.guaranteed()
 	for _, name := range resourceNames {
 		wanted := bounds{amount(w.resources[resource{"requests", name}]), amount(w.resources[resource{"limits", name}])}
 		b := wanted
-		// A pod with resources as a whole is refused if its containers ask for more.
+		// A pod with pod-level resources is refused if its containers ask for more.
 		if p.Spec.Resources.of(name) == (bounds{}) {
 			b = bounds{cmp.Or(b.request, s.amount("requests", name)), cmp.Or(b.limit, s.amount("limits", name))}
 		}
-		most := slices.MaxFunc([]amount{wanted.request, wanted.limit}, amount.compare)
-		if whole := p.Spec.Resources.of(name).limit; whole.above("0") && most.above(whole) {
-			return nil, nil, fmt.Errorf("the annotations give the sidecar %s of %s, but the whole pod has a limit of %s: lower %s%[2]s-limit and %[4]s%[2]s-request, or raise the pod's limit", most, name, whole, prefix)
+		largest := slices.MaxFunc([]amount{wanted.request, wanted.limit}, amount.compare)
+		if whole := p.Spec.Resources.of(name).limit; whole.above("0") && largest.above(whole) {
+			return nil, nil, fmt.Errorf("the annotations give the sidecar %s of %s, but the whole pod has a limit of %s: lower %s%[2]s-limit and %[4]s%[2]s-request, or raise the pod's limit", largest, name, whole, prefix)
 		}
-		if name == "cpu" && most.above(mostProcessors) {
-			warnings = append(warnings, fmt.Sprintf("the annotations give the sidecar %s whole processors: for thousandths of one, write m, as in 500m", most))
+		if name == "cpu" && largest.above(maxCPUs) {
+			warnings = append(warnings, fmt.Sprintf("the annotations give the sidecar %s whole processors: for thousandths of one, write m, as in 500m", largest))
 		}
 		for _, a := range []amount{wanted.request, wanted.limit} {
 			if name == "memory" && a.above("0") && amount("1Mi").above(a) { // 512 is bytes, and 512m half a byte
@@ -198,7 +201,8 @@ func (s *template) resourcesFor(p *pod, w *wishes) (all map[string]bounds, warni
 			if unlimited {
 				b.limit = slices.MaxFunc([]amount{guaranteedLimits[name], b.request}, amount.compare)
 			}
-			if b.request = b.limit; unlimited || wanted.request != "" && b.request.above(wanted.request) {
+			b.request = b.limit
+			if unlimited || wanted.request != "" && b.request.above(wanted.request) {
 				warnings = append(warnings, fmt.Sprintf("so that the pod keeps its QoS class Guaranteed, the sidecar gets %s of %s as request and limit: choose another amount with %s%[2]s-limit", b.limit, name, prefix))
 			}
 		}
@@ -226,10 +230,12 @@ func setResources(c map[string]any, all map[string]bounds) {
 		of := make(map[string]any)
 		old, _ := resources[kind].(map[string]any)
 		maps.Copy(of, old)
-		if of[name] = string(a); a == "" {
+		of[name] = string(a)
+		if a == "" {
 			delete(of, name)
 		}
-		if resources[kind] = of; len(of) == 0 {
+		resources[kind] = of
+		if len(of) == 0 {
 			delete(resources, kind)
 		}
 	}

@@ -21,7 +21,7 @@ type request struct {
 	Object    json.RawMessage `json:"object"`
 }
 
-// generatedName returns how the object's name will begin. A controller's pod has no name yet.
+// generatedName returns the prefix of the object's name. A controller's pod has no name yet.
 func (r *request) generatedName() string {
 	var object struct{ Metadata struct{ GenerateName string } }
 	_ = json.Unmarshal(r.Object, &object) // the review has read it before
@@ -43,15 +43,15 @@ type status struct {
 	Message string `json:"message"`
 }
 
-// decide reads an object and returns the answer for it. An error refuses the object.
-type decide func(object []byte) (*answer, error)
+// decide reads an object and returns the decision for it. An error refuses the object.
+type decide func(object []byte) (*decision, error)
 
-// webhook answers reviews with the decisions of d, and calls record with each result.
-func webhook(in *intake, d decide, record func(*request, *answer, error)) http.HandlerFunc {
+// webhook responds to reviews with the decisions of d, and calls record with each result.
+func webhook(in *intake, d decide, record func(*request, *decision, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var out *review
 		err := in.take(w, r, func(body []byte) (err error) {
-			out, err = answerTo(body, d, record)
+			out, err = respondTo(body, d, record)
 			return err
 		})
 		if err != nil {
@@ -63,7 +63,7 @@ func webhook(in *intake, d decide, record func(*request, *answer, error)) http.H
 	}
 }
 
-func answerTo(body []byte, d decide, record func(*request, *answer, error)) (*review, error) {
+func respondTo(body []byte, d decide, record func(*request, *decision, error)) (*review, error) {
 	var in review
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func answerTo(body []byte, d decide, record func(*request, *answer, error)) (*re
 		record(in.Request, a, nil)
 		err = out.Response.allow(a)
 	} else {
-		record(in.Request, &answer{outcome: refused}, err)
+		record(in.Request, &decision{outcome: refused}, err)
 	}
 	if err != nil {
 		out.Response.Status = &status{http.StatusUnprocessableEntity, "Invalid", "Oncegate: " + err.Error()}
@@ -85,14 +85,16 @@ func answerTo(body []byte, d decide, record func(*request, *answer, error)) (*re
 	return out, nil
 }
 
-func (r *response) allow(a *answer) error {
+func (r *response) allow(a *decision) error {
 	if len(a.patch) > 0 {
 		patch, err := json.Marshal(a.patch)
 		if err != nil {
 			return err
 		}
-		r.PatchType, r.Patch = "JSONPatch", patch
+		r.PatchType = "JSONPatch"
+		r.Patch = patch
 	}
-	r.Allowed, r.Warnings = true, a.warnings
+	r.Allowed = true
+	r.Warnings = a.warnings
 	return nil
 }

@@ -26,8 +26,9 @@ type Config struct {
 	Listen  string // host:port, for HTTPS
 	Sidecar string // the template's file
 
-	// UpgradeListen is a second address, or empty. The chart's Service leads to it only while this
-	// injector has the newest template. No connection is kept there, so each review follows the Service.
+	// UpgradeListen is a second address, or empty. The chart's Service points to it only while this
+	// injector has the newest template. It keeps no connections alive, so each review goes to where
+	// the Service points now.
 	UpgradeListen string
 
 	// Certificates is a folder with a certificate that somebody else renews, such as
@@ -41,8 +42,8 @@ type Config struct {
 	// Account is the folder of the service account.
 	Account string
 
-	// Linger is how long the injector goes on answering once it is told to stop. API
-	// servers need this time to learn that it is leaving.
+	// Linger is how long the injector keeps serving after it is told to stop. API servers need this
+	// time to learn that it is leaving.
 	Linger time.Duration
 	Log    *zap.Logger
 }
@@ -50,7 +51,7 @@ type Config struct {
 // injector is a running webhook server.
 type injector struct {
 	sidecar *template
-	keeper  *keeper
+	keeper  *certKeeper
 	reviews *prometheus.CounterVec
 	leaving atomic.Bool
 	log     *zap.Logger
@@ -70,47 +71,48 @@ func Run(ctx context.Context, c Config) error {
 		if err != nil {
 			return err
 		}
-		i.keeper = selfMade(account, c.Secret, c.Webhooks, c.Service, c.Validity, c.Log)
+		i.keeper = selfSigned(account, c.Secret, c.Webhooks, c.Service, c.Validity, c.Log)
 	}
 	listener, err := net.Listen("tcp", c.Listen)
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
-	doors := []door{{listener, true}}
+	endpoints := []endpoint{{listener, true}}
 	if c.UpgradeListen != "" {
 		second, err := net.Listen("tcp", c.UpgradeListen)
 		if err != nil {
 			return err
 		}
-		doors = append(doors, door{second, false})
+		endpoints = append(endpoints, endpoint{second, false})
 	}
-	return i.serve(ctx, c.Linger, doors...)
+	return i.serve(ctx, c.Linger, endpoints...)
 }
 
-// door is an address of the injector.
-type door struct {
+// endpoint is an address of the injector.
+type endpoint struct {
 	listener  net.Listener
 	keepAlive bool // whether a connection may carry several requests
 }
 
-func (i *injector) serve(ctx context.Context, linger time.Duration, doors ...door) error {
+func (i *injector) serve(ctx context.Context, linger time.Duration, endpoints ...endpoint) error {
 	// The certificate is renewed until the last request has been answered.
 	running, stop := context.WithCancel(context.Background())
-	kept := make(chan struct{})
+	keeperDone := make(chan struct{})
 	go func() {
-		defer close(kept)
+		defer close(keeperDone)
 		i.keeper.run(running)
 	}()
 	defer func() {
 		stop()
-		<-kept
+		<-keeperDone
 	}()
 
-	handler, connections := i.handler(), limit.Connections(128)
+	handler := i.handler()
+	connections := limit.Connections(128)
 	var servers []*http.Server
-	failed := make(chan error, len(doors))
-	for _, d := range doors {
+	failed := make(chan error, len(endpoints))
+	for _, d := range endpoints {
 		server := i.server(handler, connections)
 		server.SetKeepAlivesEnabled(d.keepAlive)
 		defer server.Close()
@@ -125,14 +127,14 @@ func (i *injector) serve(ctx context.Context, linger time.Duration, doors ...doo
 	}
 	i.leaving.Store(true)
 	time.Sleep(linger)
-	within, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	var err error
 	for _, server := range servers {
-		err = errors.Join(err, server.Shutdown(within))
-		serving := <-failed
-		if !errors.Is(serving, http.ErrServerClosed) {
-			err = errors.Join(err, serving)
+		err = errors.Join(err, server.Shutdown(shutdownCtx))
+		serveErr := <-failed
+		if !errors.Is(serveErr, http.ErrServerClosed) {
+			err = errors.Join(err, serveErr)
 		}
 	}
 	return err
@@ -147,15 +149,18 @@ func (i *injector) server(handler http.Handler, connections func(net.Conn, http.
 		Handler:           handler,
 		TLSConfig:         &tls.Config{GetCertificate: i.keeper.get, MinVersion: tls.VersionTLS12},
 		Protocols:         &http1,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 20 * time.Second, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 8 << 10,
-		ConnState:      connections,
-		ErrorLog:       zap.NewStdLog(i.log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      20 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    8 << 10,
+		ConnState:         connections,
+		ErrorLog:          zap.NewStdLog(i.log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
 	}
 }
 
-// closing ends each connection after its answer once the injector is leaving. An API server would
-// go on using it, though the Service leads to other replicas by then.
+// closing closes each connection after its response once the injector is leaving. Otherwise an API
+// server would keep using it, although the Service points to other replicas by then.
 func (i *injector) closing(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if i.leaving.Load() {
@@ -171,13 +176,16 @@ func (i *injector) handler() http.Handler {
 	for _, o := range []outcome{injected, already, skipped, labelled, refused} {
 		i.reviews.WithLabelValues(string(o))
 	}
-	registry.MustRegister(i.reviews, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "oncegate_injector_certificate_expiry_timestamp_seconds", Help: "When the injector's certificate expires, in seconds since 1970. 0 if there is none."}, i.expiry))
+	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "oncegate_injector_certificate_expiry_timestamp_seconds",
+		Help: "When the injector's certificate expires, in seconds since 1970. 0 if there is none.",
+	}, i.expiry)
+	registry.MustRegister(i.reviews, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), expiry)
 
 	mux, in := http.NewServeMux(), newIntake()
 	mux.Handle("POST /pods", webhook(in, i.pod(false), i.record))
 	mux.Handle("POST /pods-of-namespace", webhook(in, i.pod(true), i.record))
-	mux.Handle("POST /namespaces", webhook(in, func(object []byte) (*answer, error) {
+	mux.Handle("POST /namespaces", webhook(in, func(object []byte) (*decision, error) {
 		var o struct{ Metadata metadata }
 		if err := json.Unmarshal(object, &o); err != nil {
 			return nil, err
@@ -191,7 +199,7 @@ func (i *injector) handler() http.Handler {
 }
 
 func (i *injector) pod(byNamespace bool) decide {
-	return func(object []byte) (*answer, error) {
+	return func(object []byte) (*decision, error) {
 		var p pod
 		if err := json.Unmarshal(object, &p); err != nil {
 			return nil, err
@@ -201,7 +209,7 @@ func (i *injector) pod(byNamespace bool) decide {
 }
 
 // record counts and logs the result of a review.
-func (i *injector) record(r *request, a *answer, err error) {
+func (i *injector) record(r *request, a *decision, err error) {
 	i.reviews.WithLabelValues(string(a.outcome)).Inc()
 	fields := []zap.Field{zap.String("result", string(a.outcome)), zap.String("namespace", r.Namespace), zap.String("name", r.Name)}
 	if err != nil {
@@ -221,8 +229,8 @@ func (i *injector) expiry() float64 {
 	return 0
 }
 
-// ready answers whether the injector can serve. That is so once it has a certificate,
-// which the API server then trusts, and until it shuts down.
+// ready responds whether the injector can serve. It can from the moment when it has a certificate
+// that the API server trusts, until it shuts down.
 func (i *injector) ready(w http.ResponseWriter, _ *http.Request) {
 	switch {
 	case i.leaving.Load():

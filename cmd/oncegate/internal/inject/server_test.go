@@ -125,7 +125,7 @@ func start(t *testing.T, i *injector) (address string, stop func() error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- i.serve(ctx, 0, door{listener, true}) }()
+	go func() { ended <- i.serve(ctx, 0, endpoint{listener, true}) }()
 	return listener.Addr().String(), sync.OnceValue(func() error {
 		cancel()
 		return <-ended
@@ -157,14 +157,14 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 	a := &apiServer{}
 	var addresses [2]string
 	var stops [2]func() error
-	var served [2]*keeper
+	var served [2]*certKeeper
 	const validity = time.Minute
 	begun := time.Now()
 	var interval time.Duration
 	var passed atomic.Int64    // nanoseconds on their clock
 	var looked [2]atomic.Int64 // what it showed to each replica
 	for n := range addresses {
-		i := &injector{sidecar: sidecarOf(t, small), log: zap.NewNop(), keeper: selfMade(account(t, a), "injector", "injector", "injector", validity, zap.NewNop())}
+		i := &injector{sidecar: sidecarOf(t, small), log: zap.NewNop(), keeper: selfSigned(account(t, a), "injector", "injector", "injector", validity, zap.NewNop())}
 		served[n] = i.keeper
 		renew := i.keeper.renew
 		interval, i.keeper.interval = i.keeper.interval, 10*time.Millisecond
@@ -212,7 +212,7 @@ func TestCertificatesChangeUnderLoad(t *testing.T) {
 
 func TestAnotherReplicaIsFaster(t *testing.T) {
 	a := &apiServer{conflict: 2}
-	k := selfMade(account(t, a), "injector", "injector", "injector", time.Hour, zap.NewNop())
+	k := selfSigned(account(t, a), "injector", "injector", "injector", time.Hour, zap.NewNop())
 	if _, err := k.renew(t.Context(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -229,13 +229,13 @@ func TestAnotherReplicaIsFaster(t *testing.T) {
 // answer.
 func TestServesOnWithoutTheAPIServer(t *testing.T) {
 	a := &apiServer{}
-	k := selfMade(account(t, a), "injector", "injector", "injector", time.Hour, zap.NewNop())
-	k.look(t.Context())
+	k := selfSigned(account(t, a), "injector", "injector", "injector", time.Hour, zap.NewNop())
+	k.refresh(t.Context())
 	before := k.serving.Load()
 	a.mu.Lock()
 	a.missing = true
 	a.mu.Unlock()
-	k.look(t.Context())
+	k.refresh(t.Context())
 	if before == nil || k.serving.Load() != before {
 		t.Error("it serves another certificate, or none")
 	}
@@ -272,7 +272,7 @@ func TestServer(t *testing.T) {
 		path, object string
 		allowed      bool
 		patch        string
-		says         string
+		injectValue  string
 	}{
 		"a pod that does not say true": {"/pods", `{"metadata":{"annotations":{"oncegate.io/inject":"ture"}}}`, false, "", `is "ture": it must be true or false`},
 		"a pod of a namespace":         {"/pods-of-namespace", `{"metadata":{"annotations":{"oncegate.io/upstream-brokers":"k:1"}},"spec":{"containers":[{"name":"app"}]}}`, true, `/spec/initContainers`, ""},
@@ -288,7 +288,7 @@ func TestServer(t *testing.T) {
 			t.Errorf("%s: %d %v", name, code, err)
 		case r.UID != "u" || r.Allowed != c.allowed || !strings.Contains(string(r.Patch), c.patch) || c.patch == "" && r.Patch != nil:
 			t.Errorf("%s: %+v %s", name, r, r.Patch)
-		case !c.allowed && !strings.Contains(r.Status.Message, c.says):
+		case !c.allowed && !strings.Contains(r.Status.Message, c.injectValue):
 			t.Errorf("%s: %s", name, r.Status.Message)
 		}
 	}
@@ -297,12 +297,12 @@ func TestServer(t *testing.T) {
 			t.Errorf("%q: %d %v", body, code, err)
 		}
 	}
-	for path, says := range map[string]string{
+	for path, injectValue := range map[string]string{
 		"/livez":   "ok",
 		"/readyz":  "ready",
 		"/metrics": `oncegate_injector_reviews_total{result="refused"} 3`,
 	} {
-		if text := read(t, address, path, roots); !strings.Contains(text, says) {
+		if text := read(t, address, path, roots); !strings.Contains(text, injectValue) {
 			t.Errorf("%s: %s", path, text)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
-// checkSettings returns an error if the sidecar is sure not to start with these settings.
-func checkSettings(w *wishes, settings map[string]string) error {
+// checkSettings returns an error if the sidecar certainly can't start with these settings.
+func checkSettings(w *podOptions, settings map[string]string) error {
 	faults := config.FaultsElsewhere(settings, !w.hasSources())
 	if len(faults) == 0 {
 		return nil
@@ -17,10 +17,10 @@ func checkSettings(w *wishes, settings map[string]string) error {
 }
 
 // hasSources reports whether the sidecar gets settings from a ConfigMap or a Secret.
-func (w *wishes) hasSources() bool { return len(w.configMaps)+len(w.secrets) > 0 }
+func (w *podOptions) hasSources() bool { return len(w.configMaps)+len(w.secrets) > 0 }
 
 // allKnown reports whether checkSettings sees all that the sidecar needs at its start.
-func allKnown(w *wishes, settings map[string]string) bool {
+func allKnown(w *podOptions, settings map[string]string) bool {
 	for name, value := range settings {
 		if strings.HasSuffix(name, "_FILE") || strings.Contains(value, "$(") {
 			return false

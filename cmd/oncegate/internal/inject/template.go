@@ -58,8 +58,8 @@ func readTemplate(path string) (*template, error) {
 	return s, nil
 }
 
-// complete adds the template's Secrets to the wishes of a pod.
-func (s *template) complete(w *wishes) {
+// complete adds the template's Secrets to the options of a pod.
+func (s *template) complete(w *podOptions) {
 	if len(w.configMaps) > 0 {
 		return
 	}
@@ -71,9 +71,9 @@ func (s *template) complete(w *wishes) {
 	}
 }
 
-// containerFor returns the sidecar for a pod with the wishes w. It also returns the
+// containerFor returns the sidecar for a pod with the options w. It also returns the
 // sidecar's settings, except those in ConfigMaps and Secrets.
-func (s *template) containerFor(w *wishes) (map[string]any, map[string]string) {
+func (s *template) containerFor(w *podOptions) (map[string]any, map[string]string) {
 	c := maps.Clone(s.Container)
 	settings := make(map[string]string)
 	if len(w.configMaps) == 0 {
@@ -112,7 +112,11 @@ func (s *template) containerFor(w *wishes) (map[string]any, map[string]string) {
 	}
 	if w.files != "" {
 		mounts, _ := c["volumeMounts"].([]any)
-		c["volumeMounts"] = append(slices.Clone(mounts), map[string]any{"name": filesVolume, "mountPath": filesFolder, "readOnly": true})
+		c["volumeMounts"] = append(slices.Clone(mounts), map[string]any{
+			"name":      filesVolume,
+			"mountPath": filesFolder,
+			"readOnly":  true,
+		})
 	}
 	return c, known
 }
@@ -122,8 +126,8 @@ const (
 	filesFolder = "/etc/oncegate"
 )
 
-// volumesFor returns the sidecar's volumes for a pod with the wishes w.
-func (s *template) volumesFor(w *wishes) []map[string]any {
+// volumesFor returns the sidecar's volumes for a pod with the options w.
+func (s *template) volumesFor(w *podOptions) []map[string]any {
 	volumes := slices.Clone(s.Volumes)
 	if w.files != "" {
 		// Readable for everyone, since Oncegate doesn't run as root.

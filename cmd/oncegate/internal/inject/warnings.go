@@ -16,15 +16,15 @@ import (
 // warningPrefix begins each warning. kubectl prints those of all webhooks together.
 const warningPrefix = "Oncegate: "
 
-// named puts Oncegate's name before warnings.
-func named(warnings []string) []string {
+// withPrefix puts Oncegate's name in front of each warning.
+func withPrefix(warnings []string) []string {
 	for i := range warnings {
 		warnings[i] = warningPrefix + warnings[i]
 	}
 	return warnings
 }
 
-// podWarnings returns what does not fit between the pod and the sidecar's settings.
+// podWarnings returns the conflicts between the pod and the sidecar's settings.
 func podWarnings(p *pod, settings map[string]string, admin int) (all []string) {
 	_, listen, _ := addressOf("LISTEN_ADDRESS", settings)
 	for i := range p.Spec.Containers {
@@ -52,13 +52,13 @@ var (
 	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
 )
 
-// annotationWarnings returns what can work in a pod's annotations, but is hardly meant.
-func annotationWarnings(w *wishes) (all []string) {
+// annotationWarnings returns warnings about annotations that can work, but are probably mistakes.
+func annotationWarnings(w *podOptions) (all []string) {
 	var environ []string
 	for _, name := range slices.Sorted(maps.Keys(w.settings)) {
 		environ = append(environ, name+"="+w.settings[name])
 		if secretName.MatchString(name) || secretInside.MatchString(w.settings[name]) && !strings.HasPrefix(name, "IDEMPOTENCY_KEYS") {
-			all = append(all, fmt.Sprintf("%s holds a password, which everyone can read who can read the pod: put the password's own setting into a Secret, and name that in %s", name, annotationSecret))
+			all = append(all, fmt.Sprintf("%s holds a password, which everyone who can read the pod can see: put the password's own setting into a Secret, and name that in %s", name, annotationSecret))
 		}
 	}
 	all = append(all, w.ignored...)
@@ -69,8 +69,8 @@ func annotationWarnings(w *wishes) (all []string) {
 
 const propertiesVar = "UPSTREAM_PROPERTIES_FILE"
 
-// overruled returns the chart's settings that would win over a pod's own file of properties.
-func (s *template) overruled(w *wishes) (names []string) {
+// overridingSettings returns the chart's settings that would override a pod's own properties file.
+func (s *template) overridingSettings(w *podOptions) (names []string) {
 	if w.settings[propertiesVar] == "" || len(w.configMaps) > 0 {
 		return nil
 	}
@@ -83,13 +83,14 @@ func (s *template) overruled(w *wishes) (names []string) {
 	return names
 }
 
-// propertiesWarnings warns if the chart's settings win over a pod's own file of properties.
-func (s *template) propertiesWarnings(w *wishes) (all []string) {
-	names := s.overruled(w)
+// propertiesWarnings warns if the chart's settings override a pod's own properties file.
+func (s *template) propertiesWarnings(w *podOptions) (all []string) {
+	names := s.overridingSettings(w)
 	if slices.Contains(names, upstreamBrokersVar) {
 		all = append(all, fmt.Sprintf("the chart's brokers win over those in the pod's %s, and get that file's login: name the brokers that are meant in the annotation %s", propertiesVar, annotationBrokers))
 	}
-	if names = slices.DeleteFunc(names, func(name string) bool { return name == upstreamBrokersVar }); len(names) > 0 {
+	names = slices.DeleteFunc(names, func(name string) bool { return name == upstreamBrokersVar })
+	if len(names) > 0 {
 		all = append(all, fmt.Sprintf("these settings of the chart win over the pod's %s: %s; to change one, set it in the annotation %sNAME", propertiesVar, strings.Join(names, ", "), settingPrefix))
 	}
 	return all
@@ -97,7 +98,7 @@ func (s *template) propertiesWarnings(w *wishes) (all []string) {
 
 // load reads some of the settings. The others have their defaults. Those with faults are zero.
 func load(settings map[string]string, names ...string) *config.Config {
-	// With these, no rule for keys lacks anything.
+	// With these two, every rule has the settings that it needs.
 	environ := []string{"IDEMPOTENCY_WINDOW=1h", "SCHEMA_REGISTRY_URL=https://registry"}
 	for _, name := range names {
 		environ = append(environ, name+"="+settings[name])
@@ -106,11 +107,12 @@ func load(settings map[string]string, names ...string) *config.Config {
 	return &c
 }
 
-// OwnIDs is part of the warning about a sidecar without a shared store.
+// OwnIDs is part of the warning about a sidecar without a shared store. Released sidecars look for
+// this text, so it must not change.
 const OwnIDs = "each pod has idempotency keys of its own"
 
-// keyWarnings warns if the sidecar enforces keys that the other pods don't know.
-func keyWarnings(w *wishes, settings map[string]string) []string {
+// idWarnings warns if the sidecar enforces rules, but the other pods don't know its ids.
+func idWarnings(w *podOptions, settings map[string]string) []string {
 	const store = "IDEMPOTENCY_STORE"
 	c := load(settings, "IDEMPOTENCY_KEYS", store)
 	enforces := slices.ContainsFunc(c.IdempotencyKeys, func(r config.KeyRule) bool { return r.Enforce })
@@ -131,7 +133,7 @@ func keyWarnings(w *wishes, settings map[string]string) []string {
 const baseMemory = 40 << 20
 
 // memoryWarnings warns if a slow Kafka would get the sidecar killed for lack of memory.
-func memoryWarnings(w *wishes, settings map[string]string, limit amount) []string {
+func memoryWarnings(w *podOptions, settings map[string]string, limit amount) []string {
 	if !limit.above("0") || len(w.configMaps) > 0 {
 		return nil
 	}

@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// Pool is an amount that its holders share. Take always succeeds: if the pool is used
-// up, the oldest holders are dropped. So a client that takes much and never finishes
-// can't keep out the others, which need only milliseconds.
+// Pool is an amount that its holders share. Take always succeeds: if the pool is used up, the
+// oldest holders are dropped. So a client that takes much and never finishes can't starve the
+// others, which need only milliseconds.
 type Pool struct {
 	max int
 
@@ -68,10 +68,10 @@ func (p *Pool) remove(i int) {
 	p.held = slices.Delete(p.held, i, i+1)
 }
 
-// Connections returns a hook for http.Server.ConnState that keeps at most n
-// connections. If one more comes, the hook closes the connection with the oldest last
-// request. netutil.LimitListener would let the new connection wait instead, and
-// Kubernetes' probes would wait too.
+// Connections returns a hook for http.Server.ConnState that keeps at most n connections. If one
+// more arrives, the hook closes the connection whose last request is the oldest.
+// netutil.LimitListener would make the new connection wait instead, and Kubernetes' probes would
+// wait too.
 func Connections(n int) func(net.Conn, http.ConnState) {
 	pool := NewPool(n)
 	return func(c net.Conn, state http.ConnState) {

@@ -6,28 +6,28 @@ import (
 	"sync"
 )
 
-// OneAtATime lets h make one answer at a time. It is for a handler that needs much more memory than
-// its answer takes, as for compression. The answer is sent afterwards, so a caller that doesn't read
-// it delays nobody else.
+// OneAtATime lets h build one response at a time. It is for a handler that needs much more memory
+// than the size of its response, for example for compression. The response is sent afterwards, so a
+// caller that doesn't read it delays nobody else.
 func OneAtATime(h http.Handler) http.Handler {
-	var turn sync.Mutex
+	var mu sync.Mutex
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := &gathered{ResponseWriter: w}
+		resp := &bufferedResponse{ResponseWriter: w}
 		func() {
-			turn.Lock()
-			defer turn.Unlock()
+			mu.Lock()
+			defer mu.Unlock()
 			if r.Context().Err() == nil { // the caller may have gone meanwhile
-				h.ServeHTTP(answer, r)
+				h.ServeHTTP(resp, r)
 			}
 		}()
-		w.Write(answer.body.Bytes())
+		w.Write(resp.body.Bytes())
 	})
 }
 
-// gathered keeps the body of an answer in memory.
-type gathered struct {
+// bufferedResponse keeps the body of a response in memory.
+type bufferedResponse struct {
 	http.ResponseWriter
 	body bytes.Buffer
 }
 
-func (g *gathered) Write(b []byte) (int, error) { return g.body.Write(b) }
+func (g *bufferedResponse) Write(b []byte) (int, error) { return g.body.Write(b) }

@@ -6,5 +6,5 @@ package redirect
 type Rules struct {
 	Ports []uint16 // connections to these ports, at any address
 	To    uint16   // go to this port of 127.0.0.1 or ::1
-	User  uint32   // except those of this user, as whom Oncegate runs
+	User  uint32   // except those of this user, which is Oncegate's
 }

@@ -21,8 +21,11 @@ func Set(r Rules) error {
 		return c.Flush()
 	}
 	chain := c.AddChain(&nftables.Chain{
-		Table: c.AddTable(table), Name: "output",
-		Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
+		Table:    c.AddTable(table),
+		Name:     "output",
+		Type:     nftables.ChainTypeNAT,
+		Hooknum:  nftables.ChainHookOutput,
+		Priority: nftables.ChainPriorityNATDest,
 	})
 	for _, port := range r.Ports {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: r.rule(port)})
