@@ -59,8 +59,11 @@ type Copy struct {
 	// record's key is stored. The record pays for a success only if it is stored behind that.
 	// follows is nil if no record has such an offset.
 	follows []int64
-	rank    []int32 // position of each record in the batch that fills the slot; nil if that has them all
-	gone    bool    // removed from the table
+	// outdated is set for a record once its client has sent another value of its key, whether that is
+	// stored or not. The record can then answer a retry only if a later one in the batch sets the key.
+	outdated []bool
+	rank     []int32 // position of each record in the batch that fills the slot; nil if that has them all
+	gone     bool    // removed from the table
 }
 
 // isRetriedBy reports whether a batch is a retry of the whole copy: it has the same records,
@@ -145,5 +148,7 @@ func (c Claim) IsOpen() bool { return c.Copy.spent[c.At] == open }
 func (c Claim) IsSpent() bool { return c.Copy.spent[c.At] == spent }
 
 // MustFollow reports whether the record pays only if it turns out to be stored behind another value
-// of its key.
-func (c Claim) MustFollow() bool { return c.Copy.follows != nil && c.Copy.follows[c.At] >= 0 }
+// of its key, or if a later value comes with it.
+func (c Claim) MustFollow() bool {
+	return c.Copy.outdated[c.At] || c.Copy.follows != nil && c.Copy.follows[c.At] >= 0
+}

@@ -137,7 +137,11 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		if len(words) > 1 {
 			held = nil
 			for _, w := range words[1:] {
-				held = append(held, parse(w))
+				if w == "-" { // compaction has removed it
+					held = append(held, Record{})
+				} else {
+					held = append(held, parse(w))
+				}
 			}
 		}
 		d.table.Find(s.Copy, held, offset)

@@ -13,8 +13,9 @@
 //   - Without an open copy a record is new.
 //
 // So for any content there are never more successes than copies in the log. A copy is no
-// longer open once it has paid for a success, or once its client has sent another value of the
-// same key. If the old value comes again after that, it must be stored behind the new one.
+// longer open once it has paid for a success, or once another value of the same key is
+// acknowledged. If the old value comes again after its client has sent a new one, it must be
+// stored behind that, unless a later value comes with it.
 // On a compacted topic, another value from anybody ends the receipt. The log tells (see Tail).
 //
 // If it isn't known whether a copy is stored, its retry is written into the same slot.

@@ -1,5 +1,7 @@
 package stamp
 
+import "slices"
+
 // Kind is what to do with a batch.
 type Kind uint8
 
@@ -79,12 +81,16 @@ func (t *Table) decide(q Question) Verdict {
 	case p.unread > 0:
 		return Verdict{Kind: Wait}
 	}
+	if old := p.outdated(q.Records); len(old) > 0 && !q.Gone {
+		t.End(old)
+		return Verdict{Kind: undecided}
+	}
 	claims, c, written := p.match(q.Records)
 	compacted := q.Tail.matters() && hasKey(claims)
 	switch {
 	case c == nil:
 		if !q.Gone {
-			t.supersede(p, written, nil)
+			t.outdate(p, written, nil)
 		}
 		return Verdict{Kind: New}
 	case q.Gone:
@@ -112,7 +118,7 @@ func (t *Table) decide(q Question) Verdict {
 			return Verdict{Kind: undecided}
 		}
 	}
-	t.supersede(p, written, claims)
+	t.outdate(p, written, claims)
 	spend(claims)
 	return Verdict{Kind: LeaveOut, Claims: claims}
 }
@@ -228,7 +234,7 @@ func (t *Table) Acknowledge(at Place, batch []Record, offset int64, claims ...Cl
 	for i, r := range batch {
 		written[r.Key] = write{sum: r.Sum, at: offset + int64(i)}
 	}
-	t.supersede(p, written, claims)
+	t.End(t.superseded(p, written, claims))
 }
 
 // Replace records that a client writes a batch that is not submitted, such as one with a producer
@@ -249,19 +255,50 @@ func (t *Table) Replace(at Place, batch []Record) {
 		for _, r := range batch {
 			written[r.Key] = write{sum: r.Sum, at: behindAll}
 		}
-		t.supersede(p, written, nil)
+		t.End(t.superseded(p, written, nil))
 	}
 }
 
-// supersede ends the receipts for values that are older in the log than what a batch writes
+// outdate is for a batch that is about to be written or answered. It may still fail, and then its client
+// sends the older values again before it. So their receipts don't end yet.
+//
+// An older value whose retry is in flight is like any batch in flight: only the success of a new value
+// ends it, by Acknowledge.
+func (t *Table) outdate(p *place, written map[uint64]write, claims []Claim) {
+	for _, c := range t.superseded(p, written, claims) {
+		if c.IsOpen() || written[c.record().Key].at != behindAll {
+			c.Copy.outdated[c.At] = true
+			t.touch(c.Copy)
+		}
+	}
+}
+
+// outdated returns the outdated records that are equal to a batch's last value of their key. That value
+// has to be stored again.
+func (p *place) outdated(batch []Record) (old []Claim) {
+	seen := make(map[uint64]bool)
+	for _, r := range slices.Backward(batch) {
+		if r.Key == 0 || seen[r.Key] || p.byKey[r.Key] == nil {
+			continue
+		}
+		seen[r.Key] = true
+		for _, c := range p.byRecord[r.Sum] {
+			if c.IsOpen() && c.Copy.outdated[c.At] {
+				old = append(old, c)
+			}
+		}
+	}
+	return old
+}
+
+// superseded returns the receipts for values that are older in the log than what a batch writes
 // for the same keys. It spares the records that the batch itself claims. Nobody knows yet
 // where a copy in flight will be stored, so that is checked later (mustFollow).
-func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
+func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (older []Claim) {
 	mine := make(map[Claim]struct{}, len(claims))
 	for _, c := range claims {
 		mine[c] = struct{}{}
 	}
-	var older []Claim
 	for key, w := range written {
 		if key == 0 {
 			continue
@@ -280,7 +317,7 @@ func (t *Table) supersede(p *place, written map[uint64]write, claims []Claim) {
 			}
 		}
 	}
-	t.End(older)
+	return older
 }
 
 // fill decides which of a copy's claimed records are written into its slot again: those that

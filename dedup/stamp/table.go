@@ -73,6 +73,7 @@ func (t *Table) Read(c *Copy, records []Record) {
 	p.unread--
 	t.size += len(records)
 	c.Records, c.spent, c.left = records, make([]spending, len(records)), len(records)
+	c.outdated = make([]bool, len(records))
 	for i, r := range records {
 		p.byRecord[r.Sum] = append(p.byRecord[r.Sum], Claim{c, i})
 		if r.Key != 0 {
@@ -122,7 +123,7 @@ func (t *Table) endOvertaken(c *Copy) {
 }
 
 // Find records what the log holds in a copy's slot, and from which offset on. held is empty if
-// the log holds nothing there.
+// the log holds nothing there. It has a zero Record for each that compaction has removed.
 func (t *Table) Find(c *Copy, held []Record, offset int64) {
 	if c.gone {
 		return
@@ -139,7 +140,10 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 	}
 	rank, all := make([]int32, len(c.Records)), len(held) == len(c.Records)
 	for i, r := range c.Records {
-		if at := where[r.Sum]; len(at) > 0 {
+		at := where[r.Sum]
+		// If compaction has removed this record, an equal one after it is somebody else's.
+		isRemoved := len(held) == len(c.Records) && held[i] == Record{}
+		if len(at) > 0 && !isRemoved {
 			rank[i], where[r.Sum] = at[0], at[1:]
 		} else {
 			rank[i], all = absent, false

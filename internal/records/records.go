@@ -22,6 +22,7 @@ import (
 type Batch struct {
 	header  wire.BatchHeader
 	records []record
+	deltas  []int64 // the offset of each record in the batch; nil unless compaction has removed some
 	// noCounters is set once ReadKeys has found that Counters has nothing to report.
 	noCounters bool
 }
@@ -94,9 +95,19 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 		if batch.records = append(batch.records, record{}); !batch.records[i].parse(raw[n : n+int(length)]) {
 			return nil, fmt.Errorf("record %d can't be read", i)
 		}
+		if h.RecordCount <= h.LastOffsetDelta {
+			batch.deltas = append(batch.deltas, offsetDelta(raw[n:]))
+		}
 		raw = raw[n+int(length):]
 	}
 	return batch, nil
+}
+
+// offsetDelta returns the offset in its batch of a record that can be parsed.
+func offsetDelta(record []byte) int64 {
+	_, n := varint(record[1:]) // the timestamp
+	delta, _ := varint(record[1+n:])
+	return delta
 }
 
 var released = sync.Pool{New: func() any { return new(Batch) }}
@@ -160,6 +171,30 @@ func (b *Batch) Digests(seed uint64) []stamp.Record {
 		}
 	}
 	return digests
+}
+
+// StoredDigests returns a digest for each offset of a batch from a log. It is zero where compaction has
+// removed the record.
+func StoredDigests(b []byte, seed uint64) ([]stamp.Record, error) {
+	batch, whole, err := DecodeStored(b)
+	if err != nil {
+		return nil, err
+	}
+	digests, last := batch.Digests(seed), int64(batch.header.LastOffsetDelta)
+	if whole {
+		return digests, nil
+	}
+	if last < 0 || last >= MaxRecords || len(batch.deltas) != len(digests) {
+		return nil, fmt.Errorf("a batch of %d records claims %d offsets", len(digests), last+1)
+	}
+	byOffset := make([]stamp.Record, last+1)
+	for i, delta := range batch.deltas {
+		if delta < 0 || delta > last {
+			return nil, fmt.Errorf("record %d lies outside of its batch", i)
+		}
+		byOffset[delta] = digests[i]
+	}
+	return byOffset, nil
 }
 
 // Oldest returns the earliest timestamp of the records.

@@ -99,7 +99,7 @@ func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find
 	var held []stamp.Record
 	switch {
 	case res.Outcome == resolver.Holds:
-		held, _ = r.Digest(res.Held) // nil if the log is compacted and some records are gone: newer values of their keys are stored
+		held, _ = records.StoredDigests(res.Held, r.seed) // nil if it can't be read
 	case res.Outcome == resolver.Empty:
 	case res.Why == resolver.NotShown:
 		if !r.searchedInVain(c) {

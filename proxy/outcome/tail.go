@@ -20,15 +20,12 @@ func (r *Receipts) ReadTail(ctx context.Context, log *upstream.LogView, tail *st
 		if h.Control() || h.BaseOffset >= tail.End() {
 			return
 		}
-		next := h.BaseOffset + int64(h.LastOffsetDelta) + 1
-		decoded, _, err := records.DecodeStored(raw)
+		digests, err := records.StoredDigests(raw, r.seed)
 		if err != nil {
-			tail.Hide(next)
-			return
+			tail.Hide(h.BaseOffset + int64(h.LastOffsetDelta) + 1)
 		}
-		// If compaction has removed records, the others count as the batch's last ones.
-		for i, one := range decoded.Digests(r.seed) {
-			tail.Add(next-int64(decoded.Len()-i), one)
+		for i, one := range digests {
+			tail.Add(h.BaseOffset+int64(i), one)
 		}
 	})
 	if behind < tail.End() {

@@ -162,6 +162,8 @@ func namedStreams() []regression {
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
 		{"a thousand cold partitions", with(streamsOver(inMemory, 1000, setting{kafka: 5 * ms}), cold, 0)},
 		{"an error for repeats that are stored again under their producer's id", drawReplay(92)},
+		{"a newer value is lost together with a retry", drawFaults(102)},
+		{"the cleaner removes records from a slot in doubt", drawFaults(180)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 	}
 }
