@@ -1,5 +1,7 @@
 package stamp
 
+import "slices"
+
 // Batch follows one batch of a client, from its stamp to what the client was told of it. The
 // zero value is a batch of which nothing was sent.
 type Batch struct {
@@ -63,6 +65,9 @@ func (t *Table) answered(c *Copy, state State, offset int64) {
 // Filled records the outcome of writing the claimed records of a Fill verdict that isn't
 // Whole.
 func (t *Table) Filled(v Verdict, state State, offset int64) {
+	if v.tail != nil {
+		v.tail.filling = slices.DeleteFunc(v.tail.filling, func(c *Copy) bool { return c == v.Copy })
+	}
 	written := 0
 	for _, one := range v.Claims {
 		if one.Copy != nil {

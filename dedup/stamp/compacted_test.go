@@ -29,6 +29,10 @@ func (w *world) others(add func(string, func())) {
 }
 
 func (w *world) tailOf(r *request) *Tail {
+	if w.policy == Unasked && w.atOnce {
+		r.tail.policy = Keeps
+		return &r.tail
+	}
 	if w.policy == Unasked || w.bug == policyIgnored {
 		return nil
 	}

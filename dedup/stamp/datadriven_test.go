@@ -38,7 +38,8 @@ type said struct {
 	sent    []Record // those of records that went upstream
 	waiting bool
 	tail    *Tail
-	from    int64 // of the last Read verdict
+	fills   []Verdict // those that aren't Whole, and have no answer yet
+	from    int64     // of the last Read verdict
 }
 
 // digest stands in for a real digest. Its result can be computed by hand.
@@ -129,9 +130,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.End(s.Claims)
 		d.table.Acknowledge(s.Place, s.records, s.Offset, s.Claims...)
 	case "filled": // the records that were written into the batch's slot again are stored
-		d.table.Learn(s.Copy, Stored, offset)
+		d.filled(s.Copy, Stored, offset)
 	case "taken": // the broker says that the slot can't be filled any more
-		d.table.Learn(s.Copy, Taken, -1)
+		d.filled(s.Copy, Taken, -1)
 	case "found": // the log holds the whole batch, or these records
 		held := s.Copy.Records
 		if len(words) > 1 {
@@ -158,6 +159,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 				s.tail.Add(at, parse(w))
 			}
 		}
+	case "again": // the batch is submitted again without any news
 	case "forbidden": // the log may not be read; it starts at the offset
 		s.tail.Forbid(offset)
 	default:
@@ -172,6 +174,18 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return "ok\n"
 	}
 	return d.out.String()
+}
+
+// filled reports the answer to a write into a copy's slot.
+func (d *dialogue) filled(c *Copy, state State, offset int64) {
+	for _, s := range d.said {
+		if i := slices.IndexFunc(s.fills, func(v Verdict) bool { return v.Copy == c }); i >= 0 {
+			d.table.Filled(s.fills[i], state, offset)
+			s.fills = slices.Delete(s.fills, i, i+1)
+			return
+		}
+	}
+	d.table.Learn(c, state, offset)
 }
 
 func (d *dialogue) submit(s *said) {
@@ -204,6 +218,8 @@ func (d *dialogue) submit(s *said) {
 		fmt.Fprintf(&d.out, "write %v into the slot of #%d\n", old, original())
 		if v.Whole {
 			s.Refill(v)
+		} else {
+			s.fills = append(s.fills, v)
 		}
 	case New, LeaveOut:
 		if len(old) > 0 {

@@ -18,7 +18,7 @@ type small struct {
 	programs                   []string
 	faults, ends, boots, backs int
 	sweeps, moves              int
-	inTurn, slow               bool
+	inTurn, slow, atOnce       bool
 	bug                        bug
 	compaction
 	dialect
@@ -27,7 +27,7 @@ type small struct {
 func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
-	w.sweeps, w.moves, w.slow = s.sweeps, s.moves, s.slow
+	w.sweeps, w.moves, w.slow, w.atOnce = s.sweeps, s.moves, s.slow, s.atOnce
 	w.compaction, w.dialect = s.compaction, s.dialect
 	return w
 }
@@ -46,6 +46,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "equal messages", programs: []string{"a", "a", "a"}, faults: 1, ends: 1},
 		{name: "two records, grouped anew", programs: []string{"a b", "a"}, faults: 1, ends: 1, backs: 1},
 		{name: "values of a key", programs: []string{"k:1", "k:2", "k:1"}, faults: 1, ends: 1, inTurn: true},
+		{name: "two slots at once", programs: []string{"a", "b", "a b"}, faults: 2, atOnce: true},
 		{name: "restart", programs: []string{"a", "a"}, faults: 1, ends: 1, boots: 1},
 		{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 	}
@@ -57,6 +58,7 @@ func TestModelCheck(t *testing.T) {
 			{name: "two records, grouped anew", programs: []string{"a b", "a"}, faults: 2, ends: 1, backs: 1},
 			{name: "two equal records", programs: []string{"a a", "a"}, faults: 2, ends: 1},
 			{name: "values of a key", programs: []string{"k:1", "k:2", "k:1"}, faults: 2, ends: 2, inTurn: true},
+			{name: "two slots at once", programs: []string{"a", "b", "a b"}, faults: 3, ends: 1, atOnce: true},
 			{name: "restart", programs: []string{"a", "a", "a"}, faults: 1, ends: 1, boots: 1},
 			{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 		}
@@ -112,6 +114,7 @@ func TestLongStories(t *testing.T) {
 	for n := range most {
 		w := newWorld(programs[n%len(programs)]...)
 		w.faults, w.ends, w.boots, w.backs, w.sweeps, w.slow = rand.IntN(8), rand.IntN(6), rand.IntN(2), rand.IntN(3), rand.IntN(2), rand.IntN(2) == 0
+		w.atOnce = rand.IntN(2) == 0
 		var story []string
 		for all := w.actions(); len(all) > 0; all = w.actions() {
 			a := all[rand.IntN(len(all))]

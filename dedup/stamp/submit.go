@@ -16,7 +16,9 @@ const (
 	LeaveOut
 	// Fill: write the claimed records, and no others, into the Copy's slot. Report the
 	// broker's answer by Filled, and submit the batch again. If the verdict is Whole, the
-	// batch itself goes into the slot, and need not be submitted again.
+	// batch itself goes into the slot, and need not be submitted again. Otherwise a batch with a
+	// Tail may be submitted before the answer, too. The verdict is then Wait, or Fill for the next
+	// copy. So all its slots are written in one round trip.
 	Fill
 	// Search: look in the log for what fills the Copy's slot. Report it by Find, and submit
 	// the batch again.
@@ -55,6 +57,8 @@ type Verdict struct {
 	Copy   *Copy   // Fill, Search
 	Whole  bool    // Fill: the batch has exactly the records that the slot was made for
 	From   int64   // Read: an offset
+
+	tail *Tail // Fill: that of the question
 }
 
 // Knows reports whether a place has open copies. If it has none, every batch there is new.
@@ -62,12 +66,35 @@ func (t *Table) Knows(at Place) bool { return t.places[at] != nil }
 
 // Submit decides what to do with a batch. Whatever the verdict, it may end receipts for values
 // that were replaced. Apart from that, only LeaveOut and Fill change something.
-func (t *Table) Submit(q Question) Verdict {
-	for {
-		if v := t.decide(q); v.Kind != undecided {
-			return v
-		}
+func (t *Table) Submit(q Question) (v Verdict) {
+	if q.Tail != nil && len(q.Tail.filling) > 0 {
+		v = t.fillNext(q)
 	}
+	for v.Kind == undecided {
+		v = t.decide(q)
+	}
+	if q.Tail != nil && v.Kind == Fill && !v.Whole {
+		v.tail = q.Tail
+		v.tail.filling = append(v.tail.filling, v.Copy)
+	}
+	return v
+}
+
+// fillNext decides on a batch of which some records are on their way into slots. If one of these slots may turn
+// out to lack a record, the later records must wait for it.
+func (t *Table) fillNext(q Question) Verdict {
+	p := t.places[q.Place]
+	if p == nil || p.unread > 0 || q.Gone || slices.ContainsFunc(q.Tail.filling, (*Copy).Partly) {
+		return Verdict{Kind: Wait}
+	}
+	claims, _, _ := p.match(q.Records)
+	next := slices.IndexFunc(claims, func(c Claim) bool {
+		return c.Copy != nil && c.Copy.State != Stored && !slices.Contains(q.Tail.filling, c.Copy)
+	})
+	if next < 0 || claims[next].Copy.State != Unknown {
+		return Verdict{Kind: Wait}
+	}
+	return t.fill(claims[next].Copy, claims, true)
 }
 
 // undecided means that receipts have ended, so the batch has to be matched again.
@@ -321,8 +348,8 @@ func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (
 }
 
 // fill decides which of a copy's claimed records are written into its slot again: those that
-// come in their old order.
-func (t *Table) fill(c *Copy, claims []Claim, compacted bool) Verdict {
+// come in their old order. With needsOffset, the verdict is never Whole.
+func (t *Table) fill(c *Copy, claims []Claim, needsOffset bool) Verdict {
 	var again []int
 	picked := make([]Claim, len(claims))
 	for i, one := range claims {
@@ -336,7 +363,7 @@ func (t *Table) fill(c *Copy, claims []Claim, compacted bool) Verdict {
 	case len(again) < len(c.Records):
 		c.again, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
-	case compacted || t.orderMatters(c): // its offset must be known before anything is answered
+	case needsOffset || t.orderMatters(c): // its offset must be known before anything is answered
 		c.refilled = true
 	case len(again) == len(claims):
 		spend(picked)

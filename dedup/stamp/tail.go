@@ -32,6 +32,8 @@ type Tail struct {
 	room   int                // for more values
 	read   bool
 	blind  bool // the log may not be read
+
+	filling []*Copy // those of the batch's Fill verdicts that Filled has not reported yet
 }
 
 // value is a record in the log.

@@ -28,6 +28,7 @@ type world struct {
 	backs  int        // left: requests that are not sent after all
 	sweeps int        // left: copies that are too old, or too many
 	slow   bool       // other things may happen while Oncegate asks for the topic or reads the log
+	atOnce bool       // a batch is written into all its old slots before the first answer
 	bug    bug
 	dialect
 	unread int // successes that reached a client which sent the records again all the same
@@ -68,8 +69,10 @@ type request struct {
 	proc    int
 	which   []int // of the process's records
 	records []Record
-	sent    []int    // of which: those that go upstream; nil if none do
-	filling *Verdict // if not nil, sent goes into the slot of its copy, and the batch is submitted again after that
+	sent    []int     // of which: those that go upstream; nil if none do
+	filling *Verdict  // if not nil, sent goes into the slot of its copy, and the batch is submitted again after that
+	later   []Verdict // these fills are on their way after filling
+	failed  bool      // one of its fills has got an error
 	waiting bool
 	sure    bool   // the topic is known to be the same one
 	asks    func() // called when a question is answered; nil if none is open
@@ -217,12 +220,7 @@ func (w *world) submit(r *request) {
 		w.table.Close(v.Copy)
 		v = Verdict{Kind: New}
 	}
-	for i := range r.records {
-		claimed := i < len(v.Claims) && v.Claims[i].Copy != nil
-		if v.Kind == Fill && claimed || v.Kind != Fill && !claimed {
-			r.sent = append(r.sent, i)
-		}
-	}
+	r.send(v)
 	switch v.Kind {
 	case Wait:
 		r.waiting, r.sent = true, nil
@@ -247,6 +245,7 @@ func (w *world) submit(r *request) {
 			r.Refill(v)
 		} else {
 			r.filling = &v
+			w.fillOthers(r)
 		}
 	case New, LeaveOut:
 		r.Claims = v.Claims
@@ -261,6 +260,39 @@ func (w *world) submit(r *request) {
 			r.answer(success)
 		}
 	}
+}
+
+// send notes which records go upstream after a verdict.
+func (r *request) send(v Verdict) {
+	r.sent = nil
+	for i := range r.records {
+		claimed := i < len(v.Claims) && v.Claims[i].Copy != nil
+		if v.Kind == Fill && claimed || v.Kind != Fill && !claimed {
+			r.sent = append(r.sent, i)
+		}
+	}
+}
+
+// fillOthers submits a request again while its first fill is on its way.
+func (w *world) fillOthers(r *request) {
+	for w.atOnce {
+		v := w.table.Submit(Question{Place: r.Place, Records: r.records, Sure: true, Tail: &r.tail})
+		if v.Kind != Fill {
+			return
+		}
+		r.later = append(r.later, v)
+	}
+}
+
+// loseLater makes strays of a request's later fills.
+func (w *world) loseLater(r *request) {
+	for _, v := range r.later {
+		stray := &request{proc: r.proc, which: r.which, records: r.records, filling: &v}
+		stray.send(v)
+		w.strays = append(w.strays, stray)
+		w.table.Filled(v, Unknown, -1)
+	}
+	r.later = nil
 }
 
 func (r *request) answer(code int) { r.code, r.ready = code, true }
@@ -362,9 +394,16 @@ func (w *world) hear(r *request, a meaning.Answer) {
 func (w *world) learn(r *request, state State, offset int64) {
 	if v := r.filling; v != nil {
 		w.table.Filled(*v, state, offset)
+		r.failed = r.failed || state == Unknown
 		switch {
+		case len(r.later) > 0:
+			r.filling, r.later = &r.later[0], r.later[1:]
+			r.send(*r.filling)
+			if r.gone {
+				w.late = append(w.late, r)
+			}
 		case r.gone:
-		case state == Unknown:
+		case r.failed:
 			r.answer(tryAgain)
 		default:
 			w.submit(r)
@@ -466,6 +505,7 @@ func (w *world) end(r *request, told bool) {
 // whose success was about to be sent.
 func (w *world) restart() {
 	for _, r := range w.late {
+		w.loseLater(r)
 		if r.filling != nil {
 			w.table.Filled(*r.filling, Unknown, -1)
 		} else {
@@ -479,6 +519,7 @@ func (w *world) restart() {
 			continue
 		}
 		p.req = nil
+		w.loseLater(r)
 		if r.ready && r.code == success {
 			w.table.End(r.Claims)
 			w.unread += len(r.which)
@@ -580,9 +621,14 @@ func (w *world) key() string {
 			return
 		}
 		fmt.Fprint(&b, "r", r.proc, r.which, r.sent, r.waiting, r.ready, r.code, r.Sent, r.State, r.Offset, r.Slot, copies(r.Copy), r.refused)
-		fmt.Fprint(&b, r.sure, r.asks != nil)
+		fmt.Fprint(&b, r.sure, r.asks != nil, r.failed)
 		if w.policy != Unasked {
-			fmt.Fprint(&b, r.came, r.tail)
+			tail := r.tail
+			tail.filling = nil
+			fmt.Fprint(&b, r.came, tail)
+		}
+		for _, v := range r.later {
+			fmt.Fprint(&b, "l", copies(v.Copy))
 		}
 		if r.filling != nil {
 			fmt.Fprint(&b, "f", copies(r.filling.Copy))

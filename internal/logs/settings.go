@@ -23,11 +23,17 @@ func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsReques
 	return req
 }
 
+const policy = "cleanup.policy"
+
+// AboutPolicy returns the request of Compacts.
+func AboutPolicy(topic string) *kmsg.DescribeConfigsRequest {
+	return AboutSettings([]string{topic}, policy)
+}
+
 // Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
 // topic). told is false if the broker does not say.
 func (r *Reader) Compacts(ctx context.Context) (compacts, told bool, err error) {
-	const policy = "cleanup.policy"
-	answer, err := r.Ask(ctx, AboutSettings([]string{r.Topic}, policy))
+	answer, err := r.Ask(ctx, AboutPolicy(r.Topic))
 	if err != nil {
 		return false, false, err
 	}

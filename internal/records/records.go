@@ -230,6 +230,20 @@ func (r *record) key() []byte {
 	return r.content[n : n+int(length) : n+int(length)]
 }
 
+// ForSlot returns the records of a batch that a Fill verdict claims, with the stamp of the verdict's slot.
+func ForSlot(b []byte, v stamp.Verdict) ([]byte, error) {
+	decoded, err := Decode(b)
+	if err != nil {
+		return nil, err
+	}
+	some, err := decoded.Subset(func(at int) bool { return v.Claims[at].Copy != nil })
+	if err != nil {
+		return nil, err
+	}
+	wire.StampBatch(some, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
+	return some, nil
+}
+
 // Subset returns a batch of the records for which keep is true, in the same
 // codec, with no producer id. At least one must be kept.
 func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {

@@ -51,7 +51,7 @@ func play(t *testing.T, td *datadriven.TestData, r *Resolver) {
 		return
 	}
 	if code, ok := codes[td.Cmd]; ok {
-		r.Answered(code, number("offset"), has("resent"))
+		r.Answered(meaning.Answer{Code: code, Offset: number("offset"), LogStart: number("start"), Resent: has("resent")})
 		return
 	}
 	switch td.Cmd {

@@ -151,15 +151,18 @@ func (r *Resolver) Saw(offset int64) {
 	r.end(Holds, offset)
 }
 
-// Answered reports the broker's answer to the batch, and returns its meaning. resent says that the step has
-// sent the batch more than once.
-func (r *Resolver) Answered(code int16, offset int64, resent bool) meaning.Meaning {
+// Answered reports the broker's answer to the batch, and returns its meaning. a.Resent says that the step has
+// sent the batch more than once. a.Slot is ignored.
+func (r *Resolver) Answered(a meaning.Answer) meaning.Meaning {
 	r.expect(Append)
 	t := &r.task
-	m := meaning.Of(meaning.Answer{Code: code, Offset: offset, Resent: resent || t.Resent || r.again, Slot: t.Slot})
+	a.Resent, a.Slot = a.Resent || t.Resent || r.again, t.Slot
+	m := meaning.Of(a)
 	r.result.Answer = m
 	isFull := m.Outcome == meaning.Stored || m.Taken
 	switch {
+	case m.Outcome == meaning.Deleted:
+		r.end(Empty, unknownOffset)
 	case m.Outcome == meaning.Stored && t.Sure:
 		r.end(Stored, m.Offset)
 	case isFull && t.Goal == Write:

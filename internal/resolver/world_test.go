@@ -228,7 +228,7 @@ func (w *world) appendActions(a *actions, n int, t *taker) {
 			t.r.end(Stored, unknownOffset)
 			return
 		}
-		t.r.Answered(told.Code, told.Offset, told.Resent && w.bug != resentIgnored)
+		t.r.Answered(meaning.Answer{Code: told.Code, Offset: told.Offset, Resent: told.Resent && w.bug != resentIgnored})
 	}
 	a.add("%d writes %s", func() {
 		told := meaning.Answer{Code: w.arrive(c), Offset: -1}

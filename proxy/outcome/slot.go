@@ -14,7 +14,6 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/retries"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -23,43 +22,39 @@ import (
 type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
 
 // Fill writes the claimed records of a batch into the slot of an older one, and tells the core what
-// the broker says. If it returns an error code, the client gets that.
+// the broker says. If it returns an error code, the client gets that. If the caller has sent the records
+// already, batch is nil, and write only waits for the answer.
 func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
-	answer, err := writeClaimed(v, batch, write)
+	var answer *kmsg.ProduceResponseTopicPartition
+	if batch != nil {
+		batch, err = records.ForSlot(batch, v)
+	}
+	if err == nil {
+		answer, err = write(batch)
+	}
 	r.change(func(t *stamp.Table) {
+		// The task is made only now, since others may have written into the slot meanwhile.
+		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotOf(v.Copy, true)})
 		if err != nil {
-			t.Filled(v, stamp.Unknown, unknownOffset)
-			return
+			task.Failed(resolver.Failure)
+		} else {
+			task.Answered(meaning.Answer{Code: answer.ErrorCode, Offset: answer.BaseOffset, LogStart: answer.LogStartOffset})
 		}
-		m := meaning.Of(meaning.Answer{Code: answer.ErrorCode, Offset: answer.BaseOffset, LogStart: answer.LogStartOffset, Slot: slotOf(v.Copy, true)})
+		res, state := task.Result(), stamp.Unknown // even after a refusal, an earlier write may have filled the slot
 		switch {
-		case m.Outcome == meaning.Deleted:
+		case res.Outcome == resolver.Stored:
+			state, stored = stamp.Stored, true
+		case res.Outcome == resolver.Empty:
 			t.Close(v.Copy)
-		case m.Outcome == meaning.Stored:
-			t.Filled(v, stamp.Stored, m.Offset)
-			stored = true
-		case m.Taken:
-			t.Filled(v, stamp.Taken, unknownOffset)
-			limitSearches(v.Copy, m)
-		default: // even after a refusal, an earlier write may have filled the slot
-			t.Filled(v, stamp.Unknown, unknownOffset)
+		case res.Why == resolver.Full:
+			state = stamp.Taken
+			limitSearches(v.Copy, res.Answer)
+		case err == nil:
 			code = answer.ErrorCode
 		}
+		t.Filled(v, state, res.Offset)
 	})
 	return stored, code, err
-}
-
-func writeClaimed(v stamp.Verdict, batch []byte, write Writer) (*kmsg.ProduceResponseTopicPartition, error) {
-	decoded, err := records.Decode(batch)
-	if err != nil {
-		return nil, err
-	}
-	some, err := decoded.Subset(func(at int) bool { return v.Claims[at].Copy != nil })
-	if err != nil {
-		return nil, err
-	}
-	wire.StampBatch(some, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
-	return write(some)
 }
 
 // Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -40,11 +41,12 @@ type Endpoint struct {
 type Versions struct {
 	Leader uint32 // the endpoint's Leader when it was asked
 	Newest map[kmsg.Key]int16
+	All    []kmsg.ApiVersionsResponseApiKey
 }
 
 // NoteVersions records the broker's answer to ApiVersions, and returns it. leader is as in Versions.
 func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *Versions {
-	known := &Versions{Leader: leader, Newest: make(map[kmsg.Key]int16)}
+	known := &Versions{Leader: leader, Newest: make(map[kmsg.Key]int16), All: slices.Clone(resp.ApiKeys)}
 	for _, k := range resp.ApiKeys {
 		known.Newest[kmsg.Key(k.ApiKey)] = k.MaxVersion
 	}

@@ -116,6 +116,7 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 			return nil
 		}
 	}
+	s.stamping.AskAhead(p, false)
 	missing, err := s.ask.ConfirmTopics()
 	if missing && ownLogin {
 		s.stamping.RefuseRetries(p)

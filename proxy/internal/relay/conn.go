@@ -32,7 +32,7 @@ func (c conn) LogsInItself()                       { c.s.client.OwnLogin.Store(t
 
 func (c conn) Flush() { c.s.reader.block() }
 
-func (c conn) Question(req kmsg.Request) ([]byte, error) { return c.s.reader.question(req) }
+func (c conn) Question(req kmsg.Request) func() ([]byte, error) { return c.s.reader.question(req) }
 
 func (c conn) Wait(changed <-chan struct{}, giveUp <-chan time.Time) error {
 	return c.s.reader.await(changed, giveUp)

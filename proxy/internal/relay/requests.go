@@ -268,9 +268,9 @@ func (r *requests) enqueueAnswered(p *pending) {
 	r.s.pipe.ReadMissed(missed)
 }
 
-// question sends a request of Oncegate's own over the session's connection, and waits for the
+// question sends a request of Oncegate's own over the session's connection. await waits for the
 // answer.
-func (r *requests) question(req kmsg.Request) ([]byte, error) {
+func (r *requests) question(req kmsg.Request) (await func() ([]byte, error)) {
 	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, r.s.client.Name(), req)
 	frame.SetLength(request)
@@ -280,11 +280,13 @@ func (r *requests) question(req kmsg.Request) ([]byte, error) {
 	p.reply, p.asked = replyAsked, answer
 	p.keep(request, nil, 0)
 	r.forward(p, request)
-	r.block()
-	select {
-	case a := <-answer:
-		return a, nil
-	case <-r.s.client.Ctx.Done():
-		return nil, r.s.client.Ctx.Err()
+	return func() ([]byte, error) {
+		r.block()
+		select {
+		case a := <-answer:
+			return a, nil
+		case <-r.s.client.Ctx.Done():
+			return nil, r.s.client.Ctx.Err()
+		}
 	}
 }

@@ -61,7 +61,7 @@ func (job *Job) append(ctx context.Context, r *resolver.Resolver) (logs.Appended
 	if err != nil {
 		r.Failed(resolver.Failure)
 	} else {
-		m = r.Answered(a.Answer().ErrorCode, a.Answer().BaseOffset, a.Resent)
+		m = r.Answered(meaning.Answer{Code: a.Answer().ErrorCode, Offset: a.Answer().BaseOffset, Resent: a.Resent})
 	}
 	if job.Wrote != nil {
 		job.Wrote(a, m, err)

@@ -9,6 +9,7 @@ package ask
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/IBM/sarama"
@@ -41,6 +42,7 @@ type Broker struct {
 	rights         map[uint32]access   // by handle
 	doubts         atomic.Bool         // see Doubt
 	justConfirmed  []string            // see JustConfirmed
+	once           map[string]answer   // see Once; by the request's bytes
 	loginConfirmed bool
 	unstampable    atomic.Bool
 	former         formerLeader
@@ -52,30 +54,63 @@ func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.logs.Ask = b.SendIfOffered
 }
 
+// answer waits for the answer to a request that has been sent.
+type answer = func() (kmsg.Response, error)
+
 // Send sends a request, and decodes the answer.
-func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) {
-	a, err := b.conn.Question(req)
-	if err != nil {
-		return nil, err
+func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) { return b.post(req)() }
+
+// post is Send for a caller that waits later.
+func (b *Broker) post(req kmsg.Request) answer {
+	await := b.conn.Question(req)
+	return func() (kmsg.Response, error) {
+		a, err := await()
+		if err != nil {
+			return nil, err
+		}
+		resp, err := wire.DecodeResponse(req.Key(), req.GetVersion(), a)
+		if err != nil {
+			b.StopStamping(fmt.Sprintf("their answer can't be read: %v", err))
+			return nil, ErrUnstampable
+		}
+		return resp, nil
 	}
-	resp, err := wire.DecodeResponse(req.Key(), req.GetVersion(), a)
-	if err != nil {
-		b.StopStamping(fmt.Sprintf("their answer can't be read: %v", err))
-		return nil, ErrUnstampable
-	}
-	return resp, nil
 }
 
 // SendIfOffered is Send. It refuses a request that the broker doesn't know, where the broker
-// would close the connection.
+// would close the connection. It answers ApiVersions with what Newest has learnt.
 func (b *Broker) SendIfOffered(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	switch newest, err := b.Newest(kmsg.Key(req.Key())); {
-	case err != nil:
+	if err := b.checkOffered(req); err != nil {
 		return nil, err
-	case newest < req.GetVersion() && req.Key() != int16(kmsg.ApiVersions):
-		return nil, ErrNotOffered
+	}
+	if req.Key() == int16(kmsg.ApiVersions) {
+		return &kmsg.ApiVersionsResponse{ApiKeys: b.client.Endpoint.Versions.Load().All}, nil
 	}
 	return b.Send(req)
+}
+
+func (b *Broker) checkOffered(req kmsg.Request) error {
+	newest, err := b.Newest(kmsg.Key(req.Key()))
+	if err == nil && newest < req.GetVersion() && req.Key() != int16(kmsg.ApiVersions) {
+		return ErrNotOffered
+	}
+	return err
+}
+
+// Once sends a request, unless an equal one was sent by Once for the same request of the client. So a question can
+// be asked ahead of time, together with others.
+func (b *Broker) Once(req kmsg.Request) (await answer) {
+	if err := b.checkOffered(req); err != nil {
+		return func() (kmsg.Response, error) { return nil, err }
+	}
+	if b.once == nil {
+		b.once = make(map[string]answer)
+	}
+	text := string(wire.AppendRequest(nil, 0, "", req))
+	if b.once[text] == nil {
+		b.once[text] = sync.OnceValues(b.post(req))
+	}
+	return b.once[text]
 }
 
 // ErrNotOffered means that the broker does not know a request.
@@ -99,8 +134,9 @@ func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	return -1, nil
 }
 
-// Produce sends a batch for partition i in a request of Oncegate's own. The answer has one partition.
-func (b *Broker) Produce(i int, batch []byte) (*kmsg.ProduceResponse, error) {
+// Produce sends a batch for partition i in a request of Oncegate's own. await waits for the answer, which
+// has one partition.
+func (b *Broker) Produce(i int, batch []byte) (await func() (*kmsg.ProduceResponse, error)) {
 	part := &b.view.Partitions[i]
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
@@ -109,14 +145,17 @@ func (b *Broker) Produce(i int, batch []byte) (*kmsg.ProduceResponse, error) {
 	one.Partition, one.Records = part.Index, batch
 	topic.Partitions = append(topic.Partitions, one)
 	req.Topics = append(req.Topics, topic)
-	resp, err := b.Send(req)
-	if err != nil {
-		return nil, err
+	posted := b.post(req)
+	return func() (*kmsg.ProduceResponse, error) {
+		resp, err := posted()
+		if err != nil {
+			return nil, err
+		}
+		if r := resp.(*kmsg.ProduceResponse); len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+			return r, nil
+		}
+		return nil, sarama.ErrIncompleteResponse
 	}
-	if r := resp.(*kmsg.ProduceResponse); len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
-		return r, nil
-	}
-	return nil, sarama.ErrIncompleteResponse
 }
 
 // ConfirmLogin makes sure that the client has logged in to the broker, if clients do that
@@ -128,7 +167,7 @@ func (b *Broker) ConfirmLogin() error {
 	}
 	nothing := kmsg.NewPtrProduceRequest()
 	nothing.Version, nothing.Acks, nothing.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
-	_, err := b.conn.Question(nothing)
+	_, err := b.conn.Question(nothing)()
 	b.loginConfirmed = err == nil
 	return err
 }

@@ -114,7 +114,7 @@ func (b *Broker) Verify(i int) error {
 // TryWriting sends no records to batch i's partition. A broker checks the user's right first, and then
 // complains that the batch is missing. Any other error is returned as a Refusal.
 func (b *Broker) TryWriting(i int) error {
-	resp, err := b.Produce(i, []byte{})
+	resp, err := b.Produce(i, []byte{})()
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 }
 
 // NextRequest is called before a request is decided on.
-func (b *Broker) NextRequest() { b.justConfirmed = nil }
+func (b *Broker) NextRequest() { b.justConfirmed, b.once = nil, nil }
 
 // JustConfirmed reports whether ConfirmTopics has asked about a batch's topic for the current request.
 func (b *Broker) JustConfirmed(part *wire.ProducePartition) bool {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -25,8 +26,6 @@ type Config struct {
 	*step.Common
 	Pool    *lanes.Pool
 	Contact *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
-
-	leasing atomic.Bool // see leaseAhead
 }
 
 // Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
@@ -41,10 +40,11 @@ type Producers struct {
 	view   *step.View
 	ask    *ask.Broker
 
-	all    []*lanes.Producer // changed under conn's lock
-	next   int               // the one that had a free lane last; it is tried first
-	had    atomic.Bool
-	wanted atomic.Bool // a batch waits until another one is answered
+	all     []*lanes.Producer // changed under conn's lock
+	next    int               // the one that had a free lane last; it is tried first
+	count   atomic.Int32      // len(all) after the last Add
+	leasing atomic.Bool       // see leaseAhead
+	wanted  atomic.Bool       // a batch waits until another one is answered
 }
 
 // Init prepares s for a client, whose requests are read into view.
@@ -56,7 +56,7 @@ func (s *Producers) Init(cfg *Config, client *step.Client, view *step.View, brok
 func (s *Producers) All() []*lanes.Producer { return s.all }
 
 // HadAny reports whether the connection has ever had a producer. Any goroutine may call it.
-func (s *Producers) HadAny() bool { return s.had.Load() }
+func (s *Producers) HadAny() bool { return s.count.Load() > 0 }
 
 // Close gives all producers back.
 func (s *Producers) Close() {
@@ -109,10 +109,10 @@ func (s *Producers) Add() (err error) {
 			return err
 		}
 	}
-	s.had.Store(true)
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	s.all = append(s.all, p)
+	s.count.Store(int32(len(s.all)))
 	return nil
 }
 
@@ -149,24 +149,30 @@ func (s *Producers) NoteOwnAnswer(p *step.Request, i int) {
 	}
 }
 
-// leaseAhead puts a producer into the pool for the next leader's connection, unless one is there. It does not wait.
+// leaseAhead makes sure that the pool has as many producers as this connection has needed, for the next leader's
+// connection. It does not wait.
 func (s *Producers) leaseAhead(version int16) {
 	cfg, known := s.cfg, s.client.Topics
-	if s.client.OwnLogin.Load() || cfg.Dialer.Emulates() || cfg.leasing.Swap(true) {
+	if s.client.OwnLogin.Load() || cfg.Dialer.Emulates() || s.leasing.Swap(true) {
 		return
 	}
 	need := lanes.Need{Topics: known, Version: known.Version(), Contact: cfg.Contact.Load(), ByID: version >= NamesByID}
-	go func() {
-		defer cfg.leasing.Store(false)
-		p := cfg.Pool.Take(&need)
-		if p == nil {
-			id, epoch, err := cfg.Cluster.LeaseProducerID(known.ClusterID())
-			if err != nil || known != cfg.Kafka.Topics() {
-				return // whoever needs an id asks again, and reports the error
-			}
-			p = lanes.New(id, epoch, &need, 0)
+	var leases sync.WaitGroup
+	for range max(1, s.count.Load()) {
+		if p := cfg.Pool.Take(&need); p != nil {
+			defer cfg.Pool.Put(p)
+			continue
 		}
-		cfg.Pool.Put(p)
+		leases.Go(func() {
+			id, epoch, err := cfg.Cluster.LeaseProducerID(known.ClusterID())
+			if err == nil && known == cfg.Kafka.Topics() { // otherwise whoever needs an id asks again, and reports the error
+				cfg.Pool.Put(lanes.New(id, epoch, &need, 0))
+			}
+		})
+	}
+	go func() {
+		leases.Wait()
+		s.leasing.Store(false)
 	}()
 }
 

@@ -1,11 +1,17 @@
 package stamping
 
 import (
+	"context"
 	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -13,36 +19,50 @@ import (
 // The questions go over the session's connection. So they have the rights of its login, and their
 // answers come behind those to the client's earlier batches.
 
-// policyOf is the policy of one topic in a request. It is not kept for the next request, since an
-// administrator may change it.
-type policyOf struct {
-	topic  int // its index in the request
-	policy stamp.Policy
+// AskAhead sends the questions that p's retries may need, without waiting. So they share the round trip in which a
+// topic is confirmed. Unless all is set, it does so only for topics that the connection has still to confirm.
+func (s *Step) AskAhead(p *step.Request, all bool) {
+	if s.cfg.Receipts.Empty() || !s.cfg.Stamp || s.ask.Unstampable() {
+		return
+	}
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		isConfirmed := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID))
+		if isConfirmed && !all || !s.stampable(p, i) || !s.MayBeRetry(part) {
+			continue
+		}
+		digests, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
+		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasKey(digests) {
+			s.ask.Once(logs.AboutPolicy(topic))
+			s.ask.Once(logs.AboutOffsets(topic, logs.AsReplica, logs.Newest, part.Index))
+		}
+	}
 }
 
-// askTail carries out an Ask verdict for batch i.
-func (s *Step) askTail(i int, tail *stamp.Tail, known *policyOf) error {
+func hasKey(records []stamp.Record) bool {
+	return slices.ContainsFunc(records, func(r stamp.Record) bool { return r.Key != 0 })
+}
+
+// askTail carries out an Ask verdict for batch i. The policy is not kept for the next request, since an
+// administrator may change it.
+func (s *Step) askTail(i int, tail *stamp.Tail) error {
 	log := s.ask.ViewLog(i)
-	if topic := s.view.Partitions[i].TopicIndex; known.policy == stamp.Unasked || known.topic != topic {
-		switch compacts, told, err := log.Compacts(s.client.Ctx); {
-		case err != nil && !upstream.IsFinal(err):
-			return err
-		case !told:
-			*known = policyOf{topic, stamp.Untold}
-		case compacts:
-			*known = policyOf{topic, stamp.Compacts}
-		default:
-			*known = policyOf{topic, stamp.Keeps}
-		}
+	log.Ask = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return s.ask.Once(req)() }
+	policy := stamp.Untold
+	switch compacts, told, err := log.Compacts(s.client.Ctx); {
+	case err != nil && !upstream.IsFinal(err):
+		return err
+	case compacts:
+		policy = stamp.Compacts
+	case told:
+		tail.Asked(stamp.Keeps, 0)
+		return nil
 	}
-	var end int64
-	var err error
-	if known.policy != stamp.Keeps {
-		if end, err = log.End(s.client.Ctx); upstream.IsFinal(err) {
-			end, err = math.MaxInt64, nil
-		}
+	end, err := log.End(s.client.Ctx)
+	if upstream.IsFinal(err) {
+		end, err = math.MaxInt64, nil
 	}
-	tail.Asked(known.policy, end)
+	tail.Asked(policy, end)
 	return err
 }
 

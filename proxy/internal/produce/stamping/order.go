@@ -38,7 +38,7 @@ func (s *Step) keepsOrder(p *step.Request, i int, offset int64) bool {
 		return true
 	}
 	records, _ := receipts.Digest(s.asked.RecordsOf(i)) // nil if it can't be read
-	if slices.ContainsFunc(records, func(r stamp.Record) bool { return r.Key != 0 }) {
+	if hasKey(records) {
 		s.landed = append(s.landed, landed{at, records, offset})
 	}
 	return true

@@ -1,6 +1,7 @@
 package stamping
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/IBM/sarama"
@@ -15,15 +16,58 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// leaveOut looks for records of batch i that are a retry of open copies. If it finds some, it
-// returns a batch of the others. If all are retries, it answers the batch itself.
-func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, err error) {
-	receipts, st, part := s.cfg.Receipts, &p.Stamps[i], &s.view.Partitions[i]
+// retry is a batch that may be a retry of open copies.
+type retry struct {
+	i       int // its index in the request
+	digests []stamp.Record
+	tail    stamp.Tail
+	sure    bool // its topic is confirmed
+	waits   bool // for the answers to the request's fills
+	// If the brokers have no topic ids, a topic that was deleted and created again can't be
+	// recognised by its name. The log tells whether it holds the copies.
+	found    []*stamp.Copy
+	unsure   []*stamp.Copy // see noteLeftOut
+	throttle int32
+	rest     []byte // a batch of the records that are not left out; nil if that is all, or none
+}
+
+// decideRetries decides on the batches of p whose client has open copies. All their writes into old slots
+// are in flight together.
+func (s *Step) decideRetries(p *step.Request) (all []*retry, err error) {
+	s.sureOf, s.askedAhead = -1, false
+	if first := &s.view.Partitions[0]; s.ask.JustConfirmed(first) && s.hasTopicID(0) {
+		s.sureOf = first.TopicIndex
+	}
+	for i := 0; i < len(s.view.Partitions) && err == nil; i++ {
+		var r *retry
+		r, err = s.newRetry(p, i)
+		if r != nil {
+			all = append(all, r)
+			err = s.leaveOut(p, r)
+		}
+	}
+	for len(s.fills) > 0 {
+		err = cmp.Or(err, s.awaitFills(p))
+		for _, r := range all {
+			if err == nil && r.waits && p.Batches[r.i].Fate != step.Local {
+				err = s.leaveOut(p, r)
+			}
+		}
+	}
+	return all, err
+}
+
+// newRetry returns nil if batch i can't be a retry, or if it has answered the batch.
+func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
+	if !s.stampable(p, i) {
+		return nil, nil
+	}
+	st, part := &p.Stamps[i], &s.view.Partitions[i]
 	sure := s.sureOf == part.TopicIndex
 	if sure {
 		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
 	}
-	if !receipts.Knows(st.Place) {
+	if !s.cfg.Receipts.Knows(st.Place) {
 		return nil, nil
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
@@ -37,106 +81,86 @@ func (s *Step) leaveOut(p *step.Request, i int, policy *policyOf) (rest []byte, 
 	if wire.SumBatch(b) != part.Batch.CRC {
 		return nil, nil // it was damaged on its way: the broker will refuse it
 	}
-	digests, err := receipts.Digest(b)
+	digests, err := s.cfg.Receipts.Digest(b)
 	if err != nil {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // it is too large to look into
 	}
-	// If the brokers have no topic ids, a topic that was deleted and created again can't be
-	// recognised by its name. The log tells whether it holds the copies.
-	var found []*stamp.Copy
-	var unsure []*stamp.Copy // see noteLeftOut
-	var throttle int32
-	tail := new(stamp.Tail)
-	for {
-		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: digests, Gone: s.client.Gone.Load(), Sure: sure, Tail: tail})
+	return &retry{i: i, digests: digests, sure: sure}, nil
+}
+
+// leaveOut looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
+// If it sets r.waits, it has to be called again after awaitFills.
+func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
+	i := r.i
+	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
+	r.waits = false
+	for err == nil && b.Fate == step.Untracked {
+		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.sure, Tail: &r.tail})
 		switch v.Kind {
 		case stamp.New:
-			st.Records = digests
-			return nil, nil
+			st.Records = r.digests
+			return nil
 		case stamp.Drop:
 			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
 				p.PutOff(i, grouping.Smaller)
-				return nil, nil
+			} else {
+				b.AnswerLocally(step.Failure(wire.RequestTimedOut))
 			}
-			p.Batches[i].AnswerLocally(step.Failure(wire.RequestTimedOut))
-			return nil, nil
 		case stamp.Wait:
-			sure, s.sureOf = false, -1
-			if err := s.conn.Wait(changed, nil); err != nil {
-				return nil, err
+			if len(s.fills) > 0 { // other connections may wait for these
+				r.waits = true
+				return nil
 			}
+			r.sure, s.sureOf = false, -1
+			err = s.conn.Wait(changed, nil)
 		case stamp.Confirm:
-			switch err := s.confirmTopic(p, i); err {
-			case nil:
-				sure, s.sureOf = true, part.TopicIndex
-			case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
-				p.Batches[i].AnswerLocally(unknownTopic(part))
-				return nil, nil
-			case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
-				p.Batches[i].AnswerLocally(step.Failure(wire.TopicAuthorizationFailed))
-				return nil, nil
-			default:
-				return nil, err
-			}
+			err = s.confirm(p, r)
 		case stamp.Ask:
-			if err := s.askTail(i, tail, policy); err != nil {
-				return nil, err
-			}
+			err = s.askTail(i, &r.tail)
 		case stamp.Read:
-			if err := s.readTail(i, tail, digests, v.From); err != nil {
-				return nil, err
-			}
-		case stamp.LeaveOut:
-			if !s.hasTopicID(i) {
-				all := slices.DeleteFunc(copiesOf(v.Claims), func(c *stamp.Copy) bool { return slices.Contains(found, c) })
-				if len(all) > 0 {
-					s.sureOf = -1
-					receipts.Undo(v.Claims, nil)
-					for _, c := range all {
-						if err := s.search(i, c); err != nil {
-							return nil, err
-						}
-					}
-					found = append(found, all...)
-					continue
-				}
-			}
-			noteLeftOut(&p.Batches[i], v.Claims, unsure)
-			rest, err = s.answerClaims(p, i, v.Claims, digests)
-			if throttle > 0 { // if the rest goes upstream, the broker tells it again
-				p.Batches[i].Answer.Details = &wire.Details{ThrottleMillis: throttle}
-			}
-			return rest, err
+			err = s.readTail(i, &r.tail, r.digests, v.From)
 		case stamp.Fill:
-			if v.Whole {
-				wire.StampBatch(b, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
-				s.conn.Lock()
-				st.Refill(v)
-				s.holdClaims(p, st)
-				s.conn.Unlock()
-				p.Batches[i].Fate, p.Batches[i].Retry = step.Stamped, true
-				return nil, nil
-			}
-			s.sureOf = -1 // this takes a while
-			stored, told, err := s.fill(p, i, v)
-			if err != nil || p.Batches[i].Fate == step.Local {
-				return nil, err
-			}
-			throttle = max(throttle, told.ThrottleMillis)
-			if stored {
-				found = append(found, v.Copy)
-			}
-			if stored && !s.hadBatch(st.Place, i, told) {
-				unsure = append(unsure, v.Copy)
-			}
+			s.fill(p, r, v)
 		case stamp.Search:
-			s.sureOf = -1
-			if err := s.search(i, v.Copy); err != nil {
-				return nil, err
+			err = s.search(i, v.Copy)
+		case stamp.LeaveOut:
+			unseen := slices.DeleteFunc(copiesOf(v.Claims), func(c *stamp.Copy) bool { return slices.Contains(r.found, c) })
+			if len(unseen) > 0 && !s.hasTopicID(i) {
+				receipts.Undo(v.Claims, nil)
+				r.found = append(r.found, unseen[0])
+				err = s.search(i, unseen[0])
+				continue
 			}
+			noteLeftOut(b, v.Claims, r.unsure)
+			r.rest, err = s.answerClaims(p, i, v.Claims, r.digests)
+			if r.throttle > 0 { // if the rest goes upstream, the broker tells it again
+				b.Answer.Details = &wire.Details{ThrottleMillis: r.throttle}
+			}
+			return err
 		}
 	}
+	return err
+}
+
+// confirm carries out a Confirm verdict. If the topic is not there, it answers the batch.
+func (s *Step) confirm(p *step.Request, r *retry) error {
+	if !s.askedAhead {
+		s.askedAhead = true
+		s.AskAhead(p, true)
+	}
+	part := &s.view.Partitions[r.i]
+	switch err := s.confirmTopic(p, r.i); err {
+	case nil:
+		r.sure, s.sureOf = true, part.TopicIndex
+	case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
+		p.Batches[r.i].AnswerLocally(unknownTopic(part))
+	case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
+		p.Batches[r.i].AnswerLocally(step.Failure(wire.TopicAuthorizationFailed))
+	default:
+		return err
+	}
+	return nil
 }
 
 // confirmTopic asks the brokers whether the topic of batch i is still the one that its open
@@ -151,7 +175,7 @@ func (s *Step) confirmTopic(p *step.Request, i int) error {
 		return err
 	}
 	if !s.hasTopicID(i) { // Topics may have asked nothing
-		if _, err := s.conn.Question(kmsg.NewPtrApiVersionsRequest()); err != nil {
+		if _, err := s.conn.Question(kmsg.NewPtrApiVersionsRequest())(); err != nil {
 			return err
 		}
 	}

@@ -9,33 +9,75 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// fill carries out a Fill verdict that isn't Whole. If the broker refuses the records, fill answers
-// batch i. told is the broker's answer.
-func (s *Step) fill(p *step.Request, i int, v stamp.Verdict) (stored bool, told *kmsg.ProduceResponse, err error) {
-	stored, code, err := s.cfg.Receipts.Fill(v, s.view.RecordsOf(i), func(some []byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
-		if told, err = s.ask.Produce(i, some); err != nil {
-			return nil, err
-		}
-		return &told.Topics[0].Partitions[0], nil
-	})
-	switch {
-	case err != nil:
-		return false, nil, err
-	case s.refusesStamps(meaning.OfCode(code).Cause, p.Stamps[i].Place.Topic):
-		p.Batches[i].AnswerLocally(step.Failure(wire.NotEnoughReplicas))
-	case code != wire.None:
-		p.Batches[i].AnswerLocally(refusedInSlot(told, v.Claims))
+// fill is a write of some records into an old slot, whose answer is awaited.
+type fill struct {
+	of      *retry
+	verdict stamp.Verdict
+	await   func() (*kmsg.ProduceResponse, error)
+}
+
+// fill carries out a Fill verdict. It does not wait for the broker.
+func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
+	b, st := s.view.RecordsOf(r.i), &p.Stamps[r.i]
+	if v.Whole {
+		wire.StampBatch(b, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
+		s.conn.Lock()
+		st.Refill(v)
+		s.holdClaims(p, st)
+		s.conn.Unlock()
+		p.Batches[r.i].Fate, p.Batches[r.i].Retry = step.Stamped, true
+		return
 	}
-	return stored, told, nil
+	some, err := records.ForSlot(b, v)
+	await := func() (*kmsg.ProduceResponse, error) { return nil, err }
+	if err == nil {
+		await = s.ask.Produce(r.i, some)
+	}
+	s.fills = append(s.fills, fill{r, v, await})
+}
+
+// awaitFills reports the answers to all fills. If the broker refuses one, its batch gets that answer.
+func (s *Step) awaitFills(p *step.Request) (failure error) {
+	for _, f := range s.fills {
+		r := f.of
+		b, at := &p.Batches[r.i], p.Stamps[r.i].Place
+		var told *kmsg.ProduceResponse
+		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
+			if told, err = f.await(); err != nil {
+				return nil, err
+			}
+			return &told.Topics[0].Partitions[0], nil
+		})
+		switch {
+		case err != nil:
+			failure = err
+			continue
+		case b.Fate == step.Local: // an earlier one was refused
+		case s.refusesStamps(meaning.OfCode(code).Cause, at.Topic):
+			b.AnswerLocally(step.Failure(wire.NotEnoughReplicas))
+		case code != wire.None:
+			b.AnswerLocally(refusedInSlot(told, f.verdict.Claims))
+		case stored:
+			r.found = append(r.found, f.verdict.Copy)
+			if !s.hadBatch(at, r.i, told) {
+				r.unsure = append(r.unsure, f.verdict.Copy)
+			}
+		}
+		r.throttle = max(r.throttle, told.ThrottleMillis)
+	}
+	s.fills, s.sureOf = nil, -1
+	return failure
 }
 
 // search looks in the log for what fills the slot of an older batch, in the topic of batch i.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
+	s.sureOf = -1 // this takes a while
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
 		found, err := s.ask.LogOf(i).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})

@@ -43,10 +43,12 @@ type Step struct {
 	ask    *ask.Broker
 	ids    *ownids.Producers
 
-	writer *writers.Writer // the client that the connection belongs to; nil before its first request
-	looked look            // see isNewest
-	solo   solo            // the last one that begins has found
-	sureOf int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
+	writer     *writers.Writer // the client that the connection belongs to; nil before its first request
+	looked     look            // see isNewest
+	solo       solo            // the last one that begins has found
+	sureOf     int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
+	fills      []fill          // of this request, while they have no answer
+	askedAhead bool            // for all of this request
 
 	handlesAt uint64 // the version of the topics' handles in this request's places
 
@@ -106,22 +108,14 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	case err != nil:
 		return s.withoutStamps(p, err)
 	}
+	all, err := s.decideRetries(p)
 	var shorter step.Replacements
-	var policy policyOf
-	s.sureOf = -1
-	if first := &s.view.Partitions[0]; s.ask.JustConfirmed(first) && s.hasTopicID(0) {
-		s.sureOf = first.TopicIndex
+	for _, r := range all {
+		s.ids.NoteOwnAnswer(p, r.i)
+		shorter.Add(r.i, r.rest)
 	}
-	for i := range s.view.Partitions {
-		if !s.stampable(p, i) {
-			continue
-		}
-		rest, err := s.leaveOut(p, i, &policy)
-		if err != nil {
-			return s.withoutStamps(p, err)
-		}
-		s.ids.NoteOwnAnswer(p, i)
-		shorter.Add(i, rest)
+	if err != nil {
+		return s.withoutStamps(p, err)
 	}
 	return s.view.Replace(p, shorter)
 }

@@ -41,8 +41,9 @@ type Conn interface {
 	// Wait flushes, and waits until Wake is called, changed is closed, or giveUp fires. The last is an
 	// error, and so is the end of the connection.
 	Wait(changed <-chan struct{}, giveUp <-chan time.Time) error
-	// Question sends a request of Oncegate's own behind the client's, and waits for the answer.
-	Question(kmsg.Request) ([]byte, error)
+	// Question sends a request of Oncegate's own behind the client's. await waits for the answer, and may be
+	// called once. So several questions can share a round trip.
+	Question(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
 	// StopReading ends the connection once the requests that have arrived are handled.

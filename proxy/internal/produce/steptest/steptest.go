@@ -163,7 +163,7 @@ func (c *Conn) Wait(changed <-chan struct{}, _ <-chan time.Time) error {
 	return nil
 }
 
-func (c *Conn) Question(req kmsg.Request) ([]byte, error) {
+func (c *Conn) Question(req kmsg.Request) func() ([]byte, error) {
 	c.Questions = append(c.Questions, kmsg.Key(req.Key()))
 	var resp kmsg.Response
 	if c.Broker != nil {
@@ -173,7 +173,7 @@ func (c *Conn) Question(req kmsg.Request) ([]byte, error) {
 		resp = c.world.usualAnswer(req)
 	}
 	resp.SetVersion(req.GetVersion())
-	return wire.AppendResponse(nil, wire.OwnCorrelationID, resp), nil
+	return func() ([]byte, error) { return wire.AppendResponse(nil, wire.OwnCorrelationID, resp), nil }
 }
 
 func (w *World) usualAnswer(req kmsg.Request) kmsg.Response {
