@@ -147,6 +147,8 @@ func namedStreams() []regression {
 	unheard.noAcks, unheard.compressed, unheard.rate, unheard.padding = true, 100, 80, 5000
 	updates.keys, cold.cold, single.rate = 5, true, 1000
 	updates.rate = 50
+	large := librdkafka
+	large.rate, large.padding = 150, 60_000
 	lostAnswers := with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms, logins: true}), rows, 0)
 	for i := range 4 {
 		lostAnswers.faults = append(lostAnswers.faults, fault{moment: answered, from: lostAnswers.warmUp() + time.Duration(i)*500*ms, action: resetUpstream})
@@ -157,6 +159,7 @@ func namedStreams() []regression {
 		{"rows outlive lost answers with a login", lostAnswers},
 		{"librdkafka far away", with(streamsOver(noKeys, 1, setting{kafka: 70 * ms}), plain, 0)},
 		{"kafkajs with two hundred in flight", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), single, 0)},
+		{"batches that are too large to be joined", with(streamsOver(noKeys, 1, setting{kafka: 70 * ms}), large, 0)},
 		{"a far store and tombstones", with(streamsOver(inStore, 1, farStore), someTombstones, 0)},
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},

@@ -97,13 +97,14 @@ func (s *Pipeline) oldestInFlight() (since int64, queued int) {
 
 // isFull reports whether a batch without a producer id would have to wait for one of Oncegate's own.
 func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
-	if part.Batch.ProducerID >= 0 || len(s.ids.All()) < MaxInFlight {
+	limit := s.ids.Limit()
+	if part.Batch.ProducerID >= 0 || len(s.ids.All()) < limit {
 		return false
 	}
 	topic, count := s.client.Topics.Known(part.Topic, part.TopicID), 0
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	for i := 0; s.conn.Queued(i) != nil && count < MaxInFlight; i++ {
+	for i := 0; s.conn.Queued(i) != nil && count < limit; i++ {
 		p := s.conn.Queued(i)
 		for j := range p.Stamps {
 			at := &p.Stamps[j].Place
@@ -113,7 +114,7 @@ func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
 			}
 		}
 	}
-	return count >= MaxInFlight
+	return count >= limit
 }
 
 // ReadWaiting is Read, Joining and Memory.

@@ -30,6 +30,9 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsFiltered()
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
 			a := &b.Answer
+			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just told it
+				l.Start, l.StartAt, hadCopy = a.LogStartOffset, s.cfg.Clock.Seconds(), false
+			}
 			a.LogStartOffset = l.Start
 			// A retry with sequences costs no round trip. Known keys may come in masses, so the
 			// question is shared by all that come within a second.

@@ -48,6 +48,8 @@ const (
 	// or as many as the slowest codec makes within a round trip.
 	minCompressed  = 4 << 10
 	bytesPerSecond = 4 << 20
+	// From a round trip of minFar on, more batches in flight are worth their producer ids.
+	minFar = 10 * time.Millisecond
 	// restFor is how many requests go alone after a gathering in which no group has answered anything.
 	restFor   = 32
 	maxTopics = 100 // whose limits of size a connection remembers
@@ -95,6 +97,9 @@ func (c *Writer) Write(first Request) error {
 	if trip > 0 {
 		c.trip, c.answered = trip, time.Now()
 	}
+	if full && len(first.Frame) > maxSmall {
+		c.widen()
+	}
 	c.watchLag(blocked || trip > 0, first.WantsAnswer)
 	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
@@ -106,6 +111,13 @@ func (c *Writer) Write(first Request) error {
 		return c.alone(first)
 	}
 	return c.Route(first)
+}
+
+// widen allows more batches in flight, for a client whose large batches wait for round trips.
+func (c *Writer) widen() {
+	if c.trip >= minFar {
+		c.Pipe.OwnIDs().Widen()
+	}
 }
 
 // gather routes a request and those that have arrived after it. full says that the first has waited since too

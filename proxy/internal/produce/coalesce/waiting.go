@@ -133,6 +133,9 @@ func (w *waiting) routeAll() (err error) {
 		at := w.requests[w.done].at
 		g := grouping.Next(w.batches[at:], w.limits())
 		if g == nil || !w.serial && !w.isWorthWaitingFor(g, at) {
+			if b := &w.batches[at]; w.backlog && b.Bytes > b.MostBytes/produce.MaxInFlight {
+				w.widen()
+			}
 			err = w.routeFirst()
 			continue
 		}

@@ -54,7 +54,7 @@ func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partitio
 			}
 			continue
 		}
-		if parked == ownids.Most || s.ask.Unstampable() {
+		if parked >= ownids.Most || s.ask.Unstampable() {
 			return s.ids.TakeLane(st, true)
 		}
 		err := s.ids.Have() // it gives back those that are spoiled

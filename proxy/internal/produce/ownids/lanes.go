@@ -8,8 +8,22 @@ import (
 )
 
 // Most is how many batches without a producer id may be in flight for one
-// partition of a session.
+// partition of a session, unless Widen is called.
 const Most = dedup.MaxInFlight
+
+// maxWidened is the limit of Widen. Some services allow a cluster only 250 producer ids.
+const maxWidened = 4 * Most
+
+// Limit returns how many batches may be in flight for one partition.
+func (s *Producers) Limit() int { return max(Most, s.widened) }
+
+// Widen doubles the limit if it is reached. It is for a client whose batches are too large to be joined.
+func (s *Producers) Widen() {
+	if limit := s.Limit(); len(s.all) >= limit && limit < maxWidened {
+		s.widened = 2 * limit
+		s.leaseAhead(s.view.Header.Version)
+	}
+}
 
 // TakeLane finds a lane for a batch. It waits while too many batches for the same partition are
 // in flight.
@@ -27,7 +41,7 @@ func (s *Producers) TakeLane(st *step.Stamp, hasKeys bool) error {
 		if err := s.Have(); err != nil {
 			return err
 		}
-		if len(s.all) < Most && !s.ask.Unstampable() {
+		if len(s.all) < s.Limit() && !s.ask.Unstampable() {
 			err := s.Add()
 			if err == nil {
 				continue

@@ -42,6 +42,7 @@ type Producers struct {
 
 	all     []*lanes.Producer // changed under conn's lock
 	next    int               // the one that had a free lane last; it is tried first
+	widened int               // see Widen
 	count   atomic.Int32      // len(all) after the last Add
 	leasing atomic.Bool       // see leaseAhead
 	wanted  atomic.Bool       // a batch waits until another one is answered
@@ -149,8 +150,8 @@ func (s *Producers) NoteOwnAnswer(p *step.Request, i int) {
 	}
 }
 
-// leaseAhead makes sure that the pool has as many producers as this connection has needed, for the next leader's
-// connection. It does not wait.
+// leaseAhead makes sure that the pool has as many producers as this connection has needed: for the next leader's
+// connection, or for Widen. It does not wait.
 func (s *Producers) leaseAhead(version int16) {
 	cfg, known := s.cfg, s.client.Topics
 	if s.client.OwnLogin.Load() || cfg.Dialer.Emulates() || s.leasing.Swap(true) {

@@ -28,6 +28,7 @@ type retry struct {
 	found    []*stamp.Copy
 	unsure   []*stamp.Copy // see noteLeftOut
 	throttle int32
+	logStart int64  // as the answer to a fill has told; −1 if none has
 	rest     []byte // a batch of the records that are not left out; nil if that is all, or none
 }
 
@@ -86,7 +87,7 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // it is too large to look into
 	}
-	return &retry{i: i, digests: digests, sure: sure}, nil
+	return &retry{i: i, digests: digests, sure: sure, logStart: step.UnknownOffset}, nil
 }
 
 // leaveOut looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
@@ -134,6 +135,9 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 			}
 			noteLeftOut(b, v.Claims, r.unsure)
 			r.rest, err = s.answerClaims(p, i, v.Claims, r.digests)
+			if b.Fate == step.Local {
+				b.Answer.LogStartOffset = r.logStart
+			}
 			if r.throttle > 0 { // if the rest goes upstream, the broker tells it again
 				b.Answer.Details = &wire.Details{ThrottleMillis: r.throttle}
 			}

@@ -63,7 +63,7 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 		case code != wire.None:
 			b.AnswerLocally(refusedInSlot(told, f.verdict.Claims))
 		case stored:
-			r.found = append(r.found, f.verdict.Copy)
+			r.found, r.logStart = append(r.found, f.verdict.Copy), told.Topics[0].Partitions[0].LogStartOffset
 			if !s.hadBatch(at, r.i, told) {
 				r.unsure = append(r.unsure, f.verdict.Copy)
 			}
