@@ -285,25 +285,37 @@ func TestPartsOfAJoinedBacklogAreStoredOnce(t *testing.T) {
 func TestOnlyPartsWithoutASuccessAreRetries(t *testing.T) {
 	t.Parallel()
 	for received, want := range map[int]string{1: "a", 4: "abcde", 9: "abcdefghijk", 10: "abcdefghijkl"} {
-		r := newRig(t)
-		c := r.dial(t)
-		c.caughtUp()
-		s := r.theSession(t)
-		s.Unwatch()
-		s.UplinkMu.Lock() // the reader is the first to see the end, and only after this
-		before := s.Written.Load()
-		*s.Arrived = func() int64 { return before + (s.Written.Load()-before)/10*int64(received) + 3 }
-		s.UplinkMu.Unlock()
-		all := singles(1, -1, backlog)
-		c.burst(all...)
-		c.conn.Close()
-		r.awaitSessions(t, 0)
-
-		for _, got := range r.dial(t).burst(all...) {
+		r := missAnswers(t, received)
+		for r == nil {
+			r = missAnswers(t, received)
+		}
+		for _, got := range r.dial(t).burst(singles(1, -1, backlog)...) {
 			expect(t, "code", got[0].code, 0)
 		}
 		expect(t, fmt.Sprint("log after ", received, " answers"), r.values(t), "abcdefghijkl"+want)
 	}
+}
+
+// missAnswers returns a rig whose client has sent the backlog, and seems to have received only some answers.
+// It returns nil if the proxy's tick has come in between: that asks the kernel, which knows better.
+func missAnswers(t *testing.T, received int) *rig {
+	r := newRig(t)
+	began := r.clock.Seconds()
+	c := r.dial(t)
+	c.caughtUp()
+	s := r.theSession(t)
+	s.Unwatch()
+	s.UplinkMu.Lock() // the reader is the first to see the end, and only after this
+	before := s.Written.Load()
+	*s.Arrived = func() int64 { return before + (s.Written.Load()-before)/10*int64(received) + 3 }
+	s.UplinkMu.Unlock()
+	c.burst(singles(1, -1, backlog)...)
+	c.conn.Close()
+	r.awaitSessions(t, 0)
+	if r.clock.Seconds() != began {
+		return nil
+	}
+	return r
 }
 
 // Each batch that is sent to a former leader costs a producer id, and leaves a copy in doubt.

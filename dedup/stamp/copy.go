@@ -40,7 +40,7 @@ type Copy struct {
 	Slot  Slot
 	State State
 	// Offset is the offset of the first record if State is Stored, or −1 if the broker did not
-	// say.
+	// say. If State is Taken, the caller may keep an offset here that the batch can't lie before.
 	Offset  int64
 	Records []Record // nil until Read sets them
 	// Searches belongs to the caller. It counts the searches in the log that failed.

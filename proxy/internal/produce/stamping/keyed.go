@@ -57,6 +57,9 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m meaning.Meaning) {
 		if st.Sent && m.Outcome == meaning.Refused {
 			s.cfg.Receipts.Refused(&st.Batch)
 		}
+		if !p.Resent { // see search
+			st.Offset = st.Keyed.Verdict.Claim.Slot.From
+		}
 		missed := s.missOne(p, i)
 		s.conn.Unlock()
 		s.ReadMissed(missed)

@@ -10,6 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/meaning"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -74,13 +75,18 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 	return failure
 }
 
-// search looks in the log for what fills the slot of an older batch, in the topic of batch i.
+// search looks in the log for what fills the slot of an older batch, in the topic of batch i. A copy has an offset
+// only if a broker has answered it. Then nothing is on its way, and the search need not wait.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
 	s.sureOf = -1 // this takes a while
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
-		found, err := s.ask.LogOf(i).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})
+		search := logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since}
+		if from >= 0 {
+			search.Reach = resolver.Written
+		}
+		found, err := s.ask.LogOf(i).Find(ctx, search)
 		return found.Offset, found.Batch, err
 	}
 	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
