@@ -349,7 +349,7 @@ func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
 // Each batch is too large to be joined with another, and the broker is slow.
 func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newRig(t, func(c *Config) { c.MemoryBudget = 32 << 20 })
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if len(r.Notices()) == 0 {
 			time.Sleep(coalesce.BehindFor / 20)
@@ -358,7 +358,7 @@ func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	})
 	c, large := r.dial(t), plain(0, "", recent)
 	large.ids = strings.Repeat("x", 200_000)
-	for range 50 {
+	for range 80 {
 		c.send(produceRequest(9, 1, large))
 	}
 	r.saidOnce(t, "sends faster than Oncegate can write for it", "more partitions")

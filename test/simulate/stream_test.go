@@ -48,6 +48,7 @@ const (
 	retryBackoff    = 100 * time.Millisecond
 	maxRetryBackoff = time.Second
 	maxBatchRecords = 1000
+	maxBatchBytes   = 1_000_000
 )
 
 func newStream(w *world, plan streamPlan) *stream {
@@ -173,8 +174,8 @@ func (s *stream) produce(p *streamPart) bool {
 
 // takeBatch takes the next batch from a partition's queue.
 func (s *stream) takeBatch(p *streamPart) []*message {
-	n := 1
-	for n < min(len(p.queue), maxBatchRecords) && !p.queue[n-1].endsBatch {
+	n, fit := 1, maxBatchBytes/(s.plan.padding+200)
+	for n < min(len(p.queue), maxBatchRecords, fit) && !p.queue[n-1].endsBatch {
 		if m := p.queue[n]; len(m.tries) > 0 && s.w.now() < m.due {
 			break
 		}

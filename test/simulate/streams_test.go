@@ -49,12 +49,15 @@ func check(t *testing.T, p plan, o options) *world {
 // missesGoals reports whether Oncegate is known to be worse than the twin's bounds allow in some plans like p.
 // They are still checked for all that is promised.
 //
-//   - After an election, a retry with several old slots costs some round trips for each. A second election
+//   - After an election, a retry with ids costs some round trips for each old slot. A second election
 //     within that time can make a client retry in another order.
+//   - Without a rule, a retry costs two to four round trips more. If Kafka is far away, the next election can
+//     come within them, and the messages wait through both.
 //   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
 func missesGoals(p plan) bool {
 	equalTombstones := func(s streamPlan) bool { return s.idempotent && s.tombstones > 0 && !s.tombstoneIDs && s.keys > 0 }
-	return p.onlyElections() || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
+	overlap := len(p.faults) > 1 && faultGap <= 10*p.setting.kafka
+	return p.onlyElections() && (p.keys.place != noKeys || overlap) || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
 }
 
 // In each plan with streams, the invariants of the package comment must hold.
