@@ -86,7 +86,7 @@ var allowed = map[string]string{
 	"proxy/internal/produce/keying":       "acks0 ask deadletter dedup frame grouping leaderchange identity keyed keys logs notices outcome ownids ownlogin records replay resolve resolver roster stamp stats step topics upstream windows",
 	"proxy/internal/produce/ownids":       "ask dedup lanes roster step topics upstream",
 	"proxy/internal/produce/ownlogin":     "ask backoff keyed keys logs notices records resolver step upstream",
-	"proxy/internal/produce/stamping":     "ask counts frame grouping journal logs notices outcome ownids peer records retries stamp stats step topics upstream writers",
+	"proxy/internal/produce/stamping":     "ask counts frame grouping journal logs notices outcome ownids peer records resolver retries stamp stats step topics upstream writers",
 	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame grouping keyed lanes logs notices outcome roster stamp stats topics upstream windows",
 	"proxy/internal/produce/steptest":     "ask batches clock dedup endpoint frame lanes outcome ownids peer stats step upstream windows writers",
 	"proxy/internal/produce/coalesce":     "frame grouping intake notices produce records step topics",

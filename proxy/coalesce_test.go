@@ -349,17 +349,17 @@ func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
 // Each batch is too large to be joined with another, and the broker is slow.
 func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.MemoryBudget = 32 << 20 })
+	all := singles(1, -1, strings.Repeat("abc ", 80))
+	r := newStrictRig(t, len(all[0].Topics[0].Partitions[0].Records), withoutRules)
 	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if len(r.Notices()) == 0 {
 			time.Sleep(coalesce.BehindFor / 20)
 		}
 		return nil, nil, false
 	})
-	c, large := r.dial(t), plain(0, "", recent)
-	large.ids = strings.Repeat("x", 200_000)
-	for range 80 {
-		c.send(produceRequest(9, 1, large))
+	c := r.dial(t)
+	for _, req := range all {
+		c.send(req)
 	}
 	r.saidOnce(t, "sends faster than Oncegate can write for it", "more partitions")
 }
