@@ -79,7 +79,7 @@ var allowed = map[string]string{
 	"proxy/internal/intake":               "budget clock frame peer",
 	"proxy/internal/listen":               "clock dedup endpoint peer ports topics upstream",
 	"proxy/internal/login":                "credentials frame notices upstream",
-	"proxy/internal/notices":              "",
+	"proxy/internal/notices":              "counts",
 	"proxy/internal/produce":              "ask counts dedup frame grouping journal keyed keying lanes notices outcome ownids peer roster stamping stats step topics tracking upstream windows writers",
 	"proxy/internal/produce/ask":          "backoff endpoint logs notices step topics upstream",
 	"proxy/internal/produce/leaderchange": "notices step",

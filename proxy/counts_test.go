@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -230,6 +231,38 @@ func TestEqualMessagesAreNoException(t *testing.T) {
 	r.dialAs(t, r.addr, "other").write(withRecordKey(plain(0, "a", 7)))
 	expect(t, "counted", r.counted(), map[string]uint64{"retry": 1})
 	expect(t, "notices", r.Notices(), []Notice{})
+}
+
+// A client that sends equal messages anyway, such as heartbeats, is not taken for one that retries elsewhere.
+func TestHeartbeatsAreNoException(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ before, open string }{"sent before": {"aa", "a"}, "open together": {"", "aa"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			client := r.dial(t)
+			for _, beat := range c.before {
+				client.write(plain(2, string(beat), 7))
+			}
+			r.hangUp(t, client, plain(0, c.open+strings.Repeat("x", 1000), 7)) // too large for a sample
+			r.dial(t).write(plain(1, "a", 7))
+			expect(t, "counted", r.counted(), map[string]uint64{})
+			expect(t, "notices", r.Notices(), []Notice{})
+		})
+	}
+}
+
+// Ids that are only in memory are lost at a restart. That matters only if the topic has messages from before.
+func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
+	t.Parallel()
+	first := newKeyedRig(t)
+	for _, values := range []string{"a", "b"} {
+		first.dial(t).write(plain(0, values, recent))
+	}
+	expect(t, "notices of the first process", first.Notices(), []Notice{})
+	next := newRigBefore(t, first.broker, first.broker.ListenAddrs(), byContent)
+	next.dial(t).write(plain(0, "a", recent))
+	expect(t, "topic", next.saidOnce(t, "earlier messages whose ids", "STATE_DIR").Topic, testTopic)
 }
 
 // A producer whose batches all fail, or are all repeats, is the one that a user looks for on the page.

@@ -149,6 +149,7 @@ func Start(cfg Config) (*Proxy, error) {
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
 	p.common = &step.Common{Dialer: cfg.Dialer, Cluster: cfg.Cluster, Kafka: p.kafka, GiveUp: cfg.GiveUp, Clock: p.clock, Log: p.log, Stats: &p.stats}
+	p.common.Notices.Unlisted = &counts.Of(&p.stats).Unlisted
 	p.common.DeadLetters = deadletter.NewWriter(deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}, &counts.Of(&p.stats).DeadLetters, p.log)
 	var err error
 	if p.idle, err = cold.New(cfg.CacheBytes); err != nil {

@@ -54,7 +54,7 @@ type Question struct {
 type Verdict struct {
 	Kind   Kind
 	Claims []Claim // LeaveOut, Fill: one for each record of the batch
-	Copy   *Copy   // Fill, Search
+	Copy   *Copy   // Fill, Search, Drop
 	Whole  bool    // Fill: the batch has exactly the records that the slot was made for
 	From   int64   // Read: an offset
 
@@ -121,7 +121,7 @@ func (t *Table) decide(q Question) Verdict {
 		}
 		return Verdict{Kind: New}
 	case q.Gone:
-		return Verdict{Kind: Drop}
+		return Verdict{Kind: Drop, Copy: c}
 	case c.State == OnTheWay && (c.again != nil || !c.isRetriedBy(q.Records)):
 		return Verdict{Kind: Wait}
 	case !q.Sure:

@@ -21,6 +21,7 @@ type Messages struct {
 	Hit [len(Exceptions)]atomic.Uint64 // by Exception
 
 	DeadLetters Letters
+	Unlisted    Unlisted
 }
 
 // Letters counts the messages for dead-letter topics.

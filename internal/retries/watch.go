@@ -23,7 +23,8 @@ const (
 // Watch remembers the records for which a client got no success. Of equal records in a topic, it knows
 // only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
-	busy atomic.Bool // it has records
+	busy  atomic.Bool // it has records
+	usual usual
 
 	mu      sync.Mutex
 	copies  map[*stamp.Copy]bool // true if the log could not be read for the copy
@@ -103,9 +104,14 @@ func (w *Watch) open(c *stamp.Copy) {
 	}
 	w.copies[c] = false
 	for i, r := range c.Records {
-		if (stamp.Claim{Copy: c, At: i}).IsOpen() {
-			w.put(content{c.Place.Topic, r.Sum}, record{place: c.Place, time: r.Time, copy: c})
+		if !(stamp.Claim{Copy: c, At: i}).IsOpen() {
+			continue
 		}
+		at := content{c.Place.Topic, r.Sum}
+		if w.records[at].copy != nil { // two equal ones are open
+			w.usual.add(at)
+		}
+		w.put(at, record{place: c.Place, time: r.Time, copy: c})
 	}
 }
 
@@ -211,7 +217,7 @@ func (w *Watch) Find(at stamp.Place, batch []stamp.Record, isNew bool) (found [l
 		equal := content{at.Topic, r.Sum}
 		first, known := w.records[equal]
 		switch sameClient := first.place.Client == at.Client; {
-		case !known, first.time > r.Time:
+		case !known, first.time > r.Time, w.usual.has(equal):
 			continue
 		case first.copy == nil && sameClient:
 			found[first.why]++

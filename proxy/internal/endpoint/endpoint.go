@@ -31,6 +31,7 @@ type Endpoint struct {
 	Asking chan struct{}
 
 	kafka  *Kafka
+	pulse  pulse
 	addr   atomic.Pointer[string]
 	leader atomic.Uint32
 	open   atomic.Int32  // sessions that are connected to it

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/counts"
 )
 
 // Notice is one thing that a user should know. Equal notices are said once.
@@ -45,6 +47,9 @@ const (
 
 // Board remembers what was said. The zero value is ready for use.
 type Board struct {
+	// Unlisted learns whom the notices concern for which there is no room. It may be nil.
+	Unlisted *counts.Unlisted
+
 	mu    sync.RWMutex
 	known map[Notice]struct{}
 	kinds map[string]kind // by What
@@ -60,8 +65,11 @@ type kind struct {
 func (b *Board) Say(log *zap.Logger, n Notice) {
 	n.Topic, n.Client, n.Detail = cut(n.Topic), cut(n.Client), cut(n.Detail)
 	b.mu.RLock()
-	skip := b.skips(&n)
+	skip, noRoom := b.skips(&n), b.kinds[n.What].count == mostPerKind
 	b.mu.RUnlock()
+	if noRoom && b.Unlisted != nil {
+		b.Unlisted.Add(counts.Concern{What: n.What, Client: n.Client, Topic: n.Topic})
+	}
 	if skip {
 		return
 	}

@@ -59,6 +59,9 @@ func (a *answers) readFrom(f *frame.Reader) error {
 		if err != nil {
 			return err
 		}
+		if now := a.s.cfg.Clock.Now(); p != nil && p.answeredAtOnce() && now-p.forwarded >= int64(lateAfter) {
+			a.s.beforeLateAnswer(now)
+		}
 		switch {
 		case p == nil:
 			if err := f.Stream(io.Discard, size); err != nil {

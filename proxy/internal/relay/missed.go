@@ -16,8 +16,9 @@ func (o *outbox) noteEnd() {
 		ended = o.s.pipe.Ending()
 	}
 	o.s.cfg.endings.Go(func() {
-		defer ended()
 		o.clientEnds(o.arrived())
+		ended()
+		o.s.watchLate(o.s.cfg.Clock.Now())
 	})
 }
 

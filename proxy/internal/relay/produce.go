@@ -43,7 +43,8 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 		return r.routeUnheard(&next)
 	}
 	begun := next.Answers != nil // some of it is stored with a group
-	if !begun && s.isTooLate() {
+	mustStop := func() bool { return !begun && (s.isDropped(next.Group != nil) || s.isTooLate()) }
+	if mustStop() {
 		s.memory.Release(next.Cost)
 		return frame.ErrStopped
 	}
@@ -55,7 +56,7 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	switch err = s.pipe.Decide(&p.Request); {
 	case err != nil:
-	case p.IsForwarded() && !begun && s.isTooLate(): // the decision may have waited
+	case p.IsForwarded() && mustStop(): // the decision may have waited
 		err = frame.ErrStopped
 	case p.IsForwarded():
 		err = r.forwardProduce(p)
@@ -86,6 +87,7 @@ func (r *requests) forwardProduce(p *pending) error {
 		r.in.Memory = s.cfg.Journal
 	}
 	missed := s.push(p)
+	s.abandoned.allowed--
 	s.watch.Queued(&p.Request)
 	s.up.follow(p)
 	s.up.unsent = frame.Append(s.up.unsent, p.Sent)

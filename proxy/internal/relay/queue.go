@@ -30,6 +30,8 @@ type pending struct {
 	reply         reply
 	behindUnheard bool // the request before it gets no answer (acks=0)
 
+	forwarded int64 // when it went to the broker; 0 if Oncegate answers it
+
 	cost int64 // bytes taken from the memory budget
 	// asked receives the answer if Oncegate itself sent the request to find something out.
 	asked chan<- []byte

@@ -52,6 +52,7 @@ type Session struct {
 	reads     int64 // how often the session has waited for the next request
 	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
 	quiet     quiet
+	abandoned abandoned
 	idledOut  bool // closed for being idle; used by Watch only
 
 	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory

@@ -43,6 +43,7 @@ func (m chanMutex) Unlock() { <-m }
 // follow records that p is to be written upstream behind the earlier requests; the session's mu is held.
 func (u *uplink) follow(p *pending) {
 	u.renewal.unwritten++
+	p.forwarded = u.s.cfg.Clock.Now()
 	p.behindUnheard, u.unheard = u.unheard, false
 }
 

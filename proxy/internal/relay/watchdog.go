@@ -4,6 +4,7 @@ package relay
 // and frees the memory of answered requests. scarce and crowded say whether others wait for
 // Config.Budget and for Config.Room.
 func (s *Session) Watch(now int64, scarce, crowded bool) {
+	s.watchLate(now)
 	s.watchBroker(now, scarce)
 	s.watchClient(now, crowded)
 	s.pace.Watch(s.socket, now)

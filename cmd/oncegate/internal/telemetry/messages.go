@@ -1,8 +1,6 @@
 package telemetry
 
 import (
-	"cmp"
-
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
@@ -64,40 +62,4 @@ func messagesOf(p *proxy.Proxy) Messages {
 		}
 	}
 	return told
-}
-
-// writer is a client that writes to a topic. An empty name stands for all.
-type writer struct{ clientID, topic string }
-
-// withdrawPromises takes the promise from the producers whose retries were seen to be stored twice.
-func withdrawPromises(all []proxy.ProducerState, notices []proxy.Notice) {
-	reasons := make(map[writer]string)
-	for _, n := range notices {
-		for _, words := range counts.Exceptions {
-			if words.What == n.What && words.Unprotected != "" {
-				reasons[writer{n.ClientID, n.Topic}] = words.Unprotected
-			}
-		}
-	}
-	for i := range all {
-		p := &all[i]
-		if why := reasons[writer{p.ClientID, p.Topic}]; why != "" && p.Promise == proxy.RetryOnce {
-			p.Promise, p.Why = proxy.Nothing, why
-		}
-	}
-}
-
-// pointToNotices gives each producer that has a promise the newest notice about it or its topic.
-func pointToNotices(all []Producer, notices []proxy.Notice) {
-	about := make(map[writer]string)
-	for _, n := range notices {
-		about[writer{n.ClientID, n.Topic}] = n.What
-	}
-	delete(about, writer{})
-	for i := range all {
-		p := &all[i]
-		if p.Promise != promises[proxy.Nothing] {
-			p.Notice = cmp.Or(about[writer{p.ClientID, p.Topic}], about[writer{p.ClientID, ""}], about[writer{"", p.Topic}])
-		}
-	}
 }

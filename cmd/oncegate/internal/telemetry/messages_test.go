@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestRetryToAnotherPartitionIsShown(t *testing.T) {
 	}
 }
 
-// The headline counts messages, while the older counter still counts batches. A notice about a producer shows in its row.
+// The headline counts messages, while the older counter still counts batches. An offset of −1 weakens no promise.
 func TestDuplicatesAreMessages(t *testing.T) {
 	t.Parallel()
 	r := newPage(t, func(c *proxy.Config) {
@@ -63,7 +64,31 @@ func TestDuplicatesAreMessages(t *testing.T) {
 	if s.Totals.DuplicatesStopped != 3 || s.Totals.RetriesAnswered != 1 || r.value(`oncegate_duplicates_stopped_total{how="id"}`) != 3 {
 		t.Errorf("totals: %+v", s.Totals)
 	}
-	if len(s.Producers) != 2 || s.Producers[0].Notice != "" || !strings.Contains(s.Producers[1].Notice, "offset -1") {
-		t.Errorf("producers: %+v", s.Producers)
+	if len(s.Producers) != 2 || s.Producers[0].Notice+s.Producers[1].Notice != "" || len(s.Notices) != 1 || !strings.Contains(s.Notices[0].What, "offset -1") {
+		t.Errorf("the page has %+v and %+v", s.Producers, s.Notices)
+	}
+}
+
+// A notice lists only a hundred clients, but it shows in the rows of all whom it concerns.
+func TestRowsBeyondANoticesList(t *testing.T) {
+	t.Parallel()
+	const clients = 110
+	r := newPage(t, func(c *proxy.Config) {
+		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent, Observe: true}}, Window: time.Hour, Bytes: 1 << 20}
+	})
+	r.produce(r.dial("first"), batch(-1, 0, "a"))
+	for i := range clients {
+		c := r.dial(fmt.Sprint("repeats-", i))
+		r.produce(c, batch(-1, 0, "a"))
+		c.Close()
+	}
+	s := r.state("limit=500")
+	if len(s.Producers) != clients+1 || len(s.Notices) != 1 || !s.Notices[0].More {
+		t.Fatalf("the page has %d producers, and %+v", len(s.Producers), s.Notices)
+	}
+	for _, p := range s.Producers {
+		if (p.Notice == "") != (p.ClientID == "first") {
+			t.Errorf("the page has %+v", p)
+		}
 	}
 }

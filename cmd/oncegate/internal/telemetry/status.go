@@ -92,7 +92,7 @@ func (s *status) look() (all []proxy.ProducerState, more bool) {
 	defer s.mu.Unlock()
 	if time.Since(s.looked) > snapshotFor {
 		s.producers, s.more = s.proxy.ProducerStates()
-		withdrawPromises(s.producers, s.proxy.Notices())
+		withdrawPromises(s.producers, s.proxy)
 		s.looked = time.Now()
 	}
 	return s.producers, s.more
@@ -101,19 +101,18 @@ func (s *status) look() (all []proxy.ProducerState, more bool) {
 func (s *status) state(q question) *State {
 	counters, now := s.proxy.Stats(), take(s.proxy.Stats())
 	all, more := s.look()
-	notices := s.proxy.Notices()
 	t := &State{
 		Version: s.version, Started: s.started, Now: time.Now(), NotReady: s.notReady(), Bootstrap: s.proxy.Bootstrap(), Known: len(all), Partial: more,
 		Totals: Totals{
 			DuplicatesStopped: now.stopped, Messages: messagesOf(s.proxy), RetriesAnswered: retriesAnswered(counters), SentAgain: counters.Rescued.Load(),
 			RecordsProtected: now.protected, BatchesUnprotected: counters.Unprotected.Load(),
 		},
-		Stopped: []Stopped{}, Brokers: []Broker{}, Notices: s.Warnings.With(grouped(notices)),
+		Stopped: []Stopped{}, Brokers: []Broker{}, Notices: s.Warnings.With(grouped(s.proxy.Notices())),
 		Rules: rulesOf(s.proxy.RuleStates()), LeftOut: leftOutOf(counters.Repeats.Last()),
 	}
 	t.History, t.Totals.Latency = s.history.read(now)
 	t.Producers, t.Matching = q.answer(all)
-	pointToNotices(t.Producers, notices)
+	pointToNotices(t.Producers, s.proxy)
 	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{one.At, one.Client, one.Topic, one.Partition, one.Offset, hows[one.How]})
 	}

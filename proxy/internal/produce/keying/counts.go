@@ -9,7 +9,24 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/topics"
 )
+
+// noticeEarlier says so if a partition has messages whose ids a restart has lost. It is told the partition's end
+// before each write.
+func (s *Step) noticeEarlier(topic string, at topics.Partition, end int64) {
+	if !s.cfg.Keys.AreVolatile() || s.cfg.Keys.Rebuild {
+		return
+	}
+	isFirst := s.cfg.Written.For(int64(at.Topic)<<32 | int64(at.Index))
+	if isFirst && end > 0 {
+		s.client.Notice(notices.Notice{
+			What:   "a topic has earlier messages whose ids Oncegate does not know, as after a restart; repeats of them are stored again",
+			Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, so that ids outlive a restart; or IDEMPOTENCY_REBUILD=on, to read them from the topic at each start",
+			Topic:  topic,
+		})
+	}
+}
 
 // countLeftOut counts the records of a batch that are left out.
 func (s *Step) countLeftOut(kb *keyed.Batch, n int) {

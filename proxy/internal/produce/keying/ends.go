@@ -30,6 +30,7 @@ func (s *set[K]) add(key K) {
 func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
 	from, known := s.cfg.Keys.LogEnd(at)
 	if known {
+		s.noticeEarlier(topic, at, from)
 		return from, nil
 	}
 	s.conn.Flush()
@@ -41,6 +42,7 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 		return 0, ask.Forbidden // who may write may ask this
 	}
 	if err == nil {
+		s.noticeEarlier(topic, at, from)
 		s.cfg.Keys.NoteLogEnd(at, from)
 	}
 	return from, err

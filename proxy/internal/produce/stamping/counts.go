@@ -17,17 +17,25 @@ import (
 const firstRounds = 16
 
 // noticeRetries tells the user if batch i is stored as new, but looks like a retry. Usually no copy is
-// open, and this costs only a look at a flag.
+// open, and this costs only a look at a flag, and now and then a sample.
 func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
 	isNew := s.client.Round.Load() <= firstRounds
 	// A client that has gone has sent the batch before it knew of a failure.
-	if s.client.Gone.Load() || !watch.Wants(st.Place, int(part.Batch.RecordCount), isNew) {
+	compares := !s.client.Gone.Load() && watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
+	samples := s.sampler.Takes(part.End-part.Start, s.cfg.Clock.Seconds())
+	if !compares && !samples {
 		return
 	}
 	digests := st.Records
 	if digests == nil {
 		digests, _ = s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
+	}
+	if samples {
+		defer watch.Sample(st.Place, digests)
+	}
+	if !compares {
+		return
 	}
 	for e, n := range watch.Find(st.Place, digests, isNew) {
 		if n > 0 {

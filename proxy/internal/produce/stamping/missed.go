@@ -36,6 +36,7 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 		return nil
 	}
 	s.cfg.Stats.Doubts.Add(1)
+	s.noteLeftOpen(p.Stamps[i].Copy)
 	if st := &p.Stamps[i]; st.Keyed != nil { // no broker has said that its slot is filled, so one search must do
 		st.Copy.Searches = outcome.MostSearches
 	}

@@ -103,6 +103,10 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 			st.Records = r.digests
 			return nil
 		case stamp.Drop:
+			if s.isLeftByEnd(v.Copy) {
+				st.Records = r.digests
+				return nil
+			}
 			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
 				p.PutOff(i, grouping.Smaller)
 			} else {

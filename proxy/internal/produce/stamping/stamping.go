@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
@@ -51,6 +52,9 @@ type Step struct {
 	askedAhead bool            // for all of this request
 
 	handlesAt uint64 // the version of the topics' handles in this request's places
+
+	sampler   retries.Sampler      // see noticeRetries
+	leftByEnd map[*stamp.Copy]bool // see isLeftByEnd; guarded by conn's lock
 
 	deciding *step.Request // it has claimed copies and is not in the queue yet; guarded by conn's lock
 	landed   []landed      // see keepsOrder; used by the goroutine that reads the answers

@@ -26,6 +26,25 @@ func (s *Step) Leave() {
 	}
 }
 
+// noteLeftOpen is told of each copy that the connection leaves open; the connection is locked.
+func (s *Step) noteLeftOpen(c *stamp.Copy) {
+	if !s.client.Ended.Load() {
+		return
+	}
+	if s.leftByEnd == nil {
+		s.leftByEnd = make(map[*stamp.Copy]bool)
+	}
+	s.leftByEnd[c] = true
+}
+
+// isLeftByEnd reports whether a copy is open because this connection has ended. Nothing that was sent before
+// that end is its retry.
+func (s *Step) isLeftByEnd(c *stamp.Copy) bool {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return s.leftByEnd[c]
+}
+
 // isNewest reports whether the request is the last that the client has sent for its
 // partitions. It isn't if the client has closed this connection and has written to one of the
 // partitions over a newer one. The newer connection has brought its retry already.

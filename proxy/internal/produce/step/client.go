@@ -34,6 +34,7 @@ type Common struct {
 	Log      *zap.Logger
 	Stats    *stats.Counters
 	Notices  notices.Board
+	Written  notices.Firsts // the partitions to which messages with ids were written
 	Departed roster.Departed
 	Clients  Clients
 	Draining atomic.Bool // the proxy is being shut down
@@ -89,6 +90,8 @@ type Client struct {
 	Gone     atomic.Bool // it has closed its connection
 	// Ended is set once it is noted which answers the client has missed. It is changed under Conn's lock.
 	Ended atomic.Bool
+	// Abandoned is set if it has gone while its broker was late. Most of its backlog is dropped.
+	Abandoned atomic.Bool
 	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
 	// have been sent twice.
 	Uplinks atomic.Uint32
