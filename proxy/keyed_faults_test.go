@@ -63,7 +63,7 @@ func TestKeysWithoutProducerIDs(t *testing.T) {
 		b.first = int32(i)
 		expect(t, "answer", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, i}})
 	}
-	r.logged(t, "the keys of a topic's records are not used")
+	r.logged(t, "the ids of a topic's messages are not used")
 }
 
 // A client names its topic only by the id, and Oncegate does not know that yet. The client
@@ -139,7 +139,7 @@ func TestKeysOfANewTopic(t *testing.T) {
 		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "a", recent))), []answerOf{want})
 	}
 	expect(t, "log end", r.direct(t).end(0), 1)
-	if n := r.logs.FilterMessageSnippet("the keys of a topic's records are not used").Len(); n > 0 {
+	if n := r.logs.FilterMessageSnippet("the ids of a topic's messages are not used").Len(); n > 0 {
 		t.Error("the log says that keys are not used")
 	}
 }

@@ -176,7 +176,7 @@ func TestProducerOutOfStepIsNamed(t *testing.T) {
 		expect(t, letters, r.insist(t, p.batch(int32(first), letters)).code, 0)
 	}
 	expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
-	r.logged(t, "a retry of its messages without a key can be stored twice")
+	r.logged(t, "a retry of its messages without an id can be stored twice")
 	r.saidOnce(t, "if Oncegate is restarted without enforce", "STATE_DIR")
 }
 

@@ -160,7 +160,7 @@ func TestOtherContentUnderAKey(t *testing.T) {
 		expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, b)), []answerOf{{0, 0, 0}})
 		expect(t, "with other content", r.Stats().KeysChanged.Load(), uint64(max(0, i-1)))
 	}
-	r.logged(t, "a client sends new content under keys that are stored already")
+	r.logged(t, "a client sends new content under ids that are stored already")
 }
 
 // Records without a key: those of a client with a producer id are recognised by their
@@ -371,5 +371,5 @@ func TestOtherContentInOneBatch(t *testing.T) {
 	}
 	expect(t, "left out", r.Stats().KeysLeftOut.Load(), 3)
 	expect(t, "with other content", r.Stats().KeysChanged.Load(), 2)
-	r.logged(t, "a client sends new content under keys that are stored already")
+	r.logged(t, "a client sends new content under ids that are stored already")
 }

@@ -148,7 +148,7 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 		c.caughtUp()
 		expect(t, "log end", r.direct(t).end(0), 3)
 		expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 2)
-		r.logged(t, "messages with acks=0 are stored without a look at their keys")
+		r.logged(t, "messages with acks=0 are stored without a check of their ids")
 	}
 	t.Run("the store is down", func(t *testing.T) {
 		server := redis.Start(t)
@@ -212,5 +212,5 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 		b.ids = fmt.Sprintf("%0*d", 300_000, i)
 		c.send(produceRequest(9, 0, b))
 	}
-	r.saidOnce(t, "sends faster than its keys can be checked", "linger.ms")
+	r.saidOnce(t, "sends faster than its ids can be checked", "linger.ms")
 }

@@ -52,12 +52,12 @@ func (p *Proxy) noticeLosses() {
 		keys.StoreLost += p.keys.Store.Stats().Losses // also if none of them were this Oncegate's
 	}
 	say(keys.StoreLost, notices.Notice{
-		What:   "the window of keys is shorter than IDEMPOTENCY_WINDOW, since the shared store has lost some",
+		What:   "the window of ids is shorter than IDEMPOTENCY_WINDOW, since the shared store has lost some",
 		Remedy: "let the store write its data to disk (appendonly yes in Redis), and run a replica",
 	})
 	say(p.stats.KeysUnchecked.Load(), notices.Notice{
-		What:   "messages were stored although nobody knew whether their keys were stored before",
-		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for their keys only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
+		What:   "messages were stored although nobody knew whether their ids were stored before",
+		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for the check of their ids only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
 	})
 	say(p.receipts.Lapses(), notices.Notice{
 		What:   "Oncegate has lost track of some batches without a producer id, so their retries may be stored twice",

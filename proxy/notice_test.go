@@ -105,7 +105,7 @@ func TestRulesThatAreNotAppliedAreNamed(t *testing.T) {
 	for _, observe := range []bool{false, true} {
 		r := newRig(t, byHeader, func(c *Config) { c.Keys.Rules[0].Observe = observe })
 		r.twice(t)
-		expect(t, "topic", r.saidOnce(t, "messages that have no key", "match exactly").Topic, testTopic)
+		expect(t, "topic", r.saidOnce(t, "messages that have no id", "match exactly").Topic, testTopic)
 
 		client := r.client(t, kgo.TransactionalID("t"))
 		if err := errors.Join(client.BeginTransaction(), client.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr(), client.EndTransaction(t.Context(), kgo.TryCommit)); err != nil {
@@ -170,7 +170,7 @@ func TestAShorterWindowIsNamed(t *testing.T) {
 	t.Parallel()
 	r := newKeyedRig(t, func(c *Config) { c.Keys.Bytes = 3 * keys.KeyBytes })
 	expect(t, "answer", r.insist(t, plain(0, "abcde", recent)).code, 0)
-	if n := r.saidOnce(t, "keys were forgotten before", "IDEMPOTENCY_BYTES="); !strings.Contains(n.Detail, "the real window is") {
+	if n := r.saidOnce(t, "ids were forgotten before", "IDEMPOTENCY_BYTES="); !strings.Contains(n.Detail, "the real window is") {
 		t.Errorf("it does not say how long keys are kept: %+v", n)
 	}
 }

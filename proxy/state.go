@@ -39,7 +39,7 @@ var promises = map[roster.How]struct {
 	roster.ByProducerID:  {StoredOnce, "sends a producer id"},
 	roster.ByBroker:      {KafkasOwn, "SASL passes through, so Kafka itself answers retries"},
 	roster.ByStamp:       {RetryOnce, "sends no producer id, so Oncegate adds one"},
-	roster.ByKey:         {StoredOnce, "its messages have idempotency keys"},
+	roster.ByKey:         {StoredOnce, "its messages have ids"},
 	roster.InTransaction: {KafkasOwn, "writes in transactions"},
 	roster.NotAnswered:   {Nothing, "wants no answer (acks=0)"},
 	roster.StampIsOff:    {Nothing, "sends no producer id, and STAMP is off"},

@@ -45,7 +45,7 @@ func TestPromises(t *testing.T) {
 	}{
 		{newRig(t), func(c *testClient) { c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})) }, StoredOnce, "sends a producer id"},
 		{newRig(t), func(c *testClient) { c.produce(produceRequest(9, -1, plain(0, "a", 1))) }, RetryOnce, "sends no producer id, so Oncegate adds one"},
-		{newKeyedRig(t), func(c *testClient) { c.produce(produceRequest(9, -1, plain(0, "a", 1))) }, StoredOnce, "its messages have idempotency keys"},
+		{newKeyedRig(t), func(c *testClient) { c.produce(produceRequest(9, -1, plain(0, "a", 1))) }, StoredOnce, "its messages have ids"},
 		{newRig(t), transaction, KafkasOwn, "writes in transactions"},
 		{newRig(t), func(c *testClient) { c.send(produceRequest(9, 0, plain(0, "a", 1))); c.end(0) }, Nothing, "wants no answer (acks=0)"},
 		{newRig(t, func(c *Config) { c.Stamp = false }), func(c *testClient) { c.produce(produceRequest(9, -1, plain(0, "a", 1))) }, Nothing, "sends no producer id, and STAMP is off"},

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 )
 
-const what = "keys were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again"
+const what = "ids were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again"
 
 // Warn says once for each rule that it lacks memory. It names the real window, and the setting with which
 // all rules would have their whole windows at their present rates.
@@ -30,7 +30,7 @@ func Warn(board *notices.Board, log *zap.Logger, rules []keyed.RuleStats) {
 		}
 		board.Say(log, notices.Notice{
 			What: what, Topic: topics(r), Remedy: "at this rate, " + sizing.Advice(wanted, r.Rule.Observe),
-			Detail: fmt.Sprintf("the real window is %s instead of %s, with %d keys", sizing.Time(r.Whole), sizing.Time(r.Window), r.Keys),
+			Detail: fmt.Sprintf("the real window is %s instead of %s, with %d ids", sizing.Time(r.Whole), sizing.Time(r.Window), r.Keys),
 		})
 	}
 }

@@ -18,7 +18,7 @@ var (
 		Remedy: "if Kafka itself keeps up, use more partitions, or let the client send larger batches (linger.ms, batch.size)",
 	}
 	fallsBehindUnheard = notices.Notice{
-		What:   "a client with acks=0 sends faster than its keys can be checked, one request for each round trip; its messages are stored later and later",
+		What:   "a client with acks=0 sends faster than its ids can be checked, one request for each round trip; its messages are stored later and later",
 		Remedy: "let the client send larger batches (linger.ms)",
 	}
 )

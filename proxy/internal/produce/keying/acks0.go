@@ -19,7 +19,7 @@ import (
 // acks0 says, and returns what remains to be forwarded. The client's next request waits meanwhile.
 
 var keysNotInTime = notices.Notice{
-	What:   "messages with acks=0 are stored without a look at their keys while the keys or Kafka's replicas are not available, since their client would not send them again",
+	What:   "messages with acks=0 are stored without a check of their ids while the ids or Kafka's replicas are not available, since their client would not send them again",
 	Remedy: "set acks=all in the client",
 }
 

@@ -46,7 +46,7 @@ func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
 	s.cfg.Stats.KeysChanged.Add(uint64(changed))
 	if changed > 0 {
 		s.client.NoticeOnce(notices.Notice{
-			What:   "a client sends new content under keys that are stored already; these messages are left out",
+			What:   "a client sends new content under ids that are stored already; these messages are left out",
 			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
 			Topic:  kb.Topic,
 		})

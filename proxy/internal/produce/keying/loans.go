@@ -17,8 +17,8 @@ import (
 
 var (
 	keysOutOfStep = notices.Notice{
-		What:   "a repeat of an idempotent producer was left out, so Kafka no longer has its sequences; if Oncegate is killed, a retry of its messages without a key can be stored twice",
-		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or give each message a key",
+		What:   "a repeat of an idempotent producer was left out, so Kafka no longer has its sequences; if Oncegate is killed, a retry of its messages without an id can be stored twice",
+		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or give each message an id",
 	}
 	keysTooOld = notices.Notice{
 		What:   "a repeat of an idempotent producer was left out; its timestamps lie before the rule's window, so if Oncegate is killed, a retry can be stored twice",

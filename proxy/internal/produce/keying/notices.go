@@ -13,19 +13,19 @@ import (
 // Why a topic's rule is not applied to any of its records.
 var (
 	keysNeedThePolicy = notices.Notice{
-		What:   "the keys of a topic's records are not used: a client's user may not ask whether the topic is compacted",
+		What:   "the ids of a topic's messages are not used: a client's user may not ask whether the topic is compacted",
 		Remedy: "give the clients' users DESCRIBE_CONFIGS on the topic and restart the clients, or use header:NAME in the rule", Severe: true,
 	}
 	keysNeedProducerIDs = notices.Notice{
-		What:   "the keys of a topic's records are not used: the brokers give Oncegate no producer ids",
+		What:   "the ids of a topic's messages are not used: the brokers give Oncegate no producer ids",
 		Remedy: "give the user that the brokers see WRITE on the topic; 'oncegate check kafka' says what else is missing", Severe: true,
 	}
 	keysNeedTopicIDs = notices.Notice{
-		What:   "the keys of a topic's records are not used: the brokers give topics no ids",
+		What:   "the ids of a topic's messages are not used: the brokers give topics no ids",
 		Remedy: "use Kafka 2.8 or newer, with inter.broker.protocol.version 2.8 or higher; or remove the rule", Severe: true,
 	}
 	keysOfCompacted = notices.Notice{
-		What:   "the keys of a topic's records are not used: it is compacted, so an equal record may be meant to replace a newer one",
+		What:   "the ids of a topic's messages are not used: it is compacted, so an equal record may be meant to replace a newer one",
 		Remedy: "send an id in a header, and use header:NAME in the rule; if each message has a record key of its own, add compacted=enforce", Severe: true,
 	}
 )
@@ -45,7 +45,7 @@ var (
 		Remedy: "repair the store; with IDEMPOTENCY_STORE_DOWN=reject, producers wait for it instead",
 	}
 	keysObserved = notices.Notice{
-		What:   "records came again whose keys are stored already; with enforce, Oncegate would leave them out",
+		What:   "messages came again whose ids are stored already; with enforce, Oncegate would leave them out",
 		Remedy: "if they are repeats, change observe to enforce; 'oncegate check kafka' says whether they differ",
 		Mild:   true,
 	}
@@ -53,7 +53,7 @@ var (
 		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
 		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",
 	}
-	keysMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no key"}
+	keysMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no id"}
 )
 
 // Why a rule is probably wrong.

@@ -112,7 +112,7 @@ func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted boo
 	if rule.By != records.ByContent {
 		if compacted, err = s.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 			s.client.Notice(notices.Notice{
-				What:   "producers get a retriable error for a topic with keys; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
+				What:   "producers get a retriable error for a topic with a rule; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
 				Remedy: "give it that right, or use header:NAME in the rule", Topic: topic, Severe: true,
 			})
 		}

@@ -162,7 +162,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		"no JSON":             {byJSON, plain(words("v%d", 10)), []string{"most records", "not in that format", "send values in the format"}},
 		"no ids, observed":    {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("v%d", 10)), []string{"most records", "not protect"}},
 		"no ids, rejected":    {with(func(r *keyed.Rule) { r.RejectMissing = true }), plain(words("v%d", 10)), []string{"most records", "rejects them", "header:id is missing"}},
-		"a few without":       {byJSON, plain(words(`{"a":{"id":%d}}`, 200) + words(`{"a":{"id":null},"n":%d}`, 15)), []string{"messages that have no key", "json:a.id is null or empty"}},
+		"a few without":       {byJSON, plain(words(`{"a":{"id":%d}}`, 200) + words(`{"a":{"id":null},"n":%d}`, 15)), []string{"messages that have no id", "json:a.id is null or empty"}},
 		"tombstones":          {byJSON, batches.Of(batches.Plain(), tombstones...), nil},
 		"repeats":             {byID, plain(strings.Repeat("1=a ", 50)), nil},
 		"a few conflicts":     {byID, plain(words("%d=a", 2000) + words("%d=b", 15)), nil},

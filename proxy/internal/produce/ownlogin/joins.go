@@ -56,7 +56,7 @@ func (l *Login) MayJoin(i, waiting int, lends bool) (may bool, err error) {
 	}
 	if l.joins[by] = may; !may {
 		l.client.NoticeOnce(notices.Notice{
-			What:   "the waiting requests of a client are decided one by one, which is slow, since its user may not read a topic with keys",
+			What:   "the waiting requests of a client are decided one by one, which is slow, since its user may not read a topic with a rule",
 			Remedy: "give the user that the brokers see READ on the topic", Topic: l.client.Topics.NameOf(by.topic),
 		})
 	}

@@ -53,8 +53,8 @@ var (
 )
 
 var noRebuild = notices.Notice{
-	What:   "IDEMPOTENCY_REBUILD has no effect: clients log in to the brokers themselves, so Oncegate can't read lost keys from the topics",
-	Remedy: "keep the keys in STATE_DIR or IDEMPOTENCY_STORE, and remove the setting; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
+	What:   "IDEMPOTENCY_REBUILD has no effect: clients log in to the brokers themselves, so Oncegate can't read lost ids from the topics",
+	Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, and remove the setting; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
 }
 
 // Admit must succeed before the keys of batch i are looked at. So a client that may not write learns

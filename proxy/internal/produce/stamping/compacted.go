@@ -86,12 +86,12 @@ func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int6
 	switch untold := tail.Policy() == stamp.Untold; {
 	case untold && tail.Blind():
 		n = notices.Notice{
-			What:   "can't find out whether a topic is compacted, and can't read it; if it is compacted, a record that looks like a retry is left out even if another value of its key was written since",
+			What:   "can't find out whether a topic is compacted, and can't read it; if it is compacted, a record that looks like a retry is left out even if another value of its record key was written since",
 			Remedy: "give the user DESCRIBE_CONFIGS and READ on the topic",
 		}
 	case untold:
 		n = notices.Notice{
-			What:   "can't find out whether a topic is compacted; a retry is stored again if another value of its key was written since",
+			What:   "can't find out whether a topic is compacted; a retry is stored again if another value of its record key was written since",
 			Remedy: "give the user DESCRIBE_CONFIGS on the topic",
 		}
 	case tail.Blind():
