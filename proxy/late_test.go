@@ -4,6 +4,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -160,4 +161,50 @@ func TestEqualMessagesBeforeAnEndAreStored(t *testing.T) {
 	twin, ours := leaving{requests: 20, acks: 1, equal: true, end: closeHalf}.stored(t, newHanging(t, true), ended)
 	expect(t, "stored by Kafka alone", twin, 20)
 	expect(t, "stored through Oncegate", ours, 20)
+}
+
+// The broker hangs before Oncegate has a connection to it for the client.
+func TestClosedBeforeTheBrokerIsReached(t *testing.T) {
+	t.Parallel()
+	h := newHanging(t, false)
+	h.hangs.Store(true)
+	c := h.dial(t)
+	for _, value := range "abcdefghij" {
+		c.send(produceRequest(9, -1, plain(0, string(value), 7)))
+	}
+	c.conn.Close()
+	time.Sleep(longHang)
+	close(h.resumed)
+	h.awaitSessions(t, 0)
+	expect(t, "log", h.direct(t).values(), "ab")
+}
+
+// unwritable is a connection whose client has exited.
+type unwritable struct{ net.Conn }
+
+func (unwritable) Write([]byte) (int, error) { return 0, syscall.EPIPE }
+
+type unwritableListener struct{ net.Listener }
+
+func (l unwritableListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return unwritable{c}, err
+}
+
+// An answer can't be written while requests are still unread. The broker is not to blame for that backlog.
+func TestBacklogOutlivesAFailedAnswer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(c *Config) {
+		c.Network = func(addr string) (net.Listener, error) {
+			l, err := net.Listen("tcp", addr)
+			return unwritableListener{l}, err
+		}
+	})
+	c := r.dial(t)
+	c.send(produceRequest(9, 1, plain(0, "a", 7)))
+	eventually(t, "its answer has failed", func() bool { return r.OpenCopies() == 1 })
+	c.send(produceRequest(9, 1, plain(0, "b", 7)))
+	c.conn.Close()
+	r.awaitSessions(t, 0)
+	expect(t, "log", r.direct(t).values(), "ab")
 }

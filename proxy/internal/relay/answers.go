@@ -59,7 +59,8 @@ func (a *answers) readFrom(f *frame.Reader) error {
 		if err != nil {
 			return err
 		}
-		if now := a.s.cfg.Clock.Now(); p != nil && p.answeredAtOnce() && now-p.forwarded >= int64(lateAfter) {
+		now := a.s.cfg.Clock.Now()
+		if p != nil && p.answeredAtOnce() && isLate(p.forwarded, now) {
 			a.s.beforeLateAnswer(now)
 		}
 		switch {

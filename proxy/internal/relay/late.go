@@ -21,31 +21,29 @@ import (
 // lateAfter is more than the way to a broker and back takes.
 const lateAfter = time.Second
 
-// abandoned is what a session does for a client that has closed its connection while its broker was late.
-type abandoned struct {
-	probed  bool // a byte was written to the closed connection; guarded by the outbox's mu
-	allowed int  // Produce requests that may still be forwarded, once Client.Abandoned is set; guarded by the session's mu
-}
-
-// isLate reports whether the broker has owed its next answer for too long; mu is held.
-func (s *Session) isLate(now int64) bool {
-	return s.pending.size > 0 && s.pending.at(0).forwarded > 0 && now-s.pending.at(0).forwarded >= int64(lateAfter)
-}
+// isLate reports whether what began at a time of Clock.Now has taken too long. 0 stands for nothing.
+func isLate(began, now int64) bool { return began > 0 && now-began >= int64(lateAfter) }
 
 // holdsUpProducer reports whether the broker is late for a producer, and would be without Oncegate, too.
 func (s *Session) holdsUpProducer(now int64) bool {
 	s.mu.Lock()
-	if !s.isLate(now) || !s.awaitsProduce() || s.up.renewal.withoutAcks { // with acks=0, the client counts on all
-		s.mu.Unlock()
-		return false
+	var late, ownWait bool
+	if s.pending.size > 0 {
+		oldest := s.pending.at(0)
+		late = isLate(oldest.forwarded, now) && s.awaitsProduce()
+		ownWait = oldest.AcksRaised || oldest.reply == replyAsked && oldest.key == int16(kmsg.Produce) || s.cfg.Dialer.Emulates()
 	}
-	oldest := s.pending.at(0)
-	forReplicas := oldest.AcksRaised || oldest.reply == replyAsked && oldest.key == int16(kmsg.Produce)
+	withoutAcks := s.up.renewal.withoutAcks
 	s.mu.Unlock()
-	if forReplicas || s.cfg.Dialer.Emulates() { // the wait may be Oncegate's doing
+	switch {
+	case withoutAcks: // such a client counts on all that it has sent
+		return false
+	case late && !ownWait:
+		return true
+	case late || isLate(s.deciding.Load(), now): // Oncegate may wait for replicas, or for something of its own
 		return s.client.Endpoint.Hangs(s.client.Ctx)
 	}
-	return true
+	return false
 }
 
 // watchLate abandons the session if its client has gone while its broker is late.
@@ -79,8 +77,8 @@ func (o *outbox) takenAfterEnd() (requests int, closed bool) {
 		return 0, false
 	}
 	defer o.mu.Unlock()
-	if !o.s.abandoned.probed {
-		o.s.abandoned.probed = true
+	if !o.probed {
+		o.probed = true
 		o.s.socket.SetWriteDeadline(time.Now().Add(BacklogAfter))
 		_, err := o.s.socket.Write([]byte{0}) // the beginning of an answer's length
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -98,13 +96,13 @@ func (s *Session) abandon(taken int) {
 		s.mu.Unlock()
 		return
 	}
-	s.abandoned.allowed = taken
+	s.allowed = taken
 	for i := range s.pending.size {
 		if s.pending.at(i).reply == replyProduce {
-			s.abandoned.allowed--
+			s.allowed--
 		}
 	}
-	up, tooMany := s.up.conn, s.abandoned.allowed < 0
+	up, tooMany := s.up.conn, s.allowed < 0
 	s.mu.Unlock()
 	s.client.Log().Debug("a client has closed its connection while its broker is late; the rest of its requests is dropped")
 	switch {
@@ -123,5 +121,5 @@ func (s *Session) isDropped(joined bool) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return joined || s.abandoned.allowed <= 0
+	return joined || s.allowed <= 0
 }

@@ -20,6 +20,7 @@ type outbox struct {
 	taken     atomic.Int64 // those of written that the kernel has taken; their memory is free
 	wroteAt   atomic.Int64 // when answers were written last
 	early     bool         // the first byte of the next answer is written already; see backlog.go
+	probed    bool         // nothing more may be written to find out how the client has ended; see late.go
 	produced  atomic.Bool  // a Produce request was answered
 	streaming atomic.Bool  // a large answer is being passed on
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
@@ -138,6 +139,7 @@ func (o *outbox) flush() {
 		var taken int64
 		taken, err = o.writer.Write(o.s.socket, o.parts)
 		o.taken.Store(o.written.Add(taken - o.size))
+		o.probed = o.probed || err != nil // one more byte could complete an answer
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0
@@ -150,9 +152,9 @@ func (o *outbox) flush() {
 	o.mu.Unlock()
 	o.s.letGoAll(spent)
 	if err != nil {
-		// The broker's answers are still read, since they tell what is stored.
+		// The broker's answers are still read, since they tell what is stored. So are the client's requests:
+		// without Oncegate, the broker may have stored them by now.
 		o.clientEnds(o.arrived())
-		o.s.socket.Close()
 	} else if ask {
 		o.forgetArrived()
 	}

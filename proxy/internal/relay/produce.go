@@ -54,7 +54,10 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	p := s.newPending(&next.Header)
 	p.reply, p.Group, p.Answers, p.Delivery = replyProduce, next.Group, next.Answers, next.Delivery
 	p.keep(next.Frame, next.Chunk, next.Cost)
-	switch err = s.pipe.Decide(&p.Request); {
+	s.deciding.Store(p.Since)
+	err = s.pipe.Decide(&p.Request)
+	s.deciding.Store(0)
+	switch {
 	case err != nil:
 	case p.IsForwarded() && mustStop(): // the decision may have waited
 		err = frame.ErrStopped
@@ -87,7 +90,7 @@ func (r *requests) forwardProduce(p *pending) error {
 		r.in.Memory = s.cfg.Journal
 	}
 	missed := s.push(p)
-	s.abandoned.allowed--
+	s.allowed--
 	s.watch.Queued(&p.Request)
 	s.up.follow(p)
 	s.up.unsent = frame.Append(s.up.unsent, p.Sent)

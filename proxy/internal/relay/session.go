@@ -52,11 +52,12 @@ type Session struct {
 	reads     int64 // how often the session has waited for the next request
 	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
 	quiet     quiet
-	abandoned abandoned
+	allowed   int  // Produce requests that may still be forwarded, once client.Abandoned is set
 	idledOut  bool // closed for being idle; used by Watch only
 
 	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory
 	heldSince  atomic.Int64 // since when large answers wait to be written; 0 = none do
+	deciding   atomic.Int64 // since when a Produce request is being decided on; 0 = none is
 	parting    atomic.Bool  // the upstream's side has ended the session
 
 	drain atomic.Pointer[drain] // nil until a shutdown sets a deadline
