@@ -52,18 +52,3 @@ const (
 
 // noLeader is a leadership that no batch has. A window under it forwards every batch.
 const noLeader = 0
-
-const sequenceMask = 1<<31 - 1
-
-// next returns the sequence that follows s; 0 follows 2147483647.
-func next(s int32) int32 { return int32((uint32(s) + 1) & sequenceMask) }
-
-// ahead returns how far b lies ahead of a, modulo 2^31. The result is negative if b lies
-// behind.
-func ahead(a, b int32) int32 {
-	d := int32(uint32(b-a) & sequenceMask)
-	if d >= 1<<30 {
-		return int32(int64(d) - 1<<31)
-	}
-	return d
-}

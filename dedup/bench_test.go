@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // submitStored submits a new batch of a known producer, reports it stored, and turns b into
@@ -11,7 +13,7 @@ import (
 func submitStored(table *Table, b *Batch, offset int64) {
 	table.Submit(b, 1)
 	table.Stored(b, offset, 1, nil)
-	b.First = next(b.Last)
+	b.First = sequence.Next(b.Last)
 	b.Last = b.First
 }
 

@@ -1,27 +1,24 @@
-// Package dedup decides what happens to a batch that carries a producer id and a sequence:
-// forward it, answer it as a duplicate, or hold it back.
+// Package dedup decides what to do with a batch of an idempotent producer: forward it to the broker,
+// answer it as a duplicate, or hold it back.
 //
-// The package is a pure state machine: no sockets, no goroutines, no locks and no clock. The
-// caller reports events ("this batch came in", "the broker said this", "the connection broke")
-// and carries out the verdicts. A Table must be used by one goroutine at a time. The caller
-// holds a lock for that, and does no I/O under it.
+// # API
 //
-// Three rules:
+// Most programs need only these names:
 //
-//   - A batch is a duplicate only if a broker said that it is stored. That a batch
-//     was received or forwarded proves nothing.
-//   - Everything else goes to the broker, whose own sequence check answers: a gap,
-//     an old epoch, a retry of something in flight, a window that was evicted, a
-//     leader that changed. The table may answer for the broker that a batch is
-//     stored. It never refuses a batch by itself.
-//   - One exception: while the broker may know nothing of a producer, only the
-//     producer's first batch is forwarded. Such a broker accepts any sequence. It
-//     could store the second batch before the first, and then it would never accept
-//     the first (KAFKA-15591). If the first batch is refused, the batches behind it
-//     get the same error, and the client sends all of them again. If another batch
-//     comes before the first one, and the broker doesn't know the producer, that
-//     batch has to come again, too.
+//   - [NewTable] returns a [Table], which remembers the last stored batches of each producer.
+//   - [Table.Submit] takes a [Batch] and returns a [Verdict]. Its [Kind] says what to do.
+//   - [Table.Stored], [Table.Failed] and [Table.Lost] report what happened to a forwarded batch.
+//   - [Table.Sweep] removes idle producers. Package cold can keep their snapshots; see [Options].
 //
-// The window follows Kafka's ProducerStateManager (KIP-98). testdata/*.txt shows each rule as
-// a dialogue.
+// A Table does no I/O, and has no goroutines, locks or clock. Only one goroutine may use it at a time.
+//
+// # Rules
+//
+//   - A batch is a duplicate only if a broker has said that it is stored.
+//   - Every other batch goes to the broker, which checks its sequence number.
+//   - There is one exception. A broker that does not know a producer accepts any sequence number. If it
+//     stored the second batch first, it would never accept the first (KAFKA-15591). So later batches
+//     wait, or get a retriable error, until the broker knows the producer.
+//
+// The table follows Kafka's ProducerStateManager (KIP-98). testdata/*.txt shows each rule as a dialogue.
 package dedup

@@ -12,7 +12,8 @@ type View struct {
 // whether it has left some out.
 func (t *Table) Look(limit int, f func(View)) (more bool) {
 	for key, w := range t.windows {
-		if limit--; limit < 0 {
+		limit--
+		if limit < 0 {
 			return true
 		}
 		v := View{Key: key, Stored: int(w.n), Used: w.used}

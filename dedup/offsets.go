@@ -1,5 +1,7 @@
 package dedup
 
+import "github.com/oncegate/oncegate/internal/sequence"
+
 // The base offsets of a window's batches lie near each other in the log. So a window keeps one
 // base, and only the distances from it. That saves 16 MB for a million windows.
 
@@ -17,7 +19,7 @@ func (w *window) offset(i int) int64 {
 // −1 if it is not known.
 func (w *window) offsetBefore(first int32) int64 {
 	for i := int(w.n) - 1; i >= 0; i-- {
-		if ahead(w.firstOf(i), first) >= 0 {
+		if sequence.AtOrAfter(first, w.firstOf(i)) {
 			return w.offset(i)
 		}
 	}

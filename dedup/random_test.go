@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // Long random walks through a larger world: several producers, more batches, cuts, errors,
@@ -109,12 +111,12 @@ func TestSequenceArithmetic(t *testing.T) {
 		if at+by < 0 {
 			t.Skip()
 		}
-		a, b := int32(at&sequenceMask), int32((at+by)&sequenceMask)
-		if got := ahead(a, b); int64(got) != by {
-			t.Fatalf("ahead(%d, %d) = %d, want %d", a, b, got, by)
+		a, b := sequence.Wrap(at), sequence.Wrap(at+by)
+		if got := sequence.Diff(a, b); int64(got) != by {
+			t.Fatalf("Diff(%d, %d) = %d, want %d", a, b, got, by)
 		}
-		if by == 1 && next(a) != b {
-			t.Fatal(fmt.Sprint("next of ", a, " is ", next(a)))
+		if by == 1 && sequence.Next(a) != b {
+			t.Fatal(fmt.Sprint("next of ", a, " is ", sequence.Next(a)))
 		}
 	})
 }
@@ -127,7 +129,7 @@ func TestLongRun(t *testing.T) {
 	first := int32(0)
 	var previous Batch
 	for i := range 5000 { // twice around 2^31
-		last := int32((uint32(first) + step - 1) & sequenceMask)
+		last := sequence.Add(first, step-1)
 		b := Batch{Key: key, First: first, Last: last, Link: 1, Leader: 1}
 		v := table.Submit(&b, 0)
 		if v.Kind != Forward {
@@ -140,6 +142,6 @@ func TestLongRun(t *testing.T) {
 			}
 		}
 		previous = b
-		first = next(last)
+		first = sequence.Next(last)
 	}
 }

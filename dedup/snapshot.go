@@ -40,10 +40,12 @@ const comesAgain = 10
 func (t *Table) Sweep(before uint32, limit int) int {
 	swept := 0
 	for key, w := range t.windows { // Go begins at a random window
-		if limit--; limit < 0 {
+		limit--
+		if limit < 0 {
 			break
 		}
-		if w.used >= before || w.start != nil && (len(w.start.onTheWay) > 0 || w.used+comesAgain >= before) {
+		isStarting := w.start != nil && (len(w.start.onTheWay) > 0 || w.used+comesAgain >= before)
+		if w.used >= before || isStarting {
 			continue
 		}
 		if w.n > 0 && t.opts.Demote != nil {

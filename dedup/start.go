@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // start is what the table knows of a producer that begins on a partition. The broker may know
@@ -50,7 +51,7 @@ func (s *start) is(b *Batch) bool {
 // second replica of Oncegate. The same holds if the client opens a new connection for each
 // attempt.
 func (s *start) over(b *Batch) bool {
-	if s.gone || b.Epoch != s.epoch || ahead(s.first, b.First) <= 0 {
+	if s.gone || b.Epoch != s.epoch || !sequence.After(b.First, s.first) {
 		return true
 	}
 	if i := s.heldOn(b.Link); i >= 0 {
@@ -61,7 +62,7 @@ func (s *start) over(b *Batch) bool {
 
 // mayLieBefore reports whether there may be a batch before b that the table has not seen.
 func (s *start) mayLieBefore(b *Batch) bool {
-	return b.First > 0 && (b.Epoch != s.epoch || ahead(s.first, b.First) < 0)
+	return b.First > 0 && (b.Epoch != s.epoch || !sequence.AtOrAfter(b.First, s.first))
 }
 
 func (s *start) heldOn(link Link) int {

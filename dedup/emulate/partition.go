@@ -1,6 +1,10 @@
 package emulate
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/sequence"
+)
 
 // Batch is a batch by its place in its producer's sequence. The sequence of its last record may be
 // lower than that of its first: after 2147483647 comes 0.
@@ -10,12 +14,10 @@ type Batch struct {
 	First, Last int32
 }
 
-func (b Batch) count() int64 { return int64(uint32(b.Last-b.First)&sequenceMask) + 1 }
-
-const sequenceMask = 1<<31 - 1
+func (b Batch) count() int64 { return int64(sequence.Distance(b.First, b.Last)) + 1 }
 
 // follows reports whether a batch that begins with sequence first comes right behind b.
-func (b Batch) follows(first int32) bool { return int32(uint32(b.Last+1)&sequenceMask) == first }
+func (b Batch) follows(first int32) bool { return sequence.Next(b.Last) == first }
 
 // isBehind reports whether b begins later than other. If b has a newer epoch, the first batch of
 // that epoch takes the place of other.
@@ -23,19 +25,18 @@ func (b Batch) isBehind(other Batch) bool {
 	if b.Epoch > other.Epoch {
 		return b.First > 0
 	}
-	distance := uint32(b.First-other.First) & sequenceMask
-	return b.Epoch == other.Epoch && distance > 0 && distance < sequenceMask/2
+	return b.Epoch == other.Epoch && sequence.After(b.First, other.First)
 }
 
 // Mark returns what is left of the producer id in a stored batch: a number of 46 bits in the place
 // of epoch and sequence. Any process that knows the batch can compute it.
-func (b Batch) Mark() (epoch int16, sequence int32) {
+func (b Batch) Mark() (epoch int16, baseSequence int32) {
 	// SplitMix64
 	sum := uint64(b.ProducerID)*0x9e3779b97f4a7c15 + uint64(uint16(b.Epoch))<<32 + uint64(uint32(b.First))
 	sum = (sum ^ sum>>30) * 0xbf58476d1ce4e5b9
 	sum = (sum ^ sum>>27) * 0x94d049bb133111eb
 	sum ^= sum >> 31
-	return int16(sum >> 49), int32(sum & sequenceMask)
+	return int16(sum >> 49), sequence.Wrap(int64(sum))
 }
 
 // Kind is what to do with a batch.
@@ -242,7 +243,8 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 	if d == nil {
 		return
 	}
-	if d.from, d.searched = from, true; d.proof < 0 {
+	d.from, d.searched = from, true
+	if d.proof < 0 {
 		d.proof = now + Settle
 	} else if began >= d.proof {
 		w.notStored(b)
@@ -254,7 +256,8 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 func (w *producer) notStored(b Batch) {
 	n := len(w.stored)
 	gap := n > 0 && b.isBehind(w.stored[n-1].Batch) && !w.stored[n-1].follows(b.First)
-	w.next, w.doubt, w.elsewhere = &b, nil, w.elsewhere && gap
+	w.next, w.doubt = &b, nil
+	w.elsewhere = w.elsewhere && gap
 }
 
 // Interrupted records that the search for the batch of a Search verdict has ended early. It has found

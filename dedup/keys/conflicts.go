@@ -31,7 +31,11 @@ func (r *Record) At(partition int32, offset int64) Place {
 
 // Differs reports whether the record surely has other content than the one at a place.
 func (r *Record) Differs(from Place) bool {
-	return r.Sum != 0 && from.Sum != 0 && (r.Sum != from.Sum || r.IsExact() && from.Fine != Fine{} && r.Fine != from.Fine)
+	if r.Sum == 0 || from.Sum == 0 {
+		return false
+	}
+	bothExact := r.IsExact() && from.Fine != Fine{}
+	return r.Sum != from.Sum || bothExact && r.Fine != from.Fine
 }
 
 // Refusal says why a batch must be refused.
@@ -49,7 +53,8 @@ func (t *Table) Refuses(batch []Record) *Refusal {
 		return nil
 	}
 	var refusal Refusal
-	first, listed := make(map[Key]*Record, len(batch)), make(map[*Claim]bool)
+	first := make(map[Key]*Record, len(batch)) // the first record with each id
+	listed := make(map[*Claim]bool)            // the claims seen so far; true once they are in refusal.Pending
 	for i := range batch {
 		r := &batch[i]
 		if !r.IsExact() {
@@ -74,8 +79,10 @@ func (t *Table) Refuses(batch []Record) *Refusal {
 		if !r.Differs(original) {
 			continue
 		}
-		if refusal.Records = append(refusal.Records, i); c != nil && !listed[c] {
-			listed[c], refusal.Pending = true, append(refusal.Pending, c)
+		refusal.Records = append(refusal.Records, i)
+		if c != nil && !listed[c] {
+			listed[c] = true
+			refusal.Pending = append(refusal.Pending, c)
 		}
 	}
 	if refusal.Records == nil {

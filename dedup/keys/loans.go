@@ -1,5 +1,7 @@
 package keys
 
+import "github.com/oncegate/oncegate/internal/sequence"
+
 // If keys are only in memory, a kill loses them all, and nobody knows the slots of the batches in
 // flight. An idempotent producer's retry would be stored twice, though Kafka alone recognises it.
 // So such a producer lends its own id: its records go into the next slot of that id. A new process
@@ -93,7 +95,8 @@ func (t *Table) borrow(batch []Record, own Slot, link uint64, now int64, unknown
 		return Verdict{}, LacksSlot
 	}
 	if l.link != link { // the producer may have written through another process meanwhile
-		if l.link, l.doubt = link, mostInFlight; l.basis == told {
+		l.link, l.doubt = link, mostInFlight
+		if l.basis == told {
 			l.basis = assumed
 		}
 	}
@@ -102,31 +105,33 @@ func (t *Table) borrow(batch []Record, own Slot, link uint64, now int64, unknown
 		l.next = own.First
 	}
 	inStep := fresh == len(batch) && own.First == l.next
+	brokerNext := sequence.Add(l.next, int32(fresh))
+	clientNext := sequence.Add(own.First, int32(len(batch)))
 	switch {
 	case l.busy, l.basis == ended:
 		return Verdict{}, LacksSlot
 	case l.basis == refuted, l.basis == assumed && (!inStep || l.met):
 		return Verdict{}, LacksState
 	case inStep:
-	case l.basis == blind, ahead(after(l.next, fresh), after(own.First, len(batch))): // the broker would be ahead
+	case l.basis == blind, sequence.After(brokerNext, clientNext): // the broker would be ahead of the client
 		return Verdict{}, LacksSlot
 	}
 	slot := own
-	if slot.First = l.next; l.doubt > 0 && l.basis == told {
+	slot.First = l.next
+	if l.doubt > 0 && l.basis == told {
 		slot.From = l.from
 	}
 	v := t.submit(batch, slot, unknown)
-	v.Claim.loan, l.busy = l, len(v.Claim.records) > 0
+	v.Claim.loan = l
+	l.busy = len(v.Claim.records) > 0
 	// A batch of the other process may have as many records, but other ones. That process may have left out a
 	// repeat that this one doesn't know, so even a batch that is in step can meet one.
 	if l.doubt > 0 && (!inStep || l.basis == told && l.named) && l.busy {
-		v.Claim.taken, v.Sure, v.Last = true, false, false
+		v.Claim.taken = true
+		v.Sure, v.Last = false, false
 	}
 	return v, LacksNothing
 }
-
-// after returns the sequence behind n records that begin at first.
-func after(first int32, n int) int32 { return int32((uint32(first) + uint32(n)) & (1<<31 - 1)) }
 
 // ProducerState is what a partition has of a producer.
 type ProducerState struct {
@@ -151,7 +156,7 @@ type Logged struct {
 func (t *Table) Told(own Slot, state ProducerState) {
 	for _, b := range state.Batches {
 		t.learn(own, b.Records, b.Offset)
-		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && ahead(b.Next, state.Next) { // it has landed meanwhile
+		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && sequence.After(b.Next, state.Next) { // it has landed meanwhile
 			state.Known, state.Epoch, state.Next = true, b.Epoch, b.Next
 		}
 	}
@@ -163,7 +168,10 @@ func (t *Table) Told(own Slot, state ProducerState) {
 	if l.basis == refuted {
 		was = 0
 	}
-	l.basis, l.from, l.named, l.met = told, state.From, state.Known, false
+	l.basis = told
+	l.from = state.From
+	l.named = state.Known
+	l.met = false
 	switch {
 	case !state.Known && was != 0: // a broker may check the sequences of a producer that it does not name
 	case !state.Known: // a broker then accepts any sequence
@@ -173,7 +181,7 @@ func (t *Table) Told(own Slot, state ProducerState) {
 	case state.Epoch > own.Epoch || own.First != 0 || l.next != 0:
 		l.basis = ended
 	}
-	if l.busy || was != 0 && ahead(was, l.next) { // another batch of the producer was decided on meanwhile
+	if l.busy || was != 0 && sequence.After(was, l.next) { // another batch of the producer was decided on meanwhile
 		l.basis = ended
 	}
 }
@@ -190,12 +198,14 @@ func (t *Table) learn(in Slot, logged []Record, offset int64) {
 // NotTold records that the broker will never tell what Borrow lacks. Batches that are in step
 // still keep their stamps.
 func (t *Table) NotTold(own Slot) {
-	switch l := t.loanOf(own); {
+	l := t.loanOf(own)
+	switch {
 	case l == nil:
 	case l.basis == refuted:
 		l.basis = ended
 	case l.basis == assumed:
-		if l.basis = blind; l.next == 0 && !l.busy {
+		l.basis = blind
+		if l.next == 0 && !l.busy {
 			l.next = own.First
 		}
 	}
@@ -225,14 +235,20 @@ func (c *Claim) end(size int) {
 	if len(c.records) > 0 {
 		l.busy, l.joined = false, joined{}
 	}
-	l.begun, l.met = l.begun || size != 0, l.met || c.taken && l.basis == assumed
+	if size != 0 {
+		l.begun = true
+	}
+	if c.taken && l.basis == assumed {
+		l.met = true
+	}
 	switch {
 	case size == unknownSize && l.basis == assumed:
 		l.basis, l.doubt = refuted, mostInFlight
 	case size == unknownSize:
 		l.basis = ended
 	case size > 0:
-		l.next, l.doubt = after(l.next, size), max(0, l.doubt-1)
+		l.next = sequence.Add(l.next, int32(size))
+		l.doubt = max(0, l.doubt-1)
 	}
 }
 

@@ -122,7 +122,8 @@ func (m *Memory) Find(key Key) (at Place, ok bool) {
 func (m *Memory) original(r *Record) (at Place, ok bool) {
 	for n := m.chain(&r.Key); n != 0; n = m.entries[n].older {
 		if m.entries[n].key == r.Key {
-			if at, ok = m.place(n), true; !r.Differs(at) {
+			at, ok = m.place(n), true
+			if !r.Differs(at) {
 				break
 			}
 		}
@@ -165,7 +166,8 @@ func (m *Memory) add(t *Topic, rec *Record, partition int32, offset int64) {
 	t.len++
 	t.share.len++
 	m.added++
-	if m.len++; m.len > m.Room() {
+	m.len++
+	if m.len > m.Room() {
 		m.drop()
 	}
 }
@@ -187,17 +189,21 @@ func (m *Memory) drop() {
 // forgetOldest forgets the oldest key of a share.
 func (m *Memory) forgetOldest(s *Share) {
 	r := s.runs[0]
-	if m.warmed--; m.warmed <= 0 {
+	m.warmed--
+	if m.warmed <= 0 {
 		m.warmRun(r)
 	}
 	n := r.first
 	m.unlink(n)
-	r.first, m.next[n], m.free = m.next[n], m.free, n
+	r.first = m.next[n]
+	m.next[n] = m.free
+	m.free = n
 	s.forgot = max(s.forgot, r.at)
 	r.topic.len--
 	s.len--
 	m.len--
-	if r.len--; r.len == 0 {
+	r.len--
+	if r.len == 0 {
 		m.endOldestRun(s)
 	}
 }
@@ -210,7 +216,8 @@ func (m *Memory) unlink(n uint32) {
 		if e := &m.entries[*link]; *link == n {
 			*link = e.older
 		} else {
-			link, filter = &e.older, filter|m.bit(&e.key)
+			filter |= m.bit(&e.key)
+			link = &e.older
 		}
 	}
 	*head = filter | first

@@ -1,5 +1,7 @@
 package keys
 
+import "github.com/oncegate/oncegate/internal/sequence"
+
 // Producer is a client with a producer id of its own, as it writes to one partition.
 type Producer struct {
 	Topic     uint32
@@ -54,12 +56,12 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 		at = position{epoch: epoch}
 	}
 	at.used = now
-	at.gap = at.gap && ahead(first, at.next)
+	at.gap = at.gap && sequence.After(first, at.next)
 	o.next[p] = at
-	if ahead(first, at.next) {
+	if sequence.After(first, at.next) {
 		return Early
 	}
-	if int(at.stored) == len(at.firsts) && ahead(at.firsts[0], first) {
+	if int(at.stored) == len(at.firsts) && sequence.After(at.firsts[0], first) {
 		return Stale
 	}
 	return InOrder
@@ -71,10 +73,10 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 // That holds only within one connection: an old one may still deliver the same batches.
 func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool {
 	at, known := o.next[p]
-	if !known || at.epoch != epoch || !ahead(first, at.next) {
+	if !known || at.epoch != epoch || !sequence.After(first, at.next) {
 		return false
 	}
-	wentBack := at.gap && at.link == link && !ahead(first, at.early)
+	wentBack := at.gap && at.link == link && !sequence.After(first, at.early)
 	if wentBack {
 		at.next = first
 	}
@@ -85,11 +87,12 @@ func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool 
 
 // Stored records that a batch is stored which ends with a sequence.
 func (o *Order) Stored(p Producer, epoch int16, last int32) {
-	next := int32((uint32(last) + 1) & (1<<31 - 1)) // after 2147483647 comes 0
-	if at, known := o.next[p]; known && at.epoch == epoch && ahead(next, at.next) {
+	next := sequence.Next(last)
+	if at, known := o.next[p]; known && at.epoch == epoch && sequence.After(next, at.next) {
 		copy(at.firsts[:], at.firsts[1:])
 		at.firsts[len(at.firsts)-1] = at.next
-		at.next, at.stored = next, min(at.stored+1, uint8(len(at.firsts)))
+		at.next = next
+		at.stored = min(at.stored+1, uint8(len(at.firsts)))
 		o.next[p] = at
 	}
 }
@@ -97,7 +100,7 @@ func (o *Order) Stored(p Producer, epoch int16, last int32) {
 // IsStored reports whether a batch that ends with a sequence is stored already.
 func (o *Order) IsStored(p Producer, epoch int16, last int32) bool {
 	at, known := o.next[p]
-	return known && at.epoch == epoch && ahead(at.next, last)
+	return known && at.epoch == epoch && sequence.After(at.next, last)
 }
 
 // Knows reports whether a producer is known.
@@ -108,12 +111,6 @@ func (o *Order) Knows(p Producer) bool {
 
 // Forget makes the next batch of a producer its first one.
 func (o *Order) Forget(p Producer) { delete(o.next, p) }
-
-// ahead reports whether sequence a comes after b. Sequences wrap, so the shorter way counts.
-func ahead(a, b int32) bool {
-	distance := uint32(a-b) & (1<<31 - 1)
-	return distance > 0 && distance < 1<<30
-}
 
 // Sweep forgets producers that were last used before a time. They must have nothing in
 // flight.

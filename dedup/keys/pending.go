@@ -50,7 +50,8 @@ func (p *pendingKeys) get(key Key) *Claim {
 func (p *pendingKeys) set(key Key, c *Claim) (wasFree bool) {
 	p.grow(1)
 	link := p.link(&key)
-	if wasFree = *link == 0; wasFree {
+	wasFree = *link == 0
+	if wasFree {
 		if p.free == 0 {
 			p.cells = p.cells[:len(p.cells)+1]
 			p.free = uint32(len(p.cells))
@@ -72,7 +73,9 @@ func (p *pendingKeys) remove(key Key) {
 	if link := p.link(&key); *link != 0 {
 		n, cell := *link, &p.cells[*link-1]
 		*link = cell.next
-		cell.claim, cell.next, p.free = nil, p.free, n
+		cell.claim = nil
+		cell.next = p.free
+		p.free = n
 		p.len--
 	}
 }

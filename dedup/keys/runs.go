@@ -55,7 +55,8 @@ func (m *Memory) openRun(t *Topic) *Run {
 // endOldestRun removes the oldest run of a share. It must be empty.
 func (m *Memory) endOldestRun(s *Share) {
 	m.runs--
-	if r := s.runs.pop(); r.topic.open == r {
+	r := s.runs.pop()
+	if r.topic.open == r {
 		r.topic.open = nil
 	}
 }
@@ -88,11 +89,13 @@ func (m *Memory) Each(r *Run, f func(Key, Place)) {
 type runHeap []*Run
 
 func (h *runHeap) push(r *Run) {
-	all, i := append(*h, r), len(*h)
+	i := len(*h)
+	all := append(*h, r)
 	for ; i > 0 && compareRuns(r, all[(i-1)/2]) < 0; i = (i - 1) / 2 {
 		all[i] = all[(i-1)/2]
 	}
-	all[i], *h = r, all
+	all[i] = r
+	*h = all
 }
 
 func (h *runHeap) pop() (oldest *Run) {

@@ -102,11 +102,13 @@ func (m *Memory) Meet(id [16]byte, name string, window int64) {
 		t = &Topic{ID: id, Name: name, share: m.shareOf(name, window)}
 		m.topics[id] = t
 	}
-	if m.last = t; t.Name != "" || name == "" {
+	m.last = t
+	if t.Name != "" || name == "" {
 		return
 	}
 	from, to := t.share, m.shareOf(name, window)
-	if t.Name, t.share = name, to; from == to {
+	t.Name, t.share = name, to
+	if from == to {
 		return
 	}
 	from.runs = slices.DeleteFunc(from.runs, func(r *Run) bool {
@@ -116,7 +118,9 @@ func (m *Memory) Meet(id [16]byte, name string, window int64) {
 		return r.topic == t
 	})
 	SortRuns(from.runs)
-	from.len, to.len, to.forgot = from.len-t.len, to.len+t.len, max(to.forgot, from.forgot)
+	from.len -= t.len
+	to.len += t.len
+	to.forgot = max(to.forgot, from.forgot)
 	m.Sweep(m.now) // its window may be shorter
 }
 

@@ -257,7 +257,8 @@ func (v *Verdict) known(batch []Record, i int, at Place) {
 		}
 	}
 	conflicts := batch[i].Differs(at)
-	if v.places[i] = (place{at, before, true, conflicts}); conflicts {
+	v.places[i] = place{Place: at, rank: before, repeat: true, conflicts: conflicts}
+	if conflicts {
 		v.Changed++
 	}
 }
@@ -326,7 +327,8 @@ func (t *Table) Taken(c *Claim) { c.taken = true }
 // is under way. Once that holds for all who were told to write into the slot, its keys are free
 // again. The slot must not be used again. For a shared store, see Writers.
 func (t *Table) Refused(c *Claim) {
-	if c.writers--; c.writers == 0 && !c.over {
+	c.writers--
+	if c.writers == 0 && !c.over {
 		c.end(0)
 		for _, r := range c.records {
 			t.pending.remove(r.Key)
@@ -356,12 +358,14 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 			t.memory.warmToAdd(some)
 		}
 		r := &batch[i]
-		if c.asClaimed = c.asClaimed && *r == c.records[rank]; r.Key != (Key{}) {
+		c.asClaimed = c.asClaimed && *r == c.records[rank]
+		if r.Key != (Key{}) {
 			t.store(c, r, behind(offset, rank))
 		}
 	}
 }
 
+// behind returns the offset of the record at an index of a batch, or −1 if the batch's offset is unknown.
 func behind(offset int64, rank int) int64 {
 	if offset < 0 {
 		return -1

@@ -29,7 +29,10 @@ type entry struct {
 }
 
 func (e *entry) set(key *Key, partition int32, offset int64, sum uint16, older uint32) {
-	e.key, e.offset, e.partition, e.older = *key, offset<<16|int64(sum), partition, older
+	e.key = *key
+	e.offset = offset<<16 | int64(sum)
+	e.partition = partition
+	e.older = older
 }
 
 func (e *entry) place() Place {
@@ -150,7 +153,8 @@ func (w *Window) Newest(key Key) (at Place, number uint64) {
 	last := uint32(0)
 	for e, ago := w.at(*w.head(key)); e != nil && ago > last; e, ago = w.at(e.older) {
 		if e.key == key {
-			if number = w.end - uint64(ago); w.fines != nil {
+			number = w.end - uint64(ago)
+			if w.fines != nil {
 				return w.place(number), number
 			}
 			return e.place(), number

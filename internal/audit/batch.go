@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -192,8 +193,7 @@ func (d *decoder) add(b *Batch, r *kgo.Record) {
 		Open:       b.Open,
 	}
 	if b.BaseSequence >= 0 {
-		// 0 follows 2147483647.
-		e.Sequence = int32((int64(b.BaseSequence) + r.Offset - b.BaseOffset) & (1<<31 - 1))
+		e.Sequence = sequence.Wrap(int64(b.BaseSequence) + r.Offset - b.BaseOffset)
 	}
 	for _, h := range r.Headers {
 		e.Headers = append(e.Headers, Header(h))

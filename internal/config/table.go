@@ -31,7 +31,7 @@ func (s *setting) kind() string {
 		return "a time above 0"
 	case Bytes:
 		low, high := s.limits()
-		return fmt.Sprintf("%d to %d bytes", low, high)
+		return sizeText(int64(low)) + " to " + sizeText(int64(high))
 	case int:
 		low, high := s.limits()
 		return fmt.Sprintf("%d to %d", low, high)
@@ -41,6 +41,19 @@ func (s *setting) kind() string {
 		return "text; never printed"
 	}
 	return s.accepted()
+}
+
+// sizeText returns a size in the largest unit that a setting accepts and that keeps it exact.
+func sizeText(n int64) string {
+	switch {
+	case n%(1<<30) == 0:
+		return fmt.Sprintf("%dGiB", n>>30)
+	case n%(1<<20) == 0:
+		return fmt.Sprintf("%dMiB", n>>20)
+	case n%(1<<10) == 0:
+		return fmt.Sprintf("%dKiB", n>>10)
+	}
+	return fmt.Sprintf("%d bytes", n)
 }
 
 // Values returns a table of all settings for a person to read: the name, where

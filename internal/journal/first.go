@@ -50,7 +50,7 @@ func reportFirst(dir string, log *zap.Logger) {
 	}
 	fields := []zap.Field{zap.String("STATE_DIR", dir), zap.Int("version", firstVersion), zap.Int("batches", len(f.unanswered))}
 	if len(f.unanswered) == 0 && f.problem == nil {
-		log.Info("STATE_DIR has *.journal files of an earlier release, with no batch that waits for a retry; they are not needed any more", fields...)
+		log.Info("STATE_DIR has *.journal files of 0.1.0, with no batch that waits for a retry; they are not needed any more", fields...)
 		return
 	}
 	var newest int64
@@ -60,7 +60,7 @@ func reportFirst(dir string, log *zap.Logger) {
 	if newest > 0 {
 		fields = append(fields, zap.Time("newest", time.UnixMilli(newest)))
 	}
-	log.Warn("STATE_DIR has *.journal files of an earlier release, which don't tell whether their batches got a success; a retry of such a batch is stored again",
+	log.Warn("STATE_DIR has *.journal files of 0.1.0, which are not used; a retry of a batch in them is stored again",
 		append(fields, zap.Error(f.problem))...)
 }
 

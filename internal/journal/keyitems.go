@@ -56,7 +56,9 @@ func newItemWriter(file *os.File) *itemWriter {
 
 // begin begins an item with rows.
 func (w *itemWriter) begin(kind byte, s keys.Slot, at int64) {
-	w.b = binary.BigEndian.AppendUint32(append(append(w.b[:0], kind), s.Topic[:]...), uint32(s.Partition))
+	w.b = append(w.b[:0], kind)
+	w.b = append(w.b, s.Topic[:]...)
+	w.b = binary.BigEndian.AppendUint32(w.b, uint32(s.Partition))
 	w.b = binary.BigEndian.AppendUint64(w.b, uint64(s.ProducerID))
 	w.b = binary.BigEndian.AppendUint16(w.b, uint16(s.Epoch))
 	w.b = binary.BigEndian.AppendUint32(w.b, uint32(s.First))
@@ -65,7 +67,9 @@ func (w *itemWriter) begin(kind byte, s keys.Slot, at int64) {
 }
 
 func (w *itemWriter) row(key keys.Key, number uint64) {
-	w.b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(w.b, key[0]), key[1]), number)
+	w.b = binary.BigEndian.AppendUint64(w.b, key[0])
+	w.b = binary.BigEndian.AppendUint64(w.b, key[1])
+	w.b = binary.BigEndian.AppendUint64(w.b, number)
 }
 
 // end writes the item.
@@ -74,7 +78,8 @@ func (w *itemWriter) end() {
 		return
 	}
 	item, err := w.items.Next()
-	if w.err = err; err == nil {
+	w.err = err
+	if err == nil {
 		_, w.err = item.Write(w.b)
 	}
 }

@@ -50,7 +50,7 @@ type dropped struct {
 }
 
 func (d dropped) Drop(err error) {
-	d.log.Info("a part of the keys in STATE_DIR can't be read; the end of a file may be cut off after a kill", zap.String("file", d.file), zap.Error(err))
+	d.log.Info("a part of the ids in STATE_DIR can't be read; the end of a file may be cut off after a kill", zap.String("file", d.file), zap.Error(err))
 }
 
 func (r *keyReader) apply(item []byte) error {
@@ -107,7 +107,8 @@ func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.R
 			r.exact[row.Key] = row
 		}
 	case kindClaim:
-		if r.meet(slot.Topic, ""); r.claims[slot] == nil { // a new file repeats what was pending
+		r.meet(slot.Topic, "")
+		if r.claims[slot] == nil { // a new file repeats what was pending
 			r.claims[slot] = r.table.Restore(slot, at, rows)
 		}
 	case kindSettled:

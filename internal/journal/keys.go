@@ -79,7 +79,7 @@ func (k *Keys) restore() error {
 	}
 	r.finish(time.Now().UnixMilli(), r.boot == bootID() || k.cfg.Fsync)
 	if n := k.stored.Len() + k.table.Pending(); n > 0 {
-		k.cfg.Log.Info("restored the keys of records from STATE_DIR", zap.Int("keys", n))
+		k.cfg.Log.Info("restored the ids from STATE_DIR", zap.Int("keys", n))
 	}
 	k.note(k.begin()) // the disk may be full
 	return nil
@@ -150,7 +150,7 @@ func (k *Keys) note(err error) {
 			k.file = nil
 		}
 		if !k.failing {
-			k.cfg.Log.Error("keys can't be written to STATE_DIR: after a restart, Oncegate may store their records again", zap.String("STATE_DIR", k.cfg.Dir), zap.Error(err))
+			k.cfg.Log.Error("ids can't be written to STATE_DIR: after a restart, Oncegate may store their messages again", zap.String("STATE_DIR", k.cfg.Dir), zap.Error(err))
 		}
 	}
 	k.failing = err != nil
@@ -165,7 +165,7 @@ func (k *Keys) Close() error {
 		k.file.Close()
 	}
 	if err := k.lock.Close(); err != nil {
-		return fmt.Errorf("closing the keys in %s: %w", filepath.Clean(k.cfg.Dir), err)
+		return fmt.Errorf("closing the files of ids in %s: %w", filepath.Clean(k.cfg.Dir), err)
 	}
 	return nil
 }

@@ -52,7 +52,8 @@ func (m *memory) chunk(size int) (*frame.Chunk, error) {
 		}
 		m.room = room
 	}
-	if s.from = to; s.from == s.to {
+	s.from = to
+	if s.from == s.to {
 		m.free = slices.Delete(m.free, i, i+1)
 	}
 	m.peak = max(m.peak, to)
@@ -82,7 +83,8 @@ func (m *memory) trim() error {
 		used = m.free[n-1].from
 	}
 	keep := max(used, m.peak)
-	if m.peak = used; keep >= m.room {
+	m.peak = used
+	if keep >= m.room {
 		return nil
 	}
 	return m.cut(keep)

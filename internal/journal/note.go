@@ -22,10 +22,13 @@ type Note struct {
 func (j *Journal) Sent(b *Batch, again bool, bytes []byte, chunk *frame.Chunk) *Note {
 	if position(j.memory.all, bytes) >= 0 {
 		chunk.Retain()
-	} else if chunk = j.take(len(bytes)); chunk != nil {
-		bytes = chunk.Bytes()[:copy(chunk.Bytes(), bytes)]
 	} else {
-		return nil
+		chunk = j.take(len(bytes))
+		if chunk == nil {
+			return nil
+		}
+		size := copy(chunk.Bytes(), bytes)
+		bytes = chunk.Bytes()[:size]
 	}
 	n := j.prepare(b, bytes, chunk)
 	if again {
@@ -86,7 +89,8 @@ func (n *Note) Move() *Note {
 		chunk.Release()
 		return n
 	}
-	moved := j.prepare(&n.Batch, chunk.Bytes()[:copy(chunk.Bytes(), n.Bytes())], chunk)
+	size := copy(chunk.Bytes(), n.Bytes())
+	moved := j.prepare(&n.Batch, chunk.Bytes()[:size], chunk)
 	if moved == nil {
 		return n
 	}
@@ -145,8 +149,9 @@ func (j *Journal) unused() (n *Note, order uint64, err error) {
 		if err := fill(j.memory.file, noteAt(from), noteAt(to)); err != nil {
 			return nil, 0, err
 		}
-		for j.head.used = to; from < to; from++ {
-			j.notes = append(j.notes, j.note(from))
+		j.head.used = to
+		for i := from; i < to; i++ {
+			j.notes = append(j.notes, j.note(i))
 		}
 	}
 	last := len(j.notes) - 1

@@ -44,7 +44,8 @@ func (j *Journal) open() error {
 		if j.head.magic.Load() == magic && j.head.version != version {
 			return errVersion{j.head.version, version}
 		}
-		switch left, ok := j.read(uint64(info.Size())); {
+		left, ok := j.read(uint64(info.Size()))
+		switch {
 		case ok && len(left) == 0:
 		case bootID() == "":
 			j.cfg.Log.Warn("the journal is not used, since Oncegate can't tell whether the machine was restarted")
@@ -151,7 +152,8 @@ func (j *Journal) adopt(left []*Note) error {
 			j.cfg.Log.Warn("a batch in the journal has a wrong checksum, so it is not used", zap.String("file", m.file.Name()))
 			n.Remove()
 		default:
-			j.Left, j.order = append(j.Left, n), n.order
+			j.Left = append(j.Left, n)
+			j.order = n.order
 		}
 	}
 	return m.cut(at)

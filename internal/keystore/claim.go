@@ -51,7 +51,8 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			if b.Records[i].Key == (keys.Key{}) {
 				continue
 			}
-			if n := first.meet(i); n != i {
+			n := first.meet(i)
+			if n != i {
 				repeats = append(repeats, repeat{&b.Held[n], &b.Held[i]})
 			} else if !b.Held[i].Stored {
 				asked = append(asked, question{batch: b, i: i})
@@ -114,7 +115,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		} else if *h, err = parse(claims.all[n].Val(), q.batch.Slot.Topic); err != nil {
 			s.errors.Add(1)
 			s.unreadable.Do(func() {
-				s.cfg.Log.Error("a key in the shared store can't be read; clients get an error for its record", zap.Error(err))
+				s.cfg.Log.Error("an id in the shared store can't be read; clients get an error for its message", zap.Error(err))
 			})
 			return err
 		}

@@ -24,7 +24,7 @@ func (s *backend) closeClients() {
 	s.first.Close()
 }
 
-const onlyOneNode = "the shared store is a cluster whose nodes can't be found, so it works only while the named node has all keys; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
+const onlyOneNode = "can't find the other nodes of the shared store's cluster; it works only while the named node has all ids; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
 
 // adoptAgain is the time between two tries of adoptCluster while the store works without it.
 const adoptAgain = time.Minute
@@ -47,7 +47,7 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	}
 	if err == nil {
 		s.found.Store(cluster)
-		s.cfg.Log.Info("the shared store of keys is a cluster; all its nodes are used")
+		s.cfg.Log.Info("the shared store is a cluster; all its nodes are used")
 		return true
 	}
 	cluster.Close()

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	policyUntold = "the shared store does not tell whether it may evict keys; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
-	policyEvicts = "the shared store may drop keys at any time, so repeats may be stored; set its maxmemory-policy to noeviction"
+	policyUntold = "the shared store does not tell whether it may evict ids; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
+	policyEvicts = "the shared store may evict ids at any time, so repeats may be stored; set its maxmemory-policy to noeviction"
 )
 
 // checkPolicy returns an error if a server's INFO shows that it may evict keys. safe is true if the server
@@ -24,7 +24,7 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 	case policy == "noeviction", info["kvrocks_version"] != "": // Kvrocks keeps its keys on disk
 		return true, nil
 	case policy != "":
-		return false, fmt.Errorf("its maxmemory-policy is %s, so it may drop keys at any time; set noeviction", policy)
+		return false, fmt.Errorf("its maxmemory-policy is %s, so it may evict ids at any time; set noeviction", policy)
 	}
 	settings, err := conn.ConfigGet(ctx, "maxmemory-policy").Result()
 	if err != nil && !isRefusal(err) {
@@ -70,7 +70,7 @@ func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]
 		s.losses.Add(1)
 		s.lost.Store(true)
 		s.evicting.Do(func() {
-			s.cfg.Log.Error("the shared store evicts keys, so repeats may be stored; set its maxmemory-policy to noeviction", zap.Int64("keys", evicted-sh.evicted))
+			s.cfg.Log.Error("the shared store evicts ids, so repeats may be stored; set its maxmemory-policy to noeviction", zap.Int64("keys", evicted-sh.evicted))
 		})
 	}
 	sh.evicted = evicted

@@ -73,7 +73,8 @@ func (s *backend) nearLen() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now().UnixMilli()
-	for c.begin = max(c.begin, c.keys.Oldest()); c.begin < c.keys.Next() && *c.untilOf(c.begin) <= now; {
+	c.begin = max(c.begin, c.keys.Oldest())
+	for c.begin < c.keys.Next() && *c.untilOf(c.begin) <= now {
 		c.begin++
 	}
 	return int(c.keys.Next() - c.begin)
@@ -125,7 +126,7 @@ func (s *backend) remind(ctx context.Context, conn *redis.Conn) error {
 	if lacked > 0 {
 		s.restored.Add(uint64(lacked))
 		s.lost.Store(true)
-		s.cfg.Log.Warn("the shared store has lost keys; those that this Oncegate has stored are back, others may be stored twice", zap.Int("keys", lacked))
+		s.cfg.Log.Warn("the shared store has lost ids; those of this Oncegate are restored, but messages with other ids may be stored twice", zap.Int("keys", lacked))
 	}
 	return nil
 }

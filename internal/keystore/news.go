@@ -46,9 +46,11 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Du
 	t.Settled(c, func(key keys.Key, at keys.Place, is bool) {
 		value := ""
 		if is {
-			value, all = text.stored(at), append(all, keys.Stored{Key: key, Place: at})
+			value = text.stored(at)
+			all = append(all, keys.Stored{Key: key, Place: at})
 		}
-		n.names, n.values = append(n.names, text.name(key)), append(n.values, value)
+		n.names = append(n.names, text.name(key))
+		n.values = append(n.values, value)
 	})
 	if mine {
 		s.near.add(all, claimed.Add(window).UnixMilli())
@@ -64,7 +66,8 @@ func (s *backend) Free(b *Batch) {
 	n := news{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
 		if r.Key != (keys.Key{}) {
-			n.names, n.values = append(n.names, nameOf(r.Key)), append(n.values, "")
+			n.names = append(n.names, nameOf(r.Key))
+			n.values = append(n.values, "")
 		}
 	}
 	s.addNews(n)
@@ -134,7 +137,8 @@ func (s *backend) newsCanWait() bool {
 	defer s.mu.Unlock()
 	size := 0
 	for _, n := range s.unsent {
-		if size += len(n.names); n.fresh.IsZero() || size > min(manyNews, len(s.near.until)/2) {
+		size += len(n.names)
+		if n.fresh.IsZero() || size > min(manyNews, len(s.near.until)/2) {
 			return false
 		}
 	}
@@ -157,7 +161,8 @@ func (s *backend) takeNews(enough int) (some []*news) {
 	for ; n < len(s.unsent) && enough > 0; n++ {
 		enough -= len(s.unsent[n].names)
 	}
-	some, s.unsent = s.unsent[:n:n], append([]*news(nil), s.unsent[n:]...)
+	some = s.unsent[:n:n]
+	s.unsent = append([]*news(nil), s.unsent[n:]...)
 	return some
 }
 

@@ -84,10 +84,10 @@ func (s *backend) noteRefusal(cmds []redis.Cmder) error {
 		if cmd.Err() == nil || cmd.Err() == redis.Nil {
 			continue
 		}
-		err := fmt.Errorf("the shared store of keys refuses %s: %w", strings.ToUpper(cmd.Name()), cmd.Err())
+		err := fmt.Errorf("the shared store refuses %s: %w", strings.ToUpper(cmd.Name()), cmd.Err())
 		s.errors.Add(1)
 		if _, known := s.refusals.LoadOrStore(cmd.Name(), err); !known {
-			s.cfg.Log.Error("the shared store refuses a command for good; its key stays undecided, and other keys go on; allow GET, SET, DEL, EVAL and INFO, and let nothing else write keys that begin with oncegate:", zap.Error(err))
+			s.cfg.Log.Error("the shared store does not allow a command; only that command's id is affected; allow GET, SET, DEL, EVAL and INFO, and let nothing else write entries that begin with oncegate:", zap.Error(err))
 		}
 		return err
 	}

@@ -102,7 +102,7 @@ func TestClusterThatAnnouncesAnotherServer(t *testing.T) {
 		node.Await(t, "cluster_state:ok", "cluster", "info")
 		s := byHand(t, nil, node.Addr)
 		s.usesScripts(t)
-		if s.found.Load() != nil || !s.logged("nodes can't be found") {
+		if s.found.Load() != nil || !s.logged("find the other nodes") {
 			t.Errorf("%s is taken for a node; the log has %v", name, s.logs.All())
 		}
 	}
@@ -135,7 +135,7 @@ func TestRefusedCommandBlocksNoOthers(t *testing.T) {
 	s.Free(s.insist(t, 3, "c"))
 	goesOn("z")
 	expect(t, "a key that could not be freed", s.claim(t, 4, "c"), "#3")
-	if _, err := probe(t, server.Addr); !strings.Contains(fmt.Sprint(err), "refuses EVAL") || !s.logged("refuses a command for good") {
+	if _, err := probe(t, server.Addr); !strings.Contains(fmt.Sprint(err), "refuses EVAL") || !s.logged("does not allow a command") {
 		t.Errorf("the probe says %v; the log has %v", err, s.logs.All())
 	}
 }
@@ -188,7 +188,7 @@ func TestEvictionThatOnlyConfigTells(t *testing.T) {
 	server.Do(t, "config", "set", "maxmemory-policy", "allkeys-lru")
 	s.tend(t.Context())
 	s.keep(t, 1, "abc", 0)
-	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "allkeys-lru") || !s.logged("may drop keys") || s.logged("evicts keys") {
+	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "allkeys-lru") || !s.logged("may evict ids at any time") || s.logged("evicts ids") {
 		t.Errorf("the probe says %q, %v; the log has %v", doubts, err, s.logs.All())
 	}
 	for _, limit := range []int{1, 0} {
@@ -196,7 +196,7 @@ func TestEvictionThatOnlyConfigTells(t *testing.T) {
 		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
 	}
 	s.tend(t.Context())
-	if !s.logged("evicts keys") {
+	if !s.logged("evicts ids") {
 		t.Errorf("the log has %v", s.logs.All())
 	}
 }
@@ -207,14 +207,14 @@ func TestEvictionThatIsNotTold(t *testing.T) {
 	addr := hiding(t, server, "maxmemory_policy")
 	s := byHand(t, nil, addr)
 	s.keep(t, 1, "abc", 0)
-	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "may evict") || !s.logged("may evict") || s.logged("evicts keys") {
+	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "may evict") || !s.logged("may evict") || s.logged("evicts ids") {
 		t.Errorf("the probe says %q, %v; the log has %v", doubts, err, s.logs.All())
 	}
 	for _, limit := range []int{1, 0} {
 		server.Do(t, "settings", "set", "maxmemory", limit)
 		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
 	}
-	if s.tend(t.Context()); !s.logged("evicts keys") {
+	if s.tend(t.Context()); !s.logged("evicts ids") {
 		t.Errorf("the log has %v", s.logs.All())
 	}
 }

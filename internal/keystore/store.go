@@ -188,7 +188,8 @@ func (s *backend) meet(ctx context.Context, conn *redis.Conn) error {
 	if sh.has(life) {
 		return nil
 	}
-	switch err := conn.SetNX(ctx, sinceName, time.Now().UnixMilli(), 0).Err(); {
+	err = conn.SetNX(ctx, sinceName, time.Now().UnixMilli(), 0).Err()
+	switch {
 	case isRefusal(err): // it would refuse the keys, too
 		return nil
 	case err != nil:
@@ -202,7 +203,8 @@ func (s *backend) run(ctx context.Context) {
 	defer close(s.ended)
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	for s.tend(ctx); ; {
+	s.tend(ctx)
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -219,10 +221,10 @@ func (s *backend) run(ctx context.Context) {
 // failed records that the store can't be used. Until it answers again, nobody waits for it.
 func (s *backend) failed(err error) error {
 	s.errors.Add(1)
-	down := fmt.Errorf("the shared store of keys can't be used: %w", err)
+	down := fmt.Errorf("the shared store can't be used: %w", err)
 	if s.down.Swap(&down) == nil {
 		s.retire()
-		s.cfg.Log.Error("the shared store of keys can't be used", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))
+		s.cfg.Log.Error("the shared store can't be used", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))
 	}
 	return down
 }
@@ -240,7 +242,13 @@ type Stats struct {
 
 // Stats returns how the store is.
 func (s *backend) Stats() Stats {
-	stats := Stats{Near: s.nearLen(), Errors: s.errors.Load(), Down: s.down.Load() != nil, Lost: s.restored.Load(), Losses: s.losses.Load()}
+	stats := Stats{
+		Near:   s.nearLen(),
+		Errors: s.errors.Load(),
+		Down:   s.down.Load() != nil,
+		Lost:   s.restored.Load(),
+		Losses: s.losses.Load(),
+	}
 	if since := s.since.Load(); since > 0 {
 		stats.Since = since
 		stats.Whole = min(time.Since(time.UnixMilli(since)), s.cfg.Window)
@@ -252,5 +260,5 @@ func (s *backend) Stats() Stats {
 type quiet struct{ log *zap.Logger }
 
 func (q quiet) Printf(_ context.Context, format string, v ...any) {
-	q.log.Debug("the client of the store of keys says: " + fmt.Sprintf(format, v...))
+	q.log.Debug("the shared store's client library says: " + fmt.Sprintf(format, v...))
 }

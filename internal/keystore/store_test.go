@@ -299,7 +299,7 @@ func TestStoreIsEmptied(t *testing.T) {
 	await(t, "the keys are back", func() bool { return s.Stats().Lost == 3 })
 	expect(t, "another Oncegate", open(t, nil, server.Addr).claim(t, 3, "abc"), "@5", "@6", "@7")
 	await(t, "the time since then", func() bool { return s.since.Load() > since })
-	if !s.logged("has lost keys") {
+	if !s.logged("has lost ids") {
 		t.Errorf("the log does not say it: %v", s.logs.All())
 	}
 }

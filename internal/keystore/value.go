@@ -44,7 +44,9 @@ const (
 func nameOf(key keys.Key) string { return string(appendName(make([]byte, 0, nameLen), key)) }
 
 func appendName(b []byte, key keys.Key) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(b, prefix...), key[0]), key[1])
+	b = append(b, prefix...)
+	b = binary.BigEndian.AppendUint64(b, key[0])
+	return binary.BigEndian.AppendUint64(b, key[1])
 }
 
 // texts makes many short strings that share one allocation.
@@ -91,7 +93,9 @@ func appendStored(b []byte, at keys.Place) []byte {
 		kind, fine = kindStoredExact, at.Fine[:]
 	}
 	b = binary.BigEndian.AppendUint32(append(b, kind), uint32(at.Partition))
-	return append(binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(b, uint64(at.Offset)), at.Sum), fine...)
+	b = binary.BigEndian.AppendUint64(b, uint64(at.Offset))
+	b = binary.BigEndian.AppendUint16(b, at.Sum)
+	return append(b, fine...)
 }
 
 // parse reads a value of a key that belongs to a topic.
@@ -100,8 +104,12 @@ func parse(value string, topic [16]byte) (h keys.Held, err error) {
 	switch {
 	case len(b) == pendingLen && b[0] == kindPending, len(b) == pendingLen+2+fineLen && b[0] == kindPendingExact:
 		h.Slot = keys.Slot{
-			Topic: topic, Partition: int32(binary.BigEndian.Uint32(b[1:])), ProducerID: int64(binary.BigEndian.Uint64(b[5:])),
-			Epoch: int16(binary.BigEndian.Uint16(b[13:])), First: int32(binary.BigEndian.Uint32(b[15:])), From: int64(binary.BigEndian.Uint64(b[19:])),
+			Topic:      topic,
+			Partition:  int32(binary.BigEndian.Uint32(b[1:])),
+			ProducerID: int64(binary.BigEndian.Uint64(b[5:])),
+			Epoch:      int16(binary.BigEndian.Uint16(b[13:])),
+			First:      int32(binary.BigEndian.Uint32(b[15:])),
+			From:       int64(binary.BigEndian.Uint64(b[19:])),
 		}
 		h.At = int64(binary.BigEndian.Uint64(b[27:]))
 		if b[0] == kindPendingExact {
@@ -109,7 +117,11 @@ func parse(value string, topic [16]byte) (h keys.Held, err error) {
 		}
 	case len(b) == storedLen && b[0] == kindStored, len(b) == storedLen+fineLen && b[0] == kindStoredExact:
 		h.Stored = true
-		h.Place = keys.Place{Partition: int32(binary.BigEndian.Uint32(b[1:])), Offset: int64(binary.BigEndian.Uint64(b[5:])), Sum: binary.BigEndian.Uint16(b[13:])}
+		h.Place = keys.Place{
+			Partition: int32(binary.BigEndian.Uint32(b[1:])),
+			Offset:    int64(binary.BigEndian.Uint64(b[5:])),
+			Sum:       binary.BigEndian.Uint16(b[13:]),
+		}
 		copy(h.Place.Fine[:], b[storedLen:])
 	default:
 		return h, fmt.Errorf("it holds %q, which another version of Oncegate may have written", value)

@@ -209,7 +209,12 @@ func (s *backend) countUp(ctx context.Context, sh *shard) error {
 	memory := pipe.Info(within, "memory")
 	_, err := pipe.Exec(within)
 	if isRefusal(err) { // a mark may be missing, and not every service tells about replication
-		err = cmp.Or(unless(was.Err(), was.Err() == redis.Nil), set.Err(), unless(info.Err(), isRefusal(info.Err())), unless(memory.Err(), isRefusal(memory.Err())))
+		err = cmp.Or(
+			unless(was.Err(), was.Err() == redis.Nil),
+			set.Err(),
+			unless(info.Err(), isRefusal(info.Err())),
+			unless(memory.Err(), isRefusal(memory.Err())),
+		)
 	}
 	if isRedirection(err) { // the next check asks the new master
 		return nil
@@ -244,7 +249,7 @@ func (s *backend) noteLoss(sh *shard) {
 	sh.mu.Unlock()
 	s.losses.Add(1)
 	s.lost.Store(true)
-	s.cfg.Log.Warn("the shared store has lost its newest data; messages whose keys no running Oncegate remembers may be stored twice")
+	s.cfg.Log.Warn("the shared store has lost its newest data; messages whose ids no running Oncegate remembers may be stored twice")
 }
 
 // has reports whether the master has got the keys of the near cache in a life.
@@ -312,7 +317,9 @@ func (s *backend) look(ctx context.Context) {
 	if since.Err() != redis.Nil {
 		at, _ = strconv.ParseInt(since.Val(), 10, 64)
 	}
-	if wasNew, wasDown := s.since.Swap(at) == 0, s.down.Swap(nil) != nil; wasNew || wasDown {
-		s.cfg.Log.Info("the shared store of keys answers", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses))
+	wasNew := s.since.Swap(at) == 0
+	wasDown := s.down.Swap(nil) != nil
+	if wasNew || wasDown {
+		s.cfg.Log.Info("the shared store answers", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses))
 	}
 }

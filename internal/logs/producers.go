@@ -9,6 +9,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -106,9 +107,7 @@ func (l Log) MayHaveForgotten(ctx context.Context, producerID int64, epoch int16
 	if err != nil || known == nil {
 		return true
 	}
-	// Sequences wrap. A sequence is newer if it lies less than half of all sequences ahead.
-	ahead := uint32(known.LastSequence-last) & (1<<31 - 1)
-	return known.ProducerEpoch == int32(epoch) && ahead > 0 && ahead < 1<<30
+	return known.ProducerEpoch == int32(epoch) && sequence.After(known.LastSequence, last)
 }
 
 // maxAround is how much of a partition's end FindAround reads in one step, in bytes.
@@ -128,7 +127,7 @@ func (l Log) FindAround(ctx context.Context, h *wire.BatchHeader) (found Found, 
 	})
 	for _, raw := range slices.Backward(all) {
 		around, _ := wire.PeekBatch(raw)
-		at := int(uint32(h.BaseSequence-around.BaseSequence) & (1<<31 - 1)) // sequences wrap
+		at := int(sequence.Distance(around.BaseSequence, h.BaseSequence))
 		if around.ProducerEpoch == h.ProducerEpoch && at <= int(around.LastOffsetDelta-h.LastOffsetDelta) {
 			return Found{around.BaseOffset, raw}, at, nil
 		}

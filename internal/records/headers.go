@@ -34,12 +34,14 @@ func fieldAt(b []byte, at int) (field []byte, end int) {
 		return nil, -1
 	}
 	if at < len(b) && b[at]&0x81 == 0 { // the length is below 64
-		if end = at + 1 + int(b[at]>>1); end <= len(b) {
+		end = at + 1 + int(b[at]>>1)
+		if end <= len(b) {
 			return b[at+1 : end], end
 		}
 	}
 	length, n := varint(b[at:])
-	switch at += n; {
+	at += n
+	switch {
 	case n <= 0 || length > int64(len(b)-at):
 		return nil, -1
 	case length < 0:
@@ -60,7 +62,8 @@ func (r *record) eachHeader(f func(header)) bool {
 	for at := int(r.headers) + n; count > 0; count-- {
 		var h header
 		h.name, at = fieldAt(r.content, at)
-		if h.value, at = fieldAt(r.content, at); at < 0 {
+		h.value, at = fieldAt(r.content, at)
+		if at < 0 {
 			return false
 		}
 		f(h)
@@ -88,15 +91,18 @@ func (s *headerScan) read(r *record) {
 	at := uint(0)
 	whole := r.eachHeader(func(h header) {
 		known, text := &s.others[at%uint(len(s.others))], h.text()
-		if at++; text == s.id.Header {
+		at++
+		if text == s.id.Header {
 			s.value = h.value
 		}
 		switch {
 		case *known == text && text != "":
 		case s.id.Deliveries.Has(text) && !s.id.isOwn(&h):
-			s.marks, s.counters = append(s.marks, h), true
+			s.marks = append(s.marks, h)
+			s.counters = true
 		default:
-			*known, s.counters = text, s.counters || match.LooksLikeCounter(text)
+			*known = text
+			s.counters = s.counters || match.LooksLikeCounter(text)
 		}
 	})
 	if !whole {
@@ -132,13 +138,15 @@ func (b *Batch) Counters(id *Identity) (all []Counter) {
 		at, found := 0, false
 		b.records[i].eachHeader(func(h header) {
 			known, text := &others[at%len(others)], h.text()
-			switch at++; {
+			at++
+			switch {
 			case found || *known == text || text == "":
 			case text == name || match.LooksLikeCounter(text) && !id.isOwn(&h) && !id.Deliveries.Has(text):
 				if text != name {
 					name = string(h.name)
 				}
-				all, found = append(all, Counter{i, name}), true
+				all = append(all, Counter{i, name})
+				found = true
 			default:
 				*known = text
 			}

@@ -75,7 +75,8 @@ func inflateSnappy(src []byte) ([]byte, error) {
 			return nil, errFraming
 		}
 		size := int64(binary.BigEndian.Uint32(src))
-		if src = src[4:]; size > int64(len(src)) {
+		src = src[4:]
+		if size > int64(len(src)) {
 			return nil, errFraming
 		}
 		var err error

@@ -38,7 +38,8 @@ func Join(room []byte, batches [][]byte) ([]byte, error) {
 		if joined.Attributes&7 == 0 {
 			joined.Attributes |= h.Attributes & 7
 		}
-		joined.NumRecords, joined.MaxTimestamp = joined.NumRecords+h.RecordCount, max(joined.MaxTimestamp, h.MaxTimestamp)
+		joined.NumRecords += h.RecordCount
+		joined.MaxTimestamp = max(joined.MaxTimestamp, h.MaxTimestamp)
 	}
 	if codec := kgo.CompressionCodecType(joined.Attributes & 7); codec != 0 {
 		packed, err := compress(out[wire.BatchHeaderLen:], codec)
@@ -81,8 +82,13 @@ func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset
 		if m <= 0 || index != i {
 			return nil, errNotJoined
 		}
-		moved, content := binary.AppendVarint(binary.AppendVarint(append(head[:0], r[0]), delta+time), int64(offset)+i), r[1+n+m:]
-		out = append(append(binary.AppendVarint(out, int64(len(moved)+len(content))), moved...), content...)
+		moved := append(head[:0], r[0]) // the attributes
+		moved = binary.AppendVarint(moved, delta+time)
+		moved = binary.AppendVarint(moved, int64(offset)+i)
+		content := r[1+n+m:]
+		out = binary.AppendVarint(out, int64(len(moved)+len(content)))
+		out = append(out, moved...)
+		out = append(out, content...)
 	}
 	if len(raw) > 0 {
 		return nil, errNotJoined

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // Identity says what makes the records of a topic unique.
@@ -124,7 +125,7 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 		var stamp [8 + 2 + 4 + 4 + 4 + 4]byte
 		binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
 		binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
-		binary.BigEndian.PutUint32(stamp[10:], (uint32(b.header.BaseSequence)+uint32(i))&(1<<31-1))
+		binary.BigEndian.PutUint32(stamp[10:], uint32(sequence.Add(b.header.BaseSequence, int32(i))))
 		binary.BigEndian.PutUint32(stamp[14:], uint32(id.Partition))
 		if equal[all[i].Mark] > 1 {
 			binary.BigEndian.PutUint32(stamp[18:], uint32(b.header.BaseSequence))

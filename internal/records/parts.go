@@ -83,7 +83,8 @@ type scratch struct {
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 func newSource(id *Identity) (s source, err error) {
-	if s.id = id; id.By != ByParts {
+	s.id = id
+	if id.By != ByParts {
 		return s, nil
 	}
 	if s.parts, err = identity.Of(id.Parts); err == nil {
@@ -109,7 +110,8 @@ func (s *source) release() {
 func (s *source) read(ctx context.Context, b *Batch, r *record, header []byte) (what []byte, found bool, err error) {
 	switch s.id.By {
 	case ByParts:
-		if s.lack = (identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}); b.fill(r, &s.record) {
+		s.lack = identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}
+		if b.fill(r, &s.record) {
 			what, s.lack, err = s.reader.Read(ctx, s.parts, &s.record)
 		}
 		return what, s.lack.Why == identity.Found, err
@@ -126,7 +128,8 @@ func (s *source) read(ctx context.Context, b *Batch, r *record, header []byte) (
 	if s.lack.Part == "" {
 		s.lack.Part = [...]string{ByHeader: "header:" + s.id.Header, ByKey: "key", ByContent: "content"}[s.id.By]
 	}
-	if s.lack.Why = identity.Empty; s.id.By == ByHeader && what == nil {
+	s.lack.Why = identity.Empty
+	if s.id.By == ByHeader && what == nil {
 		s.lack.Why = identity.Missing
 	}
 	return nil, false, nil

@@ -92,7 +92,8 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 			return nil, fmt.Errorf("the batch claims %d records and ends after %d", h.RecordCount, len(batch.records))
 		}
 		i := len(batch.records)
-		if batch.records = append(batch.records, record{}); !batch.records[i].parse(raw[n : n+int(length)]) {
+		batch.records = append(batch.records, record{})
+		if !batch.records[i].parse(raw[n : n+int(length)]) {
 			return nil, fmt.Errorf("record %d can't be read", i)
 		}
 		if h.RecordCount <= h.LastOffsetDelta {

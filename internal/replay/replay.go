@@ -14,7 +14,10 @@
 // the oldest mark are stored again. See marks.go.
 package replay
 
-import "github.com/oncegate/oncegate/internal/recent"
+import (
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/internal/sequence"
+)
 
 // ID is the digest of a record's id. The zero ID stands for none.
 type ID = [2]uint64
@@ -60,8 +63,8 @@ type Stamp struct {
 
 // isBefore reports whether one producer has sent a before b. Then a is a retry if it comes later.
 func (a Stamp) isBefore(b Stamp) bool {
-	distance := uint32(b.Sequence-a.Sequence) & (1<<31 - 1) // sequences wrap
-	return a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch && distance > 0 && distance < 1<<30
+	sameProducer := a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch
+	return sameProducer && sequence.After(b.Sequence, a.Sequence)
 }
 
 // isUpTo is isBefore, and also true for the same place.
@@ -106,7 +109,12 @@ type Memory struct {
 // NewMemory returns a memory for at least the newest size marks of each kind, and at most twice as many. It numbers
 // the records from start on. No earlier process may have used these numbers.
 func NewMemory(size int, start uint64) *Memory {
-	return &Memory{count: start, tombstones: newMarks[tombstone](size), values: newMarks[value](size), failed: recent.Map[attempt, uint64]{Min: size}}
+	return &Memory{
+		count:      start,
+		tombstones: newMarks[tombstone](size),
+		values:     newMarks[value](size),
+		failed:     recent.Map[attempt, uint64]{Min: size},
+	}
 }
 
 // Pass is called before a batch is stored. The retry of a stored batch of an idempotent producer must not pass.
@@ -120,7 +128,8 @@ func (m *Memory) Pass(b Batch) *Passed {
 			continue
 		}
 		again, isAgain := m.passTombstones(p, i, &inBatch)
-		if cause, is := m.passValues(p, i, isAgain, &inBatch); is {
+		cause, afterValue := m.passValues(p, i, isAgain, &inBatch)
+		if afterValue {
 			again, isAgain = Again{Index: i, Cause: cause}, true
 		}
 		if isAgain {

@@ -21,4 +21,13 @@ func TestSequencesWrap(t *testing.T) {
 	if !AtOrAfter(5, 5) || !AtOrAfter(2, last) || AtOrAfter(last, 2) || AtOrAfter(4, 5) {
 		t.Error("AtOrAfter does not follow the wrap")
 	}
+	if After(5, 5) || !After(2, last) || After(last, 2) || !After(1<<30-1, 0) || After(1<<30, 0) {
+		t.Error("After does not follow the wrap")
+	}
+	if Diff(last, 2) != 3 || Diff(2, last) != -3 || Diff(0, 1<<30) != -1<<30 {
+		t.Error("Diff does not take the shorter way")
+	}
+	if Wrap(last+3) != 2 || Wrap(-1) != last {
+		t.Error("Wrap does not wrap")
+	}
 }

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"hash/crc32"
+
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // BatchHeaderLen is the length of a record batch's header in bytes.
@@ -60,7 +62,7 @@ type BatchHeader struct {
 // LastSequence returns the sequence of the batch's last record. After 2147483647 comes 0.
 // The record count can't be used here, since compaction lowers it.
 func (h *BatchHeader) LastSequence() int32 {
-	return int32((uint32(h.BaseSequence) + uint32(h.LastOffsetDelta)) & (1<<31 - 1))
+	return sequence.Add(h.BaseSequence, h.LastOffsetDelta)
 }
 
 // LogAppendTime reports whether the broker has set the batch's timestamps.
@@ -166,12 +168,16 @@ func StampBatch(b []byte, producerID int64, epoch int16, baseSequence int32) {
 	stamp := b[batchProducerAt : batchProducerAt+stampLen]
 	// The difference is first written to the stamp's place in the batch. That saves an
 	// allocation.
-	put := func(id uint64, epoch uint16, sequence uint32) {
+	put := func(id uint64, epoch uint16, first uint32) {
 		binary.BigEndian.PutUint64(stamp, id)
 		binary.BigEndian.PutUint16(stamp[8:], epoch)
-		binary.BigEndian.PutUint32(stamp[10:], sequence)
+		binary.BigEndian.PutUint32(stamp[10:], first)
 	}
-	put(binary.BigEndian.Uint64(stamp)^uint64(producerID), binary.BigEndian.Uint16(stamp[8:])^uint16(epoch), binary.BigEndian.Uint32(stamp[10:])^uint32(baseSequence))
+	put(
+		binary.BigEndian.Uint64(stamp)^uint64(producerID),
+		binary.BigEndian.Uint16(stamp[8:])^uint16(epoch),
+		binary.BigEndian.Uint32(stamp[10:])^uint32(baseSequence),
+	)
 	change := sumOfChange(stamp, len(b)-batchProducerAt-stampLen)
 	put(uint64(producerID), uint16(epoch), uint32(baseSequence))
 	binary.BigEndian.PutUint32(b[batchCRCAt:], binary.BigEndian.Uint32(b[batchCRCAt:])^change)

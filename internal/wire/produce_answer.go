@@ -33,7 +33,8 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer
 		dst = p.appendTopicHead(dst, topic)
 		for i := topic.first; i < topic.first+topic.n; i++ {
 			a := answers(i)
-			dst, details = p.appendAnswer(dst, i, a), a.collect(details, i)
+			dst = p.appendAnswer(dst, i, a)
+			details = a.collect(details, i)
 		}
 		dst = appendNoTags(dst, flexible)
 	}
@@ -70,9 +71,11 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 				answer = &r.Partitions[j]
 				tags = r.topics[answer.TopicIndex].tags
 			}
-			switch a, ok := own(i); {
+			a, ok := own(i)
+			switch {
 			case ok:
-				dst, details = p.appendAnswer(dst, i, a), a.collect(details, i)
+				dst = p.appendAnswer(dst, i, a)
+				details = a.collect(details, i)
 			case answer != nil:
 				dst = append(dst, frame[answer.start:answer.end]...)
 			default:

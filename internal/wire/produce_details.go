@@ -82,7 +82,9 @@ func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (told 
 		alone = appendString(alone, "", flexible)
 	}
 	alone = append(appendCount(alone, 1, flexible), frame[part.start:part.end]...)
-	alone = appendNoTags(append(appendNoTags(alone, flexible), 0, 0, 0, 0), flexible)
+	alone = appendNoTags(alone, flexible)
+	alone = append(alone, 0, 0, 0, 0) // throttle time
+	alone = appendNoTags(alone, flexible)
 	r := kmsg.ProduceResponse{Version: version}
 	if err := r.ReadFrom(alone); err != nil {
 		return told, err

@@ -121,7 +121,7 @@ func checkKeys(t *testing.T, s *stage) {
 func firstFormat(batches int) func(*testing.T, *stage) {
 	return func(t *testing.T, s *stage) {
 		s.storesAgain(t, missed) // it may be a new message
-		s.saysOnce(t, "*.journal files of an earlier release", "batches", batches)
+		s.saysOnce(t, "*.journal files of 0.1.0", "batches", batches)
 		s.stop(t)
 		s.hasChangedNothing(t)
 	}

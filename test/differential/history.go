@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // op is one thing that a producer does.
@@ -47,7 +49,7 @@ func (o op) String() string {
 	return "batch " + batch
 }
 
-func (o op) last() int32 { return int32((uint32(o.first) + uint32(o.count) - 1) & (1<<31 - 1)) }
+func (o op) last() int32 { return sequence.Add(o.first, int32(o.count)-1) }
 
 type history []op
 
@@ -86,7 +88,7 @@ func drawOp(t *rapid.T, producers []producer) op {
 	p := &producers[i]
 	fresh := func() op {
 		o := op{producer: i, epoch: p.epoch, first: p.next, count: rapid.Int32Range(1, 4).Draw(t, "count")}
-		p.next = int32((uint32(o.last()) + 1) & (1<<31 - 1))
+		p.next = sequence.Next(o.last())
 		p.sent = append(p.sent, o)
 		return o
 	}
@@ -108,7 +110,7 @@ func drawOp(t *rapid.T, producers []producer) op {
 		first.kind, first.next = swap, &second
 		return first
 	case "gap":
-		return op{producer: i, epoch: p.epoch, first: int32((uint32(p.next) + 7) & (1<<31 - 1)), count: 2}
+		return op{producer: i, epoch: p.epoch, first: sequence.Add(p.next, 7), count: 2}
 	case "overlap":
 		if len(p.sent) == 0 {
 			return fresh()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/test/raw"
 )
 
@@ -64,7 +65,7 @@ func (s *side) close() {
 func (s *side) batch(o op) *raw.Batch {
 	b := &raw.Batch{Topic: s.topic, Partition: s.partition, PID: s.pids[o.producer], Epoch: o.epoch, First: o.first}
 	for i := range o.count {
-		b.Values = append(b.Values, fmt.Appendf(nil, "%d/%d/%d", o.producer, o.epoch, int32((uint32(o.first)+uint32(i))&(1<<31-1))))
+		b.Values = append(b.Values, fmt.Appendf(nil, "%d/%d/%d", o.producer, o.epoch, sequence.Add(o.first, int32(i))))
 	}
 	return b
 }

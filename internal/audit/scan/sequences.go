@@ -8,10 +8,8 @@ import (
 	"sort"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/sequence"
 )
-
-// sequenceMask has the 31 bits of a sequence number. 0 follows 2147483647.
-const sequenceMask = 1<<31 - 1
 
 // maxUnseen limits the gaps that are remembered for one producer, epoch and
 // partition.
@@ -27,7 +25,7 @@ type mark struct {
 	epoch     int16
 }
 
-func (m *mark) records() int64 { return int64((m.last-m.base)&sequenceMask) + 1 }
+func (m *mark) records() int64 { return int64(sequence.Distance(m.base, m.last)) + 1 }
 
 func (m *mark) sequences() *Sequences { return &Sequences{m.producer, m.epoch, m.base, m.last} }
 
@@ -143,10 +141,7 @@ func (s *sequenceCheck) begin(m *mark) {
 // follow takes a further batch of the same epoch.
 func (s *sequenceCheck) follow(m *mark) {
 	// Unwrap the sequence to the value that is nearest to next.
-	ahead := (int64(m.base) - s.next) & sequenceMask
-	if ahead >= 1<<30 {
-		ahead -= 1 << 31
-	}
+	ahead := int64(sequence.Diff(sequence.Wrap(s.next), m.base))
 	from := s.next + ahead
 	to := from + m.records()
 	switch {
@@ -273,6 +268,6 @@ func (s *sequenceCheck) report(u unseen) {
 	}
 	m := s.current
 	f := Finding{Kind: Gap, Place: audit.Place{Partition: m.partition, Offset: u.offset}, Records: u.to - u.from,
-		Range: &Sequences{m.producer, m.epoch, int32(u.from & sequenceMask), int32((u.to - 1) & sequenceMask)}}
+		Range: &Sequences{m.producer, m.epoch, sequence.Wrap(u.from), sequence.Wrap(u.to - 1)}}
 	s.found.add(f)
 }

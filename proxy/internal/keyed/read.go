@@ -68,7 +68,8 @@ func (k *Keys) read(ctx context.Context, raw []byte, stored bool, rule *Rule, id
 }
 
 func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity) (got Reading, err error) {
-	if got.Whole = true; stored {
+	got.Whole = true
+	if stored {
 		got.Batch, got.Whole, err = records.DecodeStored(raw)
 	} else {
 		got.Batch, err = records.Decode(raw)
@@ -78,7 +79,8 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 	}
 	if !got.Whole { // the records don't lie at their sequences
 		without := *id
-		without.Sequences, id = false, &without
+		without.Sequences = false
+		id = &without
 	}
 	if got.Keyed, err = got.Batch.ReadKeys(ctx, id); err != nil {
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)

@@ -55,7 +55,14 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 		return
 	}
 	now := time.Now()
-	r := &reader{k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log, began: now, told: now, warned: make(map[string]bool), lacking: make(map[*Rule]bool), rules: k.Rules()}
+	r := &reader{
+		k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log,
+		began:   now,
+		told:    now,
+		warned:  make(map[string]bool),
+		lacking: make(map[*Rule]bool),
+		rules:   k.Rules(),
+	}
 	r.whole = now.Add(-k.Window).UnixMilli()
 	var since time.Time // for the longest window
 	for i := range r.rules.all {
@@ -63,7 +70,7 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 			since = r.since(rule)
 		}
 	}
-	log.Info("reading the keys of stored records from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", since))
+	log.Info("reading the ids of stored messages from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", since))
 	var left []*unreadTopic
 	listed := r.insist(func() bool {
 		all, err := cluster.Topics()
@@ -77,7 +84,10 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 	if len(left) == 0 { // a rule that is enforced later knows no earlier keys
 		r.whole = now.UnixMilli()
 	}
-	if listed && r.insist(func() bool {
+	if !listed {
+		return
+	}
+	done := r.insist(func() bool {
 		before := len(left)
 		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
 			err := r.readTopic(t)
@@ -87,8 +97,9 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 			r.use(left)
 		}
 		return len(left) == 0
-	}) {
-		log.Info("the keys of stored records are known again", zap.Int("keys", k.Stats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
+	})
+	if done {
+		log.Info("the ids of stored messages are known again", zap.Int("keys", k.Stats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
 	}
 }
 
@@ -155,7 +166,7 @@ func (r *reader) use(left []*unreadTopic) {
 	}
 	if len(left) == 0 && k.journal != nil {
 		if err := k.journal.Refill(); err != nil {
-			r.log.Error("the keys can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
+			r.log.Error("the ids can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
 		}
 	}
 	k.unread = make(map[string]bool)
@@ -194,7 +205,8 @@ func (r *reader) readPartition(t *unreadTopic, p *unreadPartition) error {
 			p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
 			at = p.at
 		}
-		if failed = r.add(h, batch, t, p.index, at); failed != nil {
+		failed = r.add(h, batch, t, p.index, at)
+		if failed != nil {
 			p.next = h.BaseOffset
 			stop()
 		}
@@ -227,12 +239,13 @@ func (r *reader) isOver(topic string, rule *Rule, err error) bool {
 	case err == nil:
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
-		r.whole, r.lacking[rule] = time.Now().UnixMilli(), true
-		r.log.Error("the keys of stored records can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic, and for key also DESCRIBE_CONFIGS", zap.String("topic", topic), zap.Error(err))
+		r.whole = time.Now().UnixMilli()
+		r.lacking[rule] = true
+		r.log.Error("the ids of stored messages can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic, and also DESCRIBE_CONFIGS if the rule compares record keys", zap.String("topic", topic), zap.Error(err))
 		return true
 	case !r.warned[topic] && r.ctx.Err() == nil:
 		r.warned[topic] = true
-		r.log.Warn("the keys of stored records can't be read yet; Oncegate keeps trying", zap.String("topic", topic), zap.Error(err))
+		r.log.Warn("the ids of stored messages can't be read yet; Oncegate keeps trying", zap.String("topic", topic), zap.Error(err))
 	}
 	return false
 }
@@ -266,7 +279,7 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index in
 	r.read += int64(len(got.Records))
 	if time.Since(r.told) > 10*time.Second {
 		r.told = time.Now()
-		r.log.Info("still reading keys from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
+		r.log.Info("still reading ids from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
 	}
 	return nil
 }

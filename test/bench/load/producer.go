@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/raw"
 )
@@ -135,7 +136,7 @@ func (p *producer) prepare(n int32, batch int64) {
 
 // sequence returns the base sequence of a batch. After 2147483647 comes 0.
 func (p *producer) sequence(batch int64) int32 {
-	return int32((int64(p.load.First) + batch*int64(p.template.records)) & (1<<31 - 1))
+	return sequence.Wrap(int64(p.load.First) + batch*int64(p.template.records))
 }
 
 // read reads and checks the answers to all requests.
