@@ -5,7 +5,7 @@ package dedup
 // ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const MaxInFlight = 5
 
-// Key identifies a window: one producer id on one partition.
+// Key identifies a window: the last stored batches of one producer id in one partition.
 type Key struct {
 	// Topic is the caller's handle for one incarnation of a topic. A topic that is deleted and
 	// created again must get another handle. Otherwise it would inherit the old window, and
@@ -32,11 +32,12 @@ type Batch struct {
 	CRC uint32
 	// Link is the connection that the batch came on.
 	Link Link
-	// Leader is a number for the leadership that the link's broker has. The caller changes it
-	// when the broker's log may have changed: when another broker leads, or when the
-	// connection to the same broker broke. It is never 0.
+	// Leader identifies the current leadership of the partition. The caller changes it when the broker's
+	// log may have changed: when another broker leads, or when the connection to the same broker broke. It
+	// is never 0.
 	Leader uint32
-	// Known is the broker's answer after the verdict Ask, or after one that is MayBeStale.
+	// Known says whether the broker knows the producer. Set it after the verdict Ask, or after a verdict
+	// with MayBeStale.
 	Known Answer
 }
 

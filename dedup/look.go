@@ -8,8 +8,7 @@ type View struct {
 	Used    uint32 // when it was last touched, on the caller's clock
 }
 
-// Look calls f for each window, or for limit of them where there are more. It reports
-// whether it has left some out.
+// Look calls f for at most limit windows. It reports whether there are more.
 func (t *Table) Look(limit int, f func(View)) (more bool) {
 	for key, w := range t.windows {
 		limit--

@@ -5,14 +5,14 @@ import "github.com/oncegate/oncegate/internal/sequence"
 // The base offsets of a window's batches lie near each other in the log. So a window keeps one
 // base, and only the distances from it. That saves 16 MB for a million windows.
 
-const farAway = 1<<32 - 1 // the distance that stands for an unknown offset
+const unknownDistance = 1<<32 - 1 // stands for an unknown offset
 
 // offset returns the base offset of retained batch i, or −1 if it is not known.
 func (w *window) offset(i int) int64 {
-	if w.away[i] == farAway {
+	if w.distances[i] == unknownDistance {
 		return -1
 	}
-	return w.base + int64(w.away[i])
+	return w.base + int64(w.distances[i])
 }
 
 // offsetBefore returns the base offset of the newest batch that begins no later than first, or
@@ -30,20 +30,20 @@ func (w *window) offsetBefore(first int32) int64 {
 // offsets that are too far away from the new one become unknown.
 func (w *window) setOffset(i int, offset int64) {
 	if offset < 0 {
-		w.away[i] = farAway
+		w.distances[i] = unknownDistance
 		return
 	}
-	if d := offset - w.base; d < 0 || d >= farAway {
+	if d := offset - w.base; d < 0 || d >= unknownDistance {
 		w.rebase(i, offset)
 	}
-	w.away[i] = uint32(offset - w.base)
+	w.distances[i] = uint32(offset - w.base)
 }
 
 // rebase moves the base, so that offset can be stored as a distance. It keeps those of the
 // first i offsets that are near enough; the others become unknown.
 func (w *window) rebase(i int, offset int64) {
 	base := offset
-	near := func(known int64) bool { return known >= 0 && known <= offset && offset-known < farAway }
+	near := func(known int64) bool { return known >= 0 && known <= offset && offset-known < unknownDistance }
 	for k := range i {
 		if known := w.offset(k); near(known) {
 			base = min(base, known)
@@ -51,9 +51,9 @@ func (w *window) rebase(i int, offset int64) {
 	}
 	for k := range i {
 		if known := w.offset(k); near(known) {
-			w.away[k] = uint32(known - base)
+			w.distances[k] = uint32(known - base)
 		} else {
-			w.away[k] = farAway
+			w.distances[k] = unknownDistance
 		}
 	}
 	w.base = base

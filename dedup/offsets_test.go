@@ -13,18 +13,18 @@ func TestOffsets(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var o window
 		var want []int64
-		step := rapid.OneOf(rapid.Int64Range(1, 1000), rapid.Int64Range(farAway-2, farAway+2), rapid.Int64Range(1, 1<<40))
+		step := rapid.OneOf(rapid.Int64Range(1, 1000), rapid.Int64Range(unknownDistance-2, unknownDistance+2), rapid.Int64Range(1, 1<<40))
 		next := rapid.Int64Range(0, 1<<50).Draw(rt, "first")
 		for range rapid.IntRange(1, 40).Draw(rt, "n") {
 			if len(want) == MaxInFlight {
-				copy(o.away[:], o.away[1:])
+				copy(o.distances[:], o.distances[1:])
 				want = want[1:]
 			}
 			switch rapid.SampledFrom([]string{"on", "on", "on", "unknown", "back"}).Draw(rt, "kind") {
 			case "on":
 				next += step.Draw(rt, "step")
 				for i, w := range want {
-					if next-w >= farAway {
+					if next-w >= unknownDistance {
 						want[i] = -1
 					}
 				}
@@ -41,7 +41,7 @@ func TestOffsets(t *testing.T) {
 			for i, w := range want {
 				if got := o.offset(i); got != w && got != -1 {
 					rt.Fatalf("offset %d is %d, want %d (%v)", i, got, w, want)
-				} else if got == -1 && w >= 0 && next-w < farAway && want[len(want)-1] >= 0 {
+				} else if got == -1 && w >= 0 && next-w < unknownDistance && want[len(want)-1] >= 0 {
 					rt.Fatalf("offset %d is not known, want %d (%v)", i, w, want)
 				}
 			}

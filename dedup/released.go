@@ -7,7 +7,7 @@ const CodeInvalidRecord = 87
 
 // Forget drops all that is known of a producer, so that its broker is asked again.
 func (t *Table) Forget(key Key) {
-	w := t.held(key)
+	w := t.windowOf(key)
 	w.n = 0
-	t.release(key, w)
+	t.removeIfEmpty(key, w)
 }

@@ -26,9 +26,9 @@ func (w *window) restore(s Snapshot) {
 	w.lasts[0], w.crcs[0], w.n = s.Last, s.CRC, 1
 }
 
-// comesAgain is how long clients usually wait at most before they send a refused batch again, in
+// maxRetryDelay is the longest time that clients usually wait before they retry a refused batch, in
 // seconds.
-const comesAgain = 10
+const maxRetryDelay = 10
 
 // Sweep removes windows that were last used before the given time. It passes their snapshots
 // to Demote, and returns how many it removed. Each call looks at no more than limit windows,
@@ -44,7 +44,7 @@ func (t *Table) Sweep(before uint32, limit int) int {
 		if limit < 0 {
 			break
 		}
-		isStarting := w.start != nil && (len(w.start.onTheWay) > 0 || w.used+comesAgain >= before)
+		isStarting := w.start != nil && (len(w.start.inFlight) > 0 || w.used+maxRetryDelay >= before)
 		if w.used >= before || isStarting {
 			continue
 		}

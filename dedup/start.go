@@ -12,10 +12,10 @@ import (
 type start struct {
 	epoch       int16
 	first, last int32       // the sequences of the producer's first batch
-	onTheWay    []forwarded // forwarded and unanswered: copies of the first batch, and of earlier first ones
+	inFlight    []forwarded // forwarded and unanswered: copies of the first batch, and of earlier first ones
 	waiting     []Link      // links whose next batch waits for the answer to the first one
 	code        int16       // error code of the last refusal; 0 if there was none
-	gone        bool        // after that refusal, the client won't send the first batch again
+	abandoned   bool        // after that error, the client won't send the first batch again
 	held        []heldBack  // batches held back since the first batch was last submitted
 }
 
@@ -35,23 +35,22 @@ type heldBack struct {
 
 func forwardedAs(b *Batch) forwarded { return forwarded{b.Link, b.Epoch, b.First} }
 
-// is reports whether b is the first batch, or a retry of it.
-func (s *start) is(b *Batch) bool {
+// isFirstBatch reports whether b is the first batch, or a retry of it.
+func (s *start) isFirstBatch(b *Batch) bool {
 	return b.Epoch == s.epoch && b.First == s.first && b.Last == s.last
 }
 
-// over reports whether the first batch will not come again before b, so that b becomes the
-// first one. That is always so if b has another epoch or does not lie behind the first batch,
-// and after an error for which clients give a batch up.
+// isReplacedBy reports whether b becomes the first batch, because the old first batch will not come again.
+// That is always true if b has another epoch, if b does not come after the first batch, or if the first
+// batch got an error that clients don't retry.
 //
-// Otherwise it follows from what was held back. A client sends unanswered batches again in
-// their order, so the first batch is settled if the client sends a batch again that was held
-// back. On a new connection it may have sent up to MaxInFlight batches before it learnt what
-// happened to the first one. Something else may have answered the first batch, such as a
-// second replica of Oncegate. The same holds if the client opens a new connection for each
-// attempt.
-func (s *start) over(b *Batch) bool {
-	if s.gone || b.Epoch != s.epoch || !sequence.After(b.First, s.first) {
+// Otherwise the held-back batches decide. A client retries its unanswered batches in their order. So if it
+// retries a batch that was held back, it is done with the first batch. Something else may have answered
+// that one, such as another Oncegate. On a new connection, the client may send up to MaxInFlight batches
+// before it learns what happened to the first one. The same limit applies if it opens a new connection for
+// each attempt.
+func (s *start) isReplacedBy(b *Batch) bool {
+	if s.abandoned || b.Epoch != s.epoch || !sequence.After(b.First, s.first) {
 		return true
 	}
 	if i := s.heldOn(b.Link); i >= 0 {
@@ -60,8 +59,8 @@ func (s *start) over(b *Batch) bool {
 	return len(s.held) >= MaxInFlight
 }
 
-// mayLieBefore reports whether there may be a batch before b that the table has not seen.
-func (s *start) mayLieBefore(b *Batch) bool {
+// mayMissEarlierBatch reports whether there may be a batch before b that the table has not seen.
+func (s *start) mayMissEarlierBatch(b *Batch) bool {
 	return b.First > 0 && (b.Epoch != s.epoch || !sequence.AtOrAfter(b.First, s.first))
 }
 
@@ -71,12 +70,12 @@ func (s *start) heldOn(link Link) int {
 
 // submit decides on a batch while the broker may not know its producer.
 func (s *start) submit(b *Batch) Verdict {
-	if s.is(b) {
+	if s.isFirstBatch(b) {
 		s.held = s.held[:0]
-		s.onTheWay = append(s.onTheWay, forwardedAs(b))
+		s.inFlight = append(s.inFlight, forwardedAs(b))
 		return Verdict{Kind: Forward}
 	}
-	if slices.ContainsFunc(s.onTheWay, func(one forwarded) bool { return one.link == b.Link }) {
+	if slices.ContainsFunc(s.inFlight, func(one forwarded) bool { return one.link == b.Link }) {
 		s.waiting = append(s.waiting, b.Link)
 		return Verdict{Kind: Wait}
 	}
@@ -100,8 +99,8 @@ func (s *start) hold(b *Batch) Verdict {
 // answered records that b is no longer on its way. It returns wake, with the links that waited
 // for the answer appended.
 func (s *start) answered(b *Batch, wake []Link) []Link {
-	if i := slices.Index(s.onTheWay, forwardedAs(b)); i >= 0 {
-		s.onTheWay = slices.Delete(s.onTheWay, i, i+1)
+	if i := slices.Index(s.inFlight, forwardedAs(b)); i >= 0 {
+		s.inFlight = slices.Delete(s.inFlight, i, i+1)
 	}
 	wake = append(wake, s.waiting...)
 	s.waiting = s.waiting[:0]

@@ -9,8 +9,8 @@ const (
 	// Duplicate: a broker has stored the batch before. Answer with the verdict's Offset, which
 	// is −1 if it is not known.
 	Duplicate
-	// Wait: the producer's first batch is in flight on the same link. An event will name the
-	// link in its wake list. Then submit the batch again.
+	// Wait: the producer's first batch is in flight on the same link. Submit the batch again when Stored,
+	// Failed or Lost returns this link.
 	Wait
 	// Hold: a batch before this one may have to be stored first. Answer with the verdict's
 	// Code, after which the client sends the batch again. It is the error of the producer's
@@ -38,7 +38,7 @@ const (
 	CodeUnknownTopicID          = 100
 )
 
-// Verdict is the answer to Submit.
+// Verdict is the result of Submit.
 type Verdict struct {
 	Kind   Kind
 	Code   int16 // Hold: the protocol's error code
@@ -57,7 +57,7 @@ type Verdict struct {
 // Options set where idle windows are kept.
 type Options struct {
 	// Recall removes and returns the snapshot that Demote took. If it is nil, a window that
-	// was given away is forgotten.
+	// Sweep has removed is forgotten.
 	Recall func(Key) (Snapshot, bool)
 	// Demote takes the snapshot of an idle window. It may be nil.
 	Demote func(Snapshot)

@@ -436,7 +436,7 @@ func (w *world) fault() string {
 	for li, l := range w.links {
 		if l.blocked {
 			win := w.tables[l.table].windows[Key{Topic: 1, ProducerID: w.clients[l.client].pid}]
-			if win == nil || win.start == nil || !slices.Contains(win.start.waiting, Link(li+1)) || len(win.start.onTheWay) == 0 {
+			if win == nil || win.start == nil || !slices.Contains(win.start.waiting, Link(li+1)) || len(win.start.inFlight) == 0 {
 				return fmt.Sprintf("link %d waits for ever", li)
 			}
 		}
@@ -454,7 +454,7 @@ func (w *world) clone() *world {
 			copied := *win
 			if win.start != nil {
 				s := *win.start
-				s.onTheWay, s.waiting, s.held = slices.Clone(s.onTheWay), slices.Clone(s.waiting), slices.Clone(s.held)
+				s.inFlight, s.waiting, s.held = slices.Clone(s.inFlight), slices.Clone(s.waiting), slices.Clone(s.held)
 				copied.start = &s
 			}
 			to.windows[k] = &copied

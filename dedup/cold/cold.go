@@ -3,7 +3,7 @@
 // It is a Ristretto cache, which may drop, refuse or evict any entry at any time. That is
 // harmless here: without a snapshot a retry is forwarded, and the broker answers it.
 //
-// Ristretto itself takes some 230 bytes for each entry, five times as much as a snapshot. So
+// Ristretto takes some 230 bytes for each entry, five times as much as a snapshot. So
 // an entry is a page of many snapshots. The hash of a snapshot's key selects its page.
 package cold
 
@@ -24,7 +24,7 @@ const (
 	pageBytes = pageSnapshots*int64(unsafe.Sizeof(dedup.Snapshot{})) + 300
 )
 
-// Cache is the cold tier. Its methods may be called by many goroutines.
+// Cache holds the snapshots of idle producers. Its methods may be called by many goroutines.
 type Cache struct {
 	cache *ristretto.Cache[uint64, *page]
 	pages uint64
@@ -76,7 +76,7 @@ func New(limit int64) (*Cache, error) {
 	return c, nil
 }
 
-// leave is called for every page that Ristretto lets go of or never took.
+// leave is called forevery page that Ristretto lets go of or never took.
 func (c *Cache) leave(p *page) {
 	if p == nil {
 		return
@@ -131,8 +131,8 @@ func (p *page) add(c *Cache, s dedup.Snapshot) {
 	c.replaced.Add(1)
 }
 
-// Recall removes and returns the snapshot of a key. It is not kept any longer, since a broker
-// may lose the batches that it describes.
+// Recall removes and returns the snapshot for k. The cache must not keep it, since a broker may later lose
+// the batch that it describes.
 func (c *Cache) Recall(k dedup.Key) (dedup.Snapshot, bool) {
 	if p := c.page(hash(k) % c.pages); p != nil {
 		if s, ok := p.take(k); ok {

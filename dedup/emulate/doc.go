@@ -1,18 +1,18 @@
-// Package emulate decides on batches as a Kafka broker does that checks sequences. It stands in
-// front of brokers that don't.
+// Package emulate checks the sequence numbers of idempotent producers, as a Kafka broker does. It is used
+// in front of brokers that don't support idempotence.
 //
-// Such a broker stores whatever it gets. So Oncegate gives out the producer ids, checks the
-// sequences, and refuses what a broker would refuse. It takes the producer id out of each batch,
-// and leaves a mark of it. Only one batch is in flight for a partition. If its answer gets lost,
-// the log shows by the mark whether the batch is stored.
+// Such a broker stores whatever it gets. So Oncegate gives out the producer ids, checks the sequence
+// numbers, and refuses what Kafka would refuse. It removes the producer id from each batch, and puts a
+// hash of it into the header: the batch's mark. Only one batch is in flight for a partition. If its
+// response gets lost, Oncegate searches the log for the mark.
 //
 // Three rules:
 //
-//   - What is answered as stored is in the log at that moment. So a log that was cut off, or a
-//     topic that was created again, costs no records.
-//   - A batch in doubt is looked for before its producer writes anything else.
-//   - A producer that isn't known may have written through another process, which left its marks.
-//     So its batches are looked for, too, until the next one in its sequence isn't there.
+//   - A batch is acknowledged only if it is in the log at that moment. So no records are lost
+//     if the log was truncated, or the topic was created again.
+//   - If a batch may be stored, the log is searched before its producer writes anything else.
+//   - An unknown producer may have written through another process. So the log is searched for
+//     its batches, too, until the next one in its sequence isn't there.
 //
 // The package is a pure state machine: no sockets, no goroutines, no locks and no clock.
 // testdata/*.txt shows each rule as a dialogue.

@@ -30,8 +30,8 @@ func (s small) start() *world {
 }
 
 // check visits every state that can be reached, but no more than most of them.
-func (s small) check(most int) model.Result {
-	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: most}.Run()
+func (s small) check(limit int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: limit}.Run()
 }
 
 // Each batch is stored once, in order, and what is answered as stored is in the log. The check
@@ -47,7 +47,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "refusals in a new topic", batches: []int{3}, faults: 1, deaf: 1, wipes: 1},
 		{name: "idle, and a new epoch", batches: []int{3}, faults: 2, pauses: 1, bump: 1},
 	}
-	most := 8000
+	limit := 8000
 	if *full {
 		worlds = []small{
 			{name: "one producer", batches: []int{7}, faults: 3, deaf: 1},
@@ -57,10 +57,10 @@ func TestModelCheck(t *testing.T) {
 			{name: "refusals in a new topic", batches: []int{4}, faults: 2, deaf: 1, wipes: 1},
 			{name: "idle, and a new epoch", batches: []int{5}, faults: 3, deaf: 1, restarts: 1, pauses: 1, bump: 2},
 		}
-		most = 300_000
+		limit = 300_000
 	}
 	for _, s := range worlds {
-		r := s.check(most)
+		r := s.check(limit)
 		t.Logf("%s, %d faults, %d restarts, %d new topics: %v", s.name, s.faults, s.restarts, s.wipes, r)
 		if r.Fault != "" {
 			t.FailNow()

@@ -6,8 +6,8 @@ import (
 	"github.com/oncegate/oncegate/internal/sequence"
 )
 
-// Batch is a batch by its place in its producer's sequence. The sequence of its last record may be
-// lower than that of its first: after 2147483647 comes 0.
+// Batch identifies a batch by its producer and its sequence numbers. Last may be less than First: after
+// 2147483647 comes 0.
 type Batch struct {
 	ProducerID  int64
 	Epoch       int16
@@ -16,20 +16,20 @@ type Batch struct {
 
 func (b Batch) count() int64 { return int64(sequence.Distance(b.First, b.Last)) + 1 }
 
-// follows reports whether a batch that begins with sequence first comes right behind b.
-func (b Batch) follows(first int32) bool { return sequence.Next(b.Last) == first }
+// isFollowedBy reports whether a batch that begins with sequence first comes right after b.
+func (b Batch) isFollowedBy(first int32) bool { return sequence.Next(b.Last) == first }
 
-// isBehind reports whether b begins later than other. If b has a newer epoch, the first batch of
+// isAfter reports whether b begins later than other. If b has a newer epoch, the first batch of
 // that epoch takes the place of other.
-func (b Batch) isBehind(other Batch) bool {
+func (b Batch) isAfter(other Batch) bool {
 	if b.Epoch > other.Epoch {
 		return b.First > 0
 	}
 	return b.Epoch == other.Epoch && sequence.After(b.First, other.First)
 }
 
-// Mark returns what is left of the producer id in a stored batch: a number of 46 bits in the place
-// of epoch and sequence. Any process that knows the batch can compute it.
+// Mark returns a 46-bit hash of the batch's producer id, epoch and first sequence. A stored batch has it
+// in its fields for epoch and base sequence. Any process that knows the batch can compute it.
 func (b Batch) Mark() (epoch int16, baseSequence int32) {
 	// SplitMix64
 	sum := uint64(b.ProducerID)*0x9e3779b97f4a7c15 + uint64(uint16(b.Epoch))<<32 + uint64(uint32(b.First))
@@ -43,14 +43,13 @@ func (b Batch) Mark() (epoch int16, baseSequence int32) {
 type Kind uint8
 
 const (
-	// Write: send the batch to the broker, and report the outcome by Stored or Lost, unless the
-	// broker has refused it.
+	// Write: send the batch to the broker. Then call Stored or Lost, unless the broker has refused it.
 	Write Kind = iota + 1
-	// Search: when it is At, look in the log for the verdict's Batch, from Offset on. Report it by
+	// Search: wait until the time At. Then search the log for the verdict's Batch, from Offset on. Call
 	// Found or Absent, and submit the batch again.
 	Search
 	// Answer: if the log still has the verdict's Batch at Offset, give the client the verdict's
-	// Code. With code 0, its batch is stored there. Otherwise the log was cut off, or the topic was
+	// Code. With code 0, its batch is stored there. Otherwise the log was truncated, or the topic was
 	// created again. Then call Forget, and submit the batch again.
 	Answer
 	// Refuse: give the client the verdict's Code.
@@ -64,7 +63,7 @@ const (
 	codeInvalidProducerEpoch = 47
 )
 
-// Verdict is the answer to Submit.
+// Verdict is the result of Submit.
 type Verdict struct {
 	Kind   Kind
 	Batch  Batch
@@ -74,8 +73,8 @@ type Verdict struct {
 }
 
 // Settle is the time between two searches that find nothing, in milliseconds. A broker may still be
-// handling a request whose connection has broken, and nothing proves that it isn't. But the longer
-// the time, the rarer is a batch that is stored after it (docs/compatibility.md).
+// handling a request whose connection has broken, and nothing can rule that out. But the longer Oncegate
+// waits, the less likely it is that the batch is stored afterwards (docs/compatibility.md).
 const Settle = 1000
 
 // retained is how many batches of a producer are remembered, as by Kafka's brokers.
@@ -91,11 +90,11 @@ type Partition struct {
 
 // producer is what is known of a producer on a partition.
 type producer struct {
-	epoch  int16
-	stored []stored // the newest batches of this epoch, oldest first
-	next   *Batch   // it is not stored; while stored is empty, no batch may overtake it
-	doubt  *doubt
-	putOff *doubt // given up while another batch was submitted; it waits for its own retry
+	epoch    int16
+	stored   []stored // the newest batches of this epoch, oldest first
+	next     *Batch   // a batch that is known to be absent; while stored is empty, no batch may overtake it
+	doubt    *doubt
+	deferred *doubt // its search was given up during another batch's turn; it resumes with its retry
 	// elsewhere is set while the log may hold batches that another process has written.
 	elsewhere bool
 	used      int64
@@ -109,12 +108,12 @@ type stored struct {
 // doubt is a batch that may be stored.
 type doubt struct {
 	Batch
-	from     int64 // there or behind; −1 if that isn't known
+	from     int64 // the lowest offset that it can have; −1 if that isn't known
 	searched bool
 	retried  bool // it is the batch that was submitted last
 	// If a search begins at this time or later and finds nothing, the batch is not stored. −1 if no
 	// broker has answered since.
-	proof int64
+	conclusiveAt int64
 }
 
 // Open must be called before the first batch is submitted. end is the log's end.
@@ -123,8 +122,8 @@ func (p *Partition) Open(end, now int64) { p.end, p.opened = end, now }
 // Reached records where the log ends now. A search for a later batch begins there.
 func (p *Partition) Reached(end int64) { p.end = end }
 
-// Submit decides on a batch. isNew reports whether its producer can't have written to the partition
-// without p's knowledge.
+// Submit decides on a batch. isNew says that p has seen all that this producer has written to the
+// partition.
 func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 	w := p.producers[b.ProducerID]
 	if w == nil {
@@ -134,18 +133,18 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		if isNew { // the batches before it are still on their way, or were refused
 			return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
 		}
-		w = p.of(b, now)
+		w = p.producerOf(b, now)
 		w.elsewhere = true
 	}
 	w.used = now
-	if w.doubt == nil && w.putOff != nil && w.putOff.Batch == b {
-		w.doubt, w.putOff = w.putOff, nil
+	if w.doubt == nil && w.deferred != nil && w.deferred.Batch == b {
+		w.doubt, w.deferred = w.deferred, nil
 	}
 	sameSlot := func(old stored) bool { return old.Epoch == b.Epoch && old.First == b.First }
 	absent := w.next != nil && *w.next == b
 	if w.doubt == nil && w.elsewhere && !absent && b.Epoch >= w.epoch && !slices.ContainsFunc(w.stored, sameSlot) {
-		w.doubt = &doubt{Batch: b, from: -1, proof: p.opened + Settle}
-		if n := len(w.stored); n > 0 && w.stored[n-1].follows(b.First) {
+		w.doubt = &doubt{Batch: b, from: -1, conclusiveAt: p.opened + Settle}
+		if n := len(w.stored); n > 0 && w.stored[n-1].isFollowedBy(b.First) {
 			w.doubt.from = w.stored[n-1].offset
 		}
 	}
@@ -153,12 +152,12 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		d.retried = d.Batch == b
 		v := Verdict{Kind: Search, Batch: d.Batch, Offset: d.from}
 		if d.searched {
-			v.At = d.proof
+			v.At = d.conclusiveAt
 		}
 		return v
 	}
 	if len(w.stored) == 0 {
-		if w.next != nil && b.isBehind(*w.next) {
+		if w.next != nil && b.isAfter(*w.next) {
 			return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
 		}
 		return Verdict{Kind: Write}
@@ -169,9 +168,9 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 		}
 	}
 	switch newest := w.stored[len(w.stored)-1]; {
-	case b.Epoch == w.epoch && newest.follows(b.First), b.Epoch > w.epoch && b.First == 0:
+	case b.Epoch == w.epoch && newest.isFollowedBy(b.First), b.Epoch > w.epoch && b.First == 0:
 		return Verdict{Kind: Write}
-	case b.isBehind(newest.Batch): // a gap stays one, whatever has become of the log
+	case b.isAfter(newest.Batch): // a gap is refused whatever the log holds now
 		return Verdict{Kind: Refuse, Code: codeOutOfOrderSequence}
 	case b.Epoch < w.epoch:
 		return Verdict{Kind: Answer, Batch: newest.Batch, Offset: newest.offset, Code: codeInvalidProducerEpoch}
@@ -180,8 +179,8 @@ func (p *Partition) Submit(b Batch, isNew bool, now int64) Verdict {
 	}
 }
 
-// of returns what is known of a batch's producer. If the batch has a new epoch, that is nothing.
-func (p *Partition) of(b Batch, now int64) *producer {
+// producerOf returns what is known of a batch's producer. If the batch has a new epoch, that is nothing.
+func (p *Partition) producerOf(b Batch, now int64) *producer {
 	w := p.producers[b.ProducerID]
 	if w == nil || w.epoch != b.Epoch {
 		w = &producer{epoch: b.Epoch, elsewhere: w != nil && w.elsewhere}
@@ -197,14 +196,14 @@ func (p *Partition) of(b Batch, now int64) *producer {
 // Stored records that a broker has stored b at offset.
 func (p *Partition) Stored(b Batch, offset, now int64) {
 	p.end = offset + b.count()
-	w := p.of(b, now)
-	// Nothing lies behind a new batch. If it seems so, the topic was created again.
+	w := p.producerOf(b, now)
+	// A new batch has the highest offset. If an old one has a higher offset, the topic was created again.
 	w.stored = slices.DeleteFunc(w.stored, func(old stored) bool { return old.offset >= offset })
 	w.store(b, offset)
 }
 
 func (w *producer) store(b Batch, offset int64) {
-	w.doubt, w.putOff, w.next = nil, nil, nil
+	w.doubt, w.deferred, w.next = nil, nil, nil
 	// Retries may come in another order than the batches were stored in.
 	at := len(w.stored)
 	for at > 0 && w.stored[at-1].offset > offset {
@@ -223,30 +222,30 @@ func (w *producer) store(b Batch, offset int64) {
 // Lost records that nobody knows whether b is stored. answered reports whether the broker has
 // answered b, so that it isn't handling it any more.
 func (p *Partition) Lost(b Batch, answered bool, now int64) {
-	d := &doubt{Batch: b, from: p.end, proof: -1}
+	d := &doubt{Batch: b, from: p.end, conclusiveAt: -1}
 	if answered {
-		d.proof = now
+		d.conclusiveAt = now
 	}
-	p.of(b, now).doubt = d
+	p.producerOf(b, now).doubt = d
 }
 
 // Found records that the log holds the batch of a Search verdict at offset. If the log's batch ends
 // with another sequence, b must have that one.
-func (p *Partition) Found(b Batch, offset, now int64) { p.of(b, now).store(b, offset) }
+func (p *Partition) Found(b Batch, offset, now int64) { p.producerOf(b, now).store(b, offset) }
 
 // Absent records that a search for the batch of a Search verdict has found nothing. from is the
-// offset behind what was read, and began is when the search began. The broker may have stood still
-// since then, so only the time after its answer counts.
+// offset after what was read, and began is when the search began. The broker may have been paused
+// since then, so only the time after its response counts.
 func (p *Partition) Absent(b Batch, from, began, now int64) {
-	w := p.of(b, now)
+	w := p.producerOf(b, now)
 	d := w.doubt
 	if d == nil {
 		return
 	}
 	d.from, d.searched = from, true
-	if d.proof < 0 {
-		d.proof = now + Settle
-	} else if began >= d.proof {
+	if d.conclusiveAt < 0 {
+		d.conclusiveAt = now + Settle
+	} else if began >= d.conclusiveAt {
 		w.notStored(b)
 	}
 }
@@ -255,7 +254,7 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 // written those.
 func (w *producer) notStored(b Batch) {
 	n := len(w.stored)
-	gap := n > 0 && b.isBehind(w.stored[n-1].Batch) && !w.stored[n-1].follows(b.First)
+	gap := n > 0 && b.isAfter(w.stored[n-1].Batch) && !w.stored[n-1].isFollowedBy(b.First)
 	w.next, w.doubt = &b, nil
 	w.elsewhere = w.elsewhere && gap
 }
@@ -271,9 +270,9 @@ func (p *Partition) Interrupted(b Batch, from int64) {
 // GiveUp ends the search for the batch of a Search verdict. The batch counts as not stored.
 // If another batch was submitted, b's retry gets a Search verdict, too: the caller may want to refuse it.
 func (p *Partition) GiveUp(b Batch, now int64) {
-	w := p.of(b, now)
+	w := p.producerOf(b, now)
 	if d := w.doubt; d != nil && !d.retried {
-		w.putOff = d
+		w.deferred = d
 	}
 	w.notStored(b)
 }
@@ -281,7 +280,7 @@ func (p *Partition) GiveUp(b Batch, now int64) {
 // Forget forgets what is known of b's producer. p then accepts b, or any earlier batch.
 func (p *Partition) Forget(b Batch, now int64) {
 	delete(p.producers, b.ProducerID)
-	p.of(b, now).next = &b
+	p.producerOf(b, now).next = &b
 }
 
 // Len returns how many producers are known.

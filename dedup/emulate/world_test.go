@@ -94,7 +94,7 @@ func (c *client) number(b Batch) int { return int(b.Epoch)*c.bump + int(b.First/
 func (w *world) actions() (all []model.Action) {
 	add := func(name string, do func()) { all = append(all, model.Action{Name: name, Do: do}) }
 	for i, c := range w.producers {
-		if most := c.acked + 1; c.next < c.batches && (c.next < most || c.sure && c.next == most && c.next != c.bump) {
+		if limit := c.acked + 1; c.next < c.batches && (c.next < limit || c.sure && c.next == limit && c.next != c.bump) {
 			add(fmt.Sprintf("producer %d sends batch %d", i, c.next), func() { c.next++; c.queue++ })
 		}
 		if c.deaf {

@@ -2,15 +2,15 @@ package keys
 
 import "slices"
 
-// A record conflicts if its key is known with other content. Usually it is left out like any
-// repeat. But a record that has a Fine must never get a success for other content. Its whole batch is
-// refused, before anything is claimed or written for it.
+// A record conflicts if its id is known with other content. Usually it is skipped like any repeat. But a
+// record that has a Fine (an "exact" record) must never be acknowledged for other content. Its whole batch
+// is refused, before anything is claimed or written for it.
 //
-// That also holds if the key is only pending. Otherwise the record could fill the slot first. The
+// That also holds if the id is only pending. Otherwise the record could fill the slot first. The
 // broker would then acknowledge the other batch, too, since it does not compare contents.
 
-// Fine makes a Sum exact: together they are 64 bits of a digest of the content. The zero Fine
-// means that there is only the Sum, or nothing.
+// Fine holds 48 more bits of the digest of a record's content; Record.Sum holds the other 16. The zero
+// Fine means that these bits are not known.
 type Fine [6]byte
 
 // Exact returns the Sum and the Fine for a digest of a record's content. Neither is zero.
@@ -29,7 +29,7 @@ func (r *Record) At(partition int32, offset int64) Place {
 	return Place{Partition: partition, Offset: offset, Sum: r.Sum, Fine: r.Fine}
 }
 
-// Differs reports whether the record surely has other content than the one at a place.
+// Differs reports whether the record's content is certainly different from that of the stored record.
 func (r *Record) Differs(from Place) bool {
 	if r.Sum == 0 || from.Sum == 0 {
 		return false
@@ -40,10 +40,10 @@ func (r *Record) Differs(from Place) bool {
 
 // Refusal says why a batch must be refused.
 type Refusal struct {
-	// Records lists those that conflict, by their index in the batch.
+	// Records lists the records that conflict, by their index in the batch.
 	Records []int
 	// Pending are the claims with which some of them conflict. Their records may never be stored. If the
-	// caller can find out what such a slot holds, it should say so, and submit the batch again.
+	// caller can find out what such a slot holds, it should tell the table, and submit the batch again.
 	Pending []*Claim
 }
 
@@ -105,14 +105,14 @@ func (v *Verdict) writesExact(batch []Record) bool {
 	return slices.ContainsFunc(v.Write, func(i int) bool { return batch[i].IsExact() })
 }
 
-// Repeat is a record that is left out.
+// Repeat is a record that is skipped.
 type Repeat struct {
 	Index     int   // in its batch
 	Original  Place // its offset is −1 if the original is in the same batch, or if nobody knows
 	Conflicts bool  // the original has other content
 }
 
-// Repeats returns the records that the verdict leaves out.
+// Repeats returns the records that the verdict skips.
 func (v *Verdict) Repeats() func(yield func(Repeat) bool) {
 	return func(yield func(Repeat) bool) {
 		for i, at := range v.places {

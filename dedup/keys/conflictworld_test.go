@@ -91,7 +91,7 @@ func (w *world) close(slot Slot, writers Writers) bool {
 func (w *world) giveUp(c *client) {
 	if c.unused && (w.close(c.mine, w.slots.of(c.mine).Leave()) || w.bug == freedOpen) {
 		for _, r := range c.records {
-			w.store.settle(news{key: r.Key, slot: c.mine})
+			w.store.settle(update{key: r.Key, slot: c.mine})
 		}
 	}
 	c.batch, c.unused = "", false

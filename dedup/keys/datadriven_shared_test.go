@@ -17,7 +17,7 @@ type sharedDialogue struct {
 	writers sharedSlots
 	said    []*sharedBatch
 	slots   int64
-	news    []news // that the store has not got yet
+	updates []update // that the store has not got yet
 }
 
 type sharedBatch struct {
@@ -50,10 +50,10 @@ func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return d.submit(len(d.said))
 	}
 	if td.Cmd == "told" { // what was learnt reaches the store
-		for _, n := range d.news {
+		for _, n := range d.updates {
 			d.store.settle(n)
 		}
-		d.news = nil
+		d.updates = nil
 		return d.holds()
 	}
 	n, err := strconv.Atoi(strings.TrimPrefix(td.CmdArgs[0].Key, "#"))
@@ -79,7 +79,9 @@ func (d *sharedDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	default:
 		td.Fatalf(t, "unknown command %s", td.Cmd)
 	}
-	b.table.Settled(claim, func(key Key, at Place, stored bool) { d.news = append(d.news, news{key, claim.Slot, at, stored}) })
+	b.table.Settled(claim, func(key Key, at Place, stored bool) {
+		d.updates = append(d.updates, update{key, claim.Slot, at, stored})
+	})
 	return "ok\n"
 }
 

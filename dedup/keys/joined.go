@@ -2,10 +2,11 @@ package keys
 
 import "slices"
 
-// A borrowed slot may be claimed for a batch that is joined from several of its producer's. After a kill
-// these come apart, and the broker takes any batch of the right size in the slot for the first one. So the
-// slot may only be filled with the first of its records. Whoever has others writes the joined batch instead.
-// That is safe, since it could still arrive by itself. If a broker refuses its records, the slot is given up.
+// A slot of a client's producer id may be claimed for a joined batch, which is made of several of the
+// client's batches. After a kill, the client retries those one by one. The broker takes any batch of the
+// right size in the slot for the first of them. So the slot may only be filled with the leading records of
+// the joined batch. A caller that has other records writes the whole joined batch instead. That is safe,
+// since the joined batch could still arrive anyway. If a broker refuses its records, the slot is given up.
 
 // joined is a batch as its caller has it, and the indexes of the records that are claimed.
 type joined struct {
@@ -13,23 +14,24 @@ type joined struct {
 	write []int
 }
 
-// KeepJoined keeps a copy of the joined batch for which the verdict has made a new claim, until that is over.
+// KeepJoined keeps a copy of the joined batch for which the verdict has made a new claim. The copy is
+// dropped when the claim ends.
 func (v *Verdict) KeepJoined(batch []byte) {
-	if l := v.Claim.loan; l != nil && l.busy {
+	if l := v.Claim.reused; l != nil && l.busy {
 		l.joined = joined{slices.Clone(batch), v.Write}
 	}
 }
 
-// Joined returns a batch of which some records must be written in place of those in v.Write. It returns
-// nil if there is no need for that. The result must not be changed.
+// Joined returns a batch, and the indexes of its records that must be written instead of v.Write. It
+// returns nil if v.Write can be written. The caller must not change the result.
 func (v *Verdict) Joined(batch []Record) (other []byte, write []int) {
 	c := v.Claim
-	if c.loan == nil || c.over || len(v.Write) >= len(c.records) {
+	if c.reused == nil || c.over || len(v.Write) >= len(c.records) {
 		return nil, nil
 	}
 	for rank, i := range v.Write {
 		if batch[i].Key != c.records[rank].Key {
-			return c.loan.joined.batch, c.loan.joined.write
+			return c.reused.joined.batch, c.reused.joined.write
 		}
 	}
 	return nil, nil

@@ -1,15 +1,16 @@
 package keys
 
-// Lookup is what a table knows of a batch. To look keys up takes longer than to decide on them, so
-// a caller that asks first need not pay twice. It is valid until the table or the batch changes.
+// Lookup is what a table knows of a batch. Looking up ids is the slow part of a decision. With a Lookup, a
+// caller can first call Knows and then Submit, and look them up only once. It is valid until the table or
+// the batch changes.
 type Lookup struct {
 	table   *Table
 	batch   []Record
 	refusal *Refusal
-	unknown bool // none of the keys is stored
+	unknown bool // none of the ids is stored
 }
 
-// LookUp looks for the keys of a batch. It changes nothing.
+// LookUp looks for the ids of a batch. It changes nothing.
 func (t *Table) LookUp(batch []Record) Lookup {
 	return Lookup{t, batch, t.Refuses(batch), !t.Knows(batch)}
 }
@@ -17,7 +18,7 @@ func (t *Table) LookUp(batch []Record) Lookup {
 // Knows reports whether some of the records are stored already, or conflict.
 func (l Lookup) Knows() bool { return !l.unknown || l.refusal != nil }
 
-// Submit is Table.Submit.
+// Submit decides on the batch; see Table.Submit.
 func (l Lookup) Submit(fresh Slot) Verdict {
 	if l.refusal != nil {
 		return Verdict{Refusal: l.refusal}
@@ -25,10 +26,10 @@ func (l Lookup) Submit(fresh Slot) Verdict {
 	return l.table.submit(l.batch, fresh, l.unknown)
 }
 
-// Borrow is Table.Borrow.
-func (l Lookup) Borrow(own Slot, link uint64, now int64) (Verdict, Lack) {
+// Borrow decides on the batch; see Table.Borrow.
+func (l Lookup) Borrow(client Slot, link uint64, now int64) (Verdict, Lack) {
 	if l.refusal != nil {
 		return Verdict{Refusal: l.refusal}, LacksNothing
 	}
-	return l.table.borrow(l.batch, own, link, now, l.unknown)
+	return l.table.reuse(l.batch, client, link, now, l.unknown)
 }

@@ -1,17 +1,17 @@
 package keys
 
-// Memory remembers where keys are stored, for all rules together. Each rule has a Share of it, with
-// a window of its own. One share may take all the room. When there is none left, the largest share
-// forgets its oldest key. So a busy rule never pushes out the keys of a quiet one.
+// Memory remembers where ids are stored, for all rules together. Each rule has a Share of it, with
+// a separate window. One share may take all the room. When there is none left, the largest share
+// forgets its oldest id. So a busy rule never pushes out the ids of a quiet one.
 //
-// Keys belong to their topics, and a topic belongs to the share of its rule. So the rules can change
-// without the loss of a key. All times are milliseconds on the caller's clock.
+// Ids belong to their topics, and a topic belongs to the share of its rule. So the rules can change
+// without the loss of an id. All times are milliseconds on the caller's clock.
 type Memory struct {
 	entries []entry  // numbered from 1; entry.older is the number of the next one with the same hash
 	next    []uint32 // for each entry: the next one of its Run, or the next free one
 	heads   []uint32 // for each hash: the number of its newest entry, and above that a filter (see bit)
 	width   uint     // how many bits a number has
-	fines   []Fine   // for each entry; nil until a key has one
+	fines   []Fine   // for each entry; nil until an id has one
 	used    uint32   // entries beyond this one were never used
 	free    uint32
 	len     int
@@ -19,12 +19,12 @@ type Memory struct {
 	topics  map[[16]byte]*Topic
 	last    *Topic // the one that was used last; it may be nil
 	shares  []*Share
-	rules   int                    // the first so many shares are those of rules
+	rules   int                    // the number of shares that belong to rules; they come first
 	ruleOf  func(topic string) int // see SetRules
 	runs    int                    // in all shares
 	started uint64                 // runs so far
 
-	warmed int    // how many of the keys that are forgotten next are in the cache
+	warmed int    // how many of the ids that are forgotten next are in the cache
 	read   uint32 // see warm.go
 
 	now     int64
@@ -32,13 +32,13 @@ type Memory struct {
 	added   uint64
 	dropped uint64
 	since   int64 // see AddedSince
-	lost    int64 // when the newest key was stored that was dropped
+	lost    int64 // when the newest id was stored that was dropped
 }
 
-// NewMemory returns a memory with room for so many keys. Each takes KeyBytes, and the size of a Fine
-// more once one of them is exact.
+// NewMemory returns a memory for up to room ids. Each id takes KeyBytes. Once an exact record is added,
+// each id also takes the size of a Fine.
 func NewMemory(room int, now int64) *Memory {
-	// No entry has the number 0. One is spare: a key is added before the oldest one is forgotten.
+	// No entry has the number 0. One is spare: an id is added before the oldest one is forgotten.
 	width := uint(0)
 	for (room+1)>>width > 0 {
 		width++
@@ -49,28 +49,28 @@ func NewMemory(room int, now int64) *Memory {
 	}
 }
 
-// Len returns the number of keys.
+// Len returns the number of ids.
 func (m *Memory) Len() int { return m.len }
 
-// Room returns how many keys there is room for.
+// Room returns how many ids there is room for.
 func (m *Memory) Room() int { return len(m.entries) - 2 }
 
-// Added returns how many keys were ever added.
+// Added returns how many ids were ever added.
 func (m *Memory) Added() uint64 { return m.added }
 
-// Dropped returns how many keys were forgotten for want of room.
+// Dropped returns how many ids were forgotten for lack of room.
 func (m *Memory) Dropped() uint64 { return m.dropped }
 
-// Whole returns since when all stored keys are known, as long as their windows last.
+// Whole returns the time since which no stored id is missing, except those whose window is over.
 func (m *Memory) Whole() int64 { return max(m.since, m.lost) }
 
-// AddedSince is Share.AddedSince for what Whole returns.
+// AddedSince records that all ids were added that were stored since a time. See Whole.
 func (m *Memory) AddedSince(at int64) { m.since = at }
 
-// SetTime sets when the next keys count as stored. It may go back, for keys that were stored earlier.
+// SetTime sets when the next ids count as stored. It may go back, for ids that were stored earlier.
 func (m *Memory) SetTime(at int64) { m.now = at }
 
-// SetTag sets the Run.Tag of the next keys.
+// SetTag sets the Run.Tag of the next ids.
 func (m *Memory) SetTag(tag int) { m.tag = tag }
 
 func (m *Memory) hash(key *Key) uint32 {
@@ -79,9 +79,9 @@ func (m *Memory) hash(key *Key) uint32 {
 
 func (m *Memory) head(key *Key) *uint32 { return &m.heads[m.hash(key)] }
 
-// bit returns a key's bit in the filter of its head. Each entry with the hash has its bit set. So most new
-// keys are known to be new without a look at an entry, which is seldom in the processor's cache. If the
-// numbers leave no room for a filter, it returns 0.
+// bit returns an id's bit in the filter of its head. Every entry in the head's chain has its bit set
+// there. So most new ids are recognised without reading an entry, which is seldom in the processor's
+// cache. bit returns 0 if the entry numbers leave no room for a filter.
 func (m *Memory) bit(key *Key) uint32 {
 	return 1 << (m.width + uint(key[0]>>32*uint64(32-m.width)>>32))
 }
@@ -89,7 +89,7 @@ func (m *Memory) bit(key *Key) uint32 {
 // newest returns the number in a head.
 func (m *Memory) newest(head uint32) uint32 { return head & (1<<m.width - 1) }
 
-// chain returns the newest entry with a key's hash, or 0 if the filter shows that none has the key.
+// chain returns the newest entry with an id's hash, or 0 if the filter shows that none has the id.
 func (m *Memory) chain(key *Key) uint32 {
 	head := *m.head(key)
 	n := m.newest(head)
@@ -107,7 +107,7 @@ func (m *Memory) place(n uint32) Place {
 	return at
 }
 
-// Find returns where a key is stored.
+// Find returns where an id is stored.
 func (m *Memory) Find(key Key) (at Place, ok bool) {
 	for n := m.chain(&key); n != 0; n = m.entries[n].older {
 		if m.entries[n].key == key {
@@ -117,8 +117,8 @@ func (m *Memory) Find(key Key) (at Place, ok bool) {
 	return Place{}, false
 }
 
-// original is Find for a record. A log may hold its key several times, from before there was a rule.
-// Then a copy with the same content counts.
+// original returns where the id of r is stored. A log may hold an id several times, from before there was
+// a rule. Then original prefers a copy with the same content.
 func (m *Memory) original(r *Record) (at Place, ok bool) {
 	for n := m.chain(&r.Key); n != 0; n = m.entries[n].older {
 		if m.entries[n].key == r.Key {
@@ -131,12 +131,12 @@ func (m *Memory) original(r *Record) (at Place, ok bool) {
 	return at, ok
 }
 
-// Add adds a key of the topic with this id.
+// Add adds an id. topic is the topic id.
 func (m *Memory) Add(topic [16]byte, key Key, at Place) {
 	m.add(m.topic(topic), &Record{Key: key, Sum: at.Sum, Fine: at.Fine}, at.Partition, at.Offset)
 }
 
-// add is Add for a record. To make a Place and copy it would take as long as the rest.
+// add adds the id of a record. It takes no Place, since making and copying one would double its time.
 func (m *Memory) add(t *Topic, rec *Record, partition int32, offset int64) {
 	n := m.free
 	if n != 0 {
@@ -172,7 +172,7 @@ func (m *Memory) add(t *Topic, rec *Record, partition int32, offset int64) {
 	}
 }
 
-// drop forgets the oldest key of the largest share.
+// drop forgets the oldest id of the largest share.
 func (m *Memory) drop() {
 	s := m.shares[0]
 	for _, other := range m.shares[1:] {
@@ -186,7 +186,7 @@ func (m *Memory) drop() {
 	m.forgetOldest(s)
 }
 
-// forgetOldest forgets the oldest key of a share.
+// forgetOldest forgets the oldest id of a share.
 func (m *Memory) forgetOldest(s *Share) {
 	r := s.runs[0]
 	m.warmed--
@@ -208,7 +208,7 @@ func (m *Memory) forgetOldest(s *Share) {
 	}
 }
 
-// unlink takes an entry out of its chain, and makes the filter anew for the others.
+// unlink takes an entry out of its chain, and rebuilds the filter for the others.
 func (m *Memory) unlink(n uint32) {
 	head := m.head(&m.entries[n].key)
 	first, filter := m.newest(*head), uint32(0)
@@ -223,7 +223,7 @@ func (m *Memory) unlink(n uint32) {
 	*head = filter | first
 }
 
-// Sweep forgets the keys whose window is over. It must be called regularly.
+// Sweep forgets the ids whose window is over. It must be called regularly.
 func (m *Memory) Sweep(now int64) {
 	m.now = now
 	for _, s := range m.shares {

@@ -128,7 +128,7 @@ func TestMemoryIsSmall(t *testing.T) {
 		t.Errorf("1000 keys take %d bytes", size)
 	}
 	// Many slow topics would have a run for each key.
-	m = NewMemory(4*mostRuns, 0)
+	m = NewMemory(4*maxRuns, 0)
 	setRules(m, 0, "*=86400")
 	for n := range uint64(m.Room()) {
 		id := [16]byte{byte(n % 100)}
@@ -136,7 +136,7 @@ func TestMemoryIsSmall(t *testing.T) {
 		m.Meet(id, "slow", 0)
 		m.Add(id, Key{n * 0x9e3779b97f4a7c15, 1}, Place{})
 	}
-	if n := len(m.Runs()); n > mostRuns*11/10 {
+	if n := len(m.Runs()); n > maxRuns*11/10 {
 		t.Errorf("%d runs", n)
 	}
 }

@@ -46,8 +46,8 @@ func (s small) start() *world {
 }
 
 // check visits every state that can be reached, but no more than most of them.
-func (s small) check(most int) model.Result {
-	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Clone: (*world).clone, Done: (*world).done, Most: most}.Run()
+func (s small) check(limit int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Clone: (*world).clone, Done: (*world).done, Most: limit}.Run()
 }
 
 // Each key is stored once, whoever sends it and whatever breaks. What a client was told is
@@ -69,7 +69,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "shared: two equal jobs keep the order", clients: []string{"ab", "ab"}, ordered: true},
 		{name: "shared: a refused record comes for another partition", clients: []string{"a", "a"}, apart: true, refusals: 2},
 	}
-	most := 20_000
+	limit := 20_000
 	if *full {
 		shared = []small{
 			{name: "shared: one record, three clients", clients: []string{"a", "a", "a"}, deaths: 1, refusals: 1, leaders: 1},
@@ -92,14 +92,14 @@ func TestModelCheck(t *testing.T) {
 			{name: "a retry of two batches", clients: []string{"ab", "c", "bc"}, deaths: 1},
 			{name: "records with and without a key", clients: []string{"aX", "a"}, deaths: 2, refusals: 1, leaders: 1},
 		}
-		most = 1_000_000
+		limit = 1_000_000
 	}
 	for _, s := range shared {
 		s.shared = true
 		worlds = append(worlds, s)
 	}
 	for _, s := range worlds {
-		r := s.check(most)
+		r := s.check(limit)
 		t.Logf("%s, %d sessions end, %d refusals, %d leaders lost: %v", s.name, s.deaths, s.refusals, s.leaders, r)
 		if !r.All { // a fault, or too many states to tell whether a client is stuck
 			t.FailNow()

@@ -2,16 +2,16 @@ package keys
 
 import "github.com/oncegate/oncegate/internal/sequence"
 
-// Producer is a client with a producer id of its own, as it writes to one partition.
+// Producer identifies a client's producer id in one partition.
 type Producer struct {
 	Topic     uint32
 	Partition int32
 	ID        int64
 }
 
-// Order checks the sequences of such clients, as a broker does. The brokers never see them,
-// since each batch gets one of Oncegate's own. If a batch fails, those behind it must fail as
-// well: some clients take a success for a later batch as one for the earlier batch, too.
+// Order checks the sequence numbers of idempotent clients, as a broker does. The brokers never see these
+// numbers, since Oncegate stamps each batch again. If a batch fails, the later batches must fail too: some
+// clients take the acknowledgement of a later batch as one for the earlier batch as well.
 type Order struct {
 	next map[Producer]position
 }
@@ -33,7 +33,7 @@ type position struct {
 // NewOrder returns an Order that knows no producers.
 func NewOrder() *Order { return &Order{next: make(map[Producer]position)} }
 
-// Standing says how a batch stands to those before it.
+// Standing is the result of checking a batch's sequence number.
 type Standing uint8
 
 const (
@@ -85,7 +85,7 @@ func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool 
 	return wentBack
 }
 
-// Stored records that a batch is stored which ends with a sequence.
+// Stored records that a batch is stored. last is the sequence of its last record.
 func (o *Order) Stored(p Producer, epoch int16, last int32) {
 	next := sequence.Next(last)
 	if at, known := o.next[p]; known && at.epoch == epoch && sequence.After(next, at.next) {
@@ -97,7 +97,7 @@ func (o *Order) Stored(p Producer, epoch int16, last int32) {
 	}
 }
 
-// IsStored reports whether a batch that ends with a sequence is stored already.
+// IsStored reports whether the batch with this last sequence is stored already.
 func (o *Order) IsStored(p Producer, epoch int16, last int32) bool {
 	at, known := o.next[p]
 	return known && at.epoch == epoch && sequence.After(at.next, last)

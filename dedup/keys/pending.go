@@ -2,9 +2,9 @@ package keys
 
 import "slices"
 
-// pendingKeys has the claim of each pending key. It is a hash table with chains. Each key goes in and
-// out once, and a Go map would hash it again each time, though it is a digest. The cells of a batch lie
-// side by side, so only the small heads are read at random. The zero value is empty.
+// pendingKeys maps each pending id to its claim. It is a hash table with chains. A Go map would be slower:
+// it would hash each id again, although that is a digest already. The cells of a batch lie side by side,
+// so only the small heads are read at random. The zero value is empty.
 type pendingKeys struct {
 	heads []uint32     // for each hash: the number of its first cell. Their number is a power of two
 	cells []pendingKey // numbered from 1
@@ -22,12 +22,12 @@ type pendingKey struct {
 // headsPerKey keeps most chains empty, so that the processor guesses their length.
 const headsPerKey = 4
 
-// head returns the beginning of a key's chain. Behind a tombstone, only a key's second half changes.
+// head returns the beginning of an id's chain. After a tombstone, only an id's second half changes.
 func (p *pendingKeys) head(key *Key) *uint32 {
 	return &p.heads[int((key[0]+key[1])*0x9e3779b97f4a7c15>>32)&(len(p.heads)-1)]
 }
 
-// link returns the link to the cell with a key, or the 0 at the end of its chain. There must be heads.
+// link returns the link to the cell with an id, or the 0 at the end of its chain. There must be heads.
 func (p *pendingKeys) link(key *Key) *uint32 {
 	link := p.head(key)
 	for *link != 0 && p.cells[*link-1].key != *key {
@@ -36,7 +36,7 @@ func (p *pendingKeys) link(key *Key) *uint32 {
 	return link
 }
 
-// get returns the claim of a key, nil if it is not pending.
+// get returns the claim of an id, nil if it is not pending.
 func (p *pendingKeys) get(key Key) *Claim {
 	if p.len > 0 {
 		if n := *p.link(&key); n != 0 {
@@ -46,7 +46,7 @@ func (p *pendingKeys) get(key Key) *Claim {
 	return nil
 }
 
-// set makes a key pending in a claim. It reports whether the key was free.
+// set makes an id pending in a claim. It reports whether the id was free.
 func (p *pendingKeys) set(key Key, c *Claim) (wasFree bool) {
 	p.grow(1)
 	link := p.link(&key)
@@ -65,7 +65,7 @@ func (p *pendingKeys) set(key Key, c *Claim) (wasFree bool) {
 	return wasFree
 }
 
-// remove sets a key free.
+// remove sets an id free.
 func (p *pendingKeys) remove(key Key) {
 	if p.len == 0 {
 		return
@@ -80,14 +80,14 @@ func (p *pendingKeys) remove(key Key) {
 	}
 }
 
-// grow makes room for n more keys.
+// grow makes room for n more ids.
 func (p *pendingKeys) grow(n int) {
 	if p.len+n > cap(p.cells) {
 		p.resize(p.len + n)
 	}
 }
 
-// resize moves the keys into the smallest table that has room for n.
+// resize moves the ids into the smallest table that has room for n.
 func (p *pendingKeys) resize(n int) {
 	old, room := *p, 2
 	for room < n {
@@ -99,13 +99,13 @@ func (p *pendingKeys) resize(n int) {
 	}
 }
 
-// removeFunc sets the keys of some claims free. It gives back the room that is not needed now.
+// removeFunc sets the ids of some claims free. It gives back the room that is not needed now.
 func (p *pendingKeys) removeFunc(isOver func(*Claim) bool) {
 	p.cells = slices.DeleteFunc(p.cells, func(cell pendingKey) bool { return cell.claim == nil || isOver(cell.claim) })
 	p.resize(len(p.cells))
 }
 
-// all yields each key with its claim. Nothing may change meanwhile.
+// all yields each id with its claim. Nothing may change meanwhile.
 func (p *pendingKeys) all(yield func(Key, *Claim) bool) {
 	for _, cell := range p.cells {
 		if cell.claim != nil && !yield(cell.key, cell.claim) {
@@ -125,12 +125,13 @@ func (t *Table) claimOf(batch []Record) *Claim {
 	return nil
 }
 
-// freshIn returns how many records Submit would write into a new slot. unknown is as in submit.
+// freshIn returns how many records Submit would write into a new slot. unknown says that none of the
+// batch's ids is stored.
 func (t *Table) freshIn(batch []Record, unknown bool) (n int) {
 	if t.claimOf(batch) != nil {
 		return 0
 	}
-	// The keys are pending for a moment, so that each counts once.
+	// The ids are pending for a moment, so that each counts once.
 	for i := range batch {
 		key, stored := batch[i].Key, false
 		if !unknown {

@@ -5,41 +5,42 @@ import (
 	"slices"
 )
 
-// Run is the keys of one topic that a Memory got at about the same time. A time for each key would
-// take too much room.
+// Run holds the ids of one topic that a Memory got at about the same time. They share one timestamp, since
+// a timestamp for each id would take too much room.
 type Run struct {
 	topic       *Topic
 	number      uint64 // runs that began in the same millisecond keep their order
-	began, at   int64  // when its first and its last key were stored
+	began, at   int64  // when its first and its last id were stored
 	first, last uint32
 	len         int32
 	tag         int32
 }
 
-// Topic returns the topic of the run's keys.
+// Topic returns the topic of the run's ids.
 func (r *Run) Topic() *Topic { return r.topic }
 
-// At returns when the last of its keys was stored.
+// At returns when the last of its ids was stored.
 func (r *Run) At() int64 { return r.at }
 
-// Len returns the number of its keys.
+// Len returns the number of its ids.
 func (r *Run) Len() int { return int(r.len) }
 
-// Tag belongs to the caller (see Memory.SetTag).
+// Tag returns the number that the caller has set with Memory.SetTag.
 func (r *Run) Tag() int { return int(r.tag) }
 
 const (
-	// runTime is how long a run takes new keys. So a key may be known for that much longer than its window.
+	// runTime is how long a run takes new ids. So an id may be known for that much longer than its window.
 	runTime = 1000
-	// Beyond mostRuns, a run takes keys for a part of its window. That limits the memory for many slow topics.
-	mostRuns      = 100_000
+	// With more than maxRuns runs, a run takes new ids for a fixed fraction of its window. That limits the
+	// memory for many slow topics.
+	maxRuns       = 100_000
 	runsPerWindow = 1000
 )
 
-// openRun returns the run for a topic's next key.
+// openRun returns the run for a topic's next id.
 func (m *Memory) openRun(t *Topic) *Run {
 	span := int64(runTime)
-	if m.runs > mostRuns {
+	if m.runs > maxRuns {
 		span = max(span, t.share.Window/runsPerWindow)
 	}
 	if r := t.open; r != nil && r.Tag() == m.tag && m.now >= r.began && m.now-r.began < span {
@@ -77,14 +78,14 @@ func compareRuns(a, b *Run) int {
 	return cmp.Or(cmp.Compare(a.began, b.began), cmp.Compare(a.number, b.number))
 }
 
-// Each calls f for each key of a run, oldest first.
+// Each calls f for each id of a run, oldest first.
 func (m *Memory) Each(r *Run, f func(Key, Place)) {
 	for n, left := r.first, r.len; left > 0; n, left = m.next[n], left-1 {
 		f(m.entries[n].key, m.place(n))
 	}
 }
 
-// runHeap is a binary heap with the oldest run first. A sorted list is one. Keys that are read from a log
+// runHeap is a binary heap with the oldest run first. A sorted list is one. Ids that are read from a log
 // come in any order, so a queue would not do.
 type runHeap []*Run
 

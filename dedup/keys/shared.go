@@ -2,28 +2,30 @@ package keys
 
 import "slices"
 
-// Held is what a store that several processes share holds for a key: the key is either stored, or
-// pending in a slot.
+// Held is what the shared store holds for an id. The id is either stored, or pending in a slot.
 type Held struct {
 	Stored bool
-	Place  Place // if it is stored. If it is pending, only an exact content is known, or none
+	Place  Place // if it is stored. If it is pending, only Sum and Fine of an exact record are set
 	Slot   Slot  // if it is pending
 	At     int64 // when it was claimed, in milliseconds
 }
 
-// Shared returns a table for one batch. It knows what the shared store holds for the batch's keys
-// after each of them was claimed for the slot mine, unless the store held something already. The
-// store must have answered for every key. Otherwise keys may be pending in the slot that the
-// table does not know of. It must have been asked only for the first record with each Mark, and
-// that answer counts for the others. So records that look the same are always in one slot together.
-// Otherwise one of them in the log could count for another one.
+// Shared returns a table for one batch, made from the shared store's response. The caller has tried to
+// claim each id of the batch for the slot mine, and held is what the store now holds for each.
 //
-// claimed reports whether keys are pending in the slot mine now. Then nothing else may ever be
+// The store must have answered for every id. Otherwise the slot may have pending ids that the table does
+// not know of.
+//
+// Of several records with the same Mark, the caller must claim only the first, and copy its result to the
+// others. So records that look the same are always in one slot. Otherwise one of them in the log could be
+// taken for another.
+//
+// claimed reports whether ids are pending in the slot mine now. Then nothing else may ever be
 // written into it.
 func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 	t = NewTable(NewWindow(len(batch), 0))
 	t.shared = true
-	// If keys are pending in other slots, the records have to be written in turns, to keep their
+	// If ids are pending in other slots, the records have to be written in turns, to keep their
 	// order. Then the slot mine is one like the others.
 	alone := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != mine && h.Slot != Slot{} })
 	var others map[Slot]*Claim
@@ -46,7 +48,7 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 		}
 		c := others[h.Slot]
 		if c == nil {
-			// Nobody knows which other keys are pending in another batch's slot. So only the log tells
+			// Nobody knows which other ids are pending in another batch's slot. So only the log tells
 			// what it holds.
 			c = &Claim{Slot: h.Slot, At: h.At, taken: h.Slot != mine}
 			if others == nil {
@@ -54,11 +56,11 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 			}
 			others[h.Slot] = c
 		}
-		r.Sum, r.Fine = h.Place.Sum, h.Place.Fine // whoever claimed the key may have sent other content
+		r.Sum, r.Fine = h.Place.Sum, h.Place.Fine // whoever claimed the id may have sent other content
 		c.records = append(c.records, r)
 		t.pending.set(r.Key, c)
 	}
-	t.mine = others[mine]
+	t.batchClaim = others[mine]
 	return t, claimed
 }
 
@@ -68,7 +70,7 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 func (t *Table) Continues(batch []Record) bool {
 	for _, r := range batch {
 		if r.Key == (Key{}) {
-			return t.mine != nil && !t.mine.over
+			return t.batchClaim != nil && !t.batchClaim.over
 		}
 		if _, stored := t.find(r.Key); !stored {
 			return t.pending.get(r.Key) != nil
@@ -77,13 +79,13 @@ func (t *Table) Continues(batch []Record) bool {
 	return false
 }
 
-// Settled calls f for each key of a claim that is over. The shared store must learn where the
-// keys are stored, or that they are free again. Only keys that are still pending in the claim's
-// slot there may be set free.
+// Settled calls f for each id of a claim that is over. The caller must tell the shared store where each id
+// is stored, or that it is free again. It may only free ids that the store still has as pending in the
+// claim's slot.
 func (t *Table) Settled(c *Claim, f func(key Key, at Place, stored bool)) {
 	for rank := range c.records {
 		if r := &c.records[rank]; c.asClaimed {
-			f(r.Key, r.At(c.Slot.Partition, behind(c.offset, rank)), true)
+			f(r.Key, r.At(c.Slot.Partition, offsetAt(c.offset, rank)), true)
 		} else {
 			at, stored := t.find(r.Key)
 			f(r.Key, at, stored)
@@ -91,7 +93,7 @@ func (t *Table) Settled(c *Claim, f func(key Key, at Place, stored bool)) {
 	}
 }
 
-// Place returns where a key is stored. stored is false if the table does not know that.
+// Place returns where an id is stored. stored is false if the table does not know that.
 func (t *Table) Place(key Key) (at Place, stored bool) {
 	if key == (Key{}) {
 		return Place{}, false

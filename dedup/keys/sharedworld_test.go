@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// news is what a client has learnt about a key that was pending in a slot. It may reach the
+// update is what a client has learnt about a key that was pending in a slot. It may reach the
 // shared store at any time, or never.
-type news struct {
+type update struct {
 	key    Key
 	slot   Slot
 	at     Place
@@ -27,14 +27,14 @@ func (s sharedStore) claim(r Record, mine Slot) Held {
 }
 
 // settle changes a key that is still pending in the slot that the news is about.
-func (s sharedStore) settle(n news) {
+func (s sharedStore) settle(n update) {
 	if h := s[n.key]; h.Stored || h.Slot != n.slot {
 		return
 	}
 	s.overwrite(n)
 }
 
-func (s sharedStore) overwrite(n news) {
+func (s sharedStore) overwrite(n update) {
 	if n.stored {
 		s[n.key] = Held{Stored: true, Place: n.at}
 	} else {
@@ -67,7 +67,7 @@ func (w *world) join(c *client) {
 	was, elsewhere := w.slots.of(a.slot), a.slot.Partition != c.partition
 	now := was.Join(elsewhere && w.bug != neverClosed)
 	if w.bug != notCounted || now == Closed {
-		w.count(a.slot, min(now, mostWriters))
+		w.count(a.slot, min(now, maxWriters))
 	}
 	if c.joins = false; now == Closed && (w.bug != intoClosed || was != Closed) {
 		c.table.Found(c.verdict.Claim, nil, -1)
@@ -81,8 +81,8 @@ func (w *world) join(c *client) {
 	w.send(a)
 }
 
-// mostWriters keeps the number of states small. No world has so many refusals.
-const mostWriters = 4
+// maxWriters keeps the number of states small. No world has so many refusals.
+const maxWriters = 4
 
 // leaveBehind makes keys pending in the slot of an Oncegate that has died. Somebody has stored
 // some of them there.
@@ -100,17 +100,17 @@ func (w *world) learn(c *client) {
 		return
 	}
 	c.table.Settled(c.verdict.Claim, func(key Key, at Place, stored bool) {
-		if n := (news{key, c.verdict.Claim.Slot, at, stored}); !slices.Contains(w.news, n) {
-			w.news = append(w.news, n)
+		if n := (update{key, c.verdict.Claim.Slot, at, stored}); !slices.Contains(w.updates, n) {
+			w.updates = append(w.updates, n)
 		}
 	})
 }
 
 // tells adds the arrivals of news at the shared store.
 func (w *world) tells(add adder) {
-	for i, n := range w.news {
+	for i, n := range w.updates {
 		add(true, say("the store learns of %c in %v, stored: %v", n.key[0], n.slot, n.stored), func() {
-			w.news = slices.Delete(w.news, i, i+1)
+			w.updates = slices.Delete(w.updates, i, i+1)
 			if w.bug == overwrite {
 				w.store.overwrite(n)
 			} else {
@@ -120,14 +120,14 @@ func (w *world) tells(add adder) {
 		// The owner of a claim sets a stored key without a look at it. Here anybody may.
 		if h := w.store[n.key]; n.stored && !w.exact && (h.Stored && h.Place != n.at || !h.Stored && h.Slot != n.slot) {
 			add(false, say("the store is told that %c is stored in %v, whatever it holds", n.key[0], n.slot), func() {
-				w.news = slices.Delete(w.news, i, i+1)
+				w.updates = slices.Delete(w.updates, i, i+1)
 				w.store.overwrite(n)
 			})
 		}
 		if w.deaths > 0 {
 			add(false, say("the store never learns of %c in %v, stored: %v", n.key[0], n.slot, n.stored), func() {
 				w.deaths--
-				w.news = slices.Delete(w.news, i, i+1)
+				w.updates = slices.Delete(w.updates, i, i+1)
 			})
 		}
 	}

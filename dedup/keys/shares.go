@@ -2,7 +2,7 @@ package keys
 
 import "slices"
 
-// Terms say what a Memory needs to know of a rule.
+// Terms are the settings of a rule that a Memory needs.
 type Terms struct {
 	ID     uint64 // it stays the same if the rule is moved, or gets other options
 	Window int64
@@ -11,33 +11,34 @@ type Terms struct {
 // ForEver is a window without an end.
 const ForEver = 1 << 62
 
-// Share is the part of a Memory that holds the keys of one rule. Topics without a rule have one
+// Share is the part of a Memory that holds the ids of one rule. Topics without a rule have one
 // for each window.
 type Share struct {
 	Terms
 	runs    runHeap
 	len     int
 	dropped uint64
-	since   int64 // keys that were stored earlier may never have been added
-	forgot  int64 // when the newest key was stored that it has forgotten
+	since   int64 // ids that were stored earlier may never have been added
+	forgot  int64 // when the newest id was stored that it has forgotten
 }
 
-// Len returns the number of keys.
+// Len returns the number of ids.
 func (s *Share) Len() int { return s.len }
 
-// Dropped returns how many keys were forgotten for want of room.
+// Dropped returns how many ids were forgotten for lack of room.
 func (s *Share) Dropped() uint64 { return s.dropped }
 
-// Whole returns since when all stored keys of the rule are known. That may be before its window.
+// Whole returns the time since which no stored id of the rule is missing. That may be before its window
+// begins.
 func (s *Share) Whole() int64 { return max(s.since, s.forgot) }
 
-// AddedSince records that all keys were added which were stored since a time. Earlier ones may be missing.
+// AddedSince records that all ids were added which were stored since a time. Earlier ones may be missing.
 func (s *Share) AddedSince(at int64) { s.since = at }
 
-// Topic is a topic whose keys are in a Memory.
+// Topic is a topic whose ids are in a Memory.
 type Topic struct {
 	ID   [16]byte
-	Name string // empty until somebody has said it
+	Name string // empty until Meet is called with it
 
 	share *Share
 	open  *Run
@@ -48,7 +49,7 @@ type Topic struct {
 func (m *Memory) Shares() []*Share { return m.shares[:m.rules:m.rules] }
 
 // SetRules replaces the rules. ruleOf returns the index of a topic's rule, −1 if it has none. Such a
-// topic keeps its keys and its window.
+// topic keeps its ids and its window.
 func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64) {
 	before, runs := make(map[uint64]*Share), m.Runs()
 	for _, old := range slices.Backward(m.Shares()) { // of two with one ID, the first counts
@@ -78,7 +79,7 @@ func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64)
 	}
 }
 
-// shareOf returns the share for a topic. window counts if it has no rule.
+// shareOf returns the share for a topic. window is used if the topic has no rule.
 func (m *Memory) shareOf(name string, window int64) *Share {
 	if name != "" && m.ruleOf != nil {
 		if i := m.ruleOf(name); i >= 0 {
@@ -94,8 +95,8 @@ func (m *Memory) shareOf(name string, window int64) *Share {
 	return m.shares[len(m.shares)-1]
 }
 
-// Meet must be called before keys of a topic are added or looked for. name is empty if the caller does
-// not know it. window counts as long as no rule is known for the topic.
+// Meet must be called before ids of a topic are added or looked for. name is empty if the caller does
+// not know it. window is used as long as no rule is known for the topic.
 func (m *Memory) Meet(id [16]byte, name string, window int64) {
 	t := m.topics[id]
 	if t == nil {
@@ -124,7 +125,7 @@ func (m *Memory) Meet(id [16]byte, name string, window int64) {
 	m.Sweep(m.now) // its window may be shorter
 }
 
-// topic returns the topic with an id. One that the memory has not met has no limit of time.
+// topic returns the topic with a topic id. If Meet was not called for it, its ids never expire.
 func (m *Memory) topic(id [16]byte) *Topic {
 	if m.last == nil || m.last.ID != id {
 		m.Meet(id, "", ForEver)
@@ -132,13 +133,13 @@ func (m *Memory) topic(id [16]byte) *Topic {
 	return m.last
 }
 
-// Topic returns the topic with an id, nil if the memory does not know it.
+// Topic returns the topic with a topic id, or nil if the memory does not know it.
 func (m *Memory) Topic(id [16]byte) *Topic { return m.topics[id] }
 
-// Window returns how long the topic's keys count.
+// Window returns how long the topic's ids are remembered.
 func (t *Topic) Window() int64 { return t.share.Window }
 
-// SweepTopics forgets the topics that have no keys, unless they are in use.
+// SweepTopics forgets the topics that have no ids, unless they are in use.
 func (m *Memory) SweepTopics(inUse map[[16]byte]bool) {
 	m.last = nil
 	for id, t := range m.topics {

@@ -2,8 +2,8 @@ package keys
 
 import "cmp"
 
-// Key is a digest of what makes a record unique. It covers the topic. The zero Key stands for a
-// record without a key. Such a record is always new.
+// Key is a digest of a record's id and its topic. The zero Key stands for a record without an id. Such a
+// record is always new.
 type Key [2]uint64
 
 // Record is a record as the table sees it.
@@ -12,13 +12,13 @@ type Record struct {
 	// Mark is how the record is recognised in the log (see Table.Found).
 	Mark uint64
 	Sum  uint16 // a digest of the content, 0 if it does not matter
-	Fine Fine   // if it is set, the record is refused if its key is known with other content
+	Fine Fine   // if it is set, the record is refused if its id is known with other content
 }
 
 // Slot is the place of a batch in the sequence of one of Oncegate's producer ids. Kafka lets
 // only one batch fill it.
 type Slot struct {
-	Topic      [16]byte // its id
+	Topic      [16]byte // the topic id
 	Partition  int32
 	ProducerID int64
 	Epoch      int16
@@ -26,26 +26,26 @@ type Slot struct {
 	From       int64 // the batch in the slot can't have a lower offset
 }
 
-// Claim holds the keys that are pending in a slot.
+// Claim holds the ids that are pending in a slot.
 type Claim struct {
 	Slot Slot
-	// These belong to the caller: when the keys were claimed, when somebody last sent one of
-	// them, both in milliseconds, and how many searches in the log found nothing.
+	// The caller sets these fields. At is when the ids were claimed, and Used is when a client last sent
+	// one of them, both in milliseconds. Searches counts the searches in the log that found nothing.
 	At, Used int64
 	Searches int
 
-	records []Record // never changes
-	writers int      // batches that were told to write into the slot, and are not refused
-	taken   bool     // the slot is full, and nobody knows yet of what
-	mixed   bool     // its records were sent in several orders, so a success does not tell their offsets
-	over    bool     // it is known what the slot holds
-	loan    *loan    // nil unless the slot belongs to a client's producer id
+	records []Record        // never changes
+	writers int             // batches that were told to write into the slot, and are not refused
+	taken   bool            // the slot is full, but its records are not known yet
+	mixed   bool            // its records were sent in several orders, so a success does not tell their offsets
+	over    bool            // it is known what the slot holds
+	reused  *reusedProducer // nil unless the slot belongs to a client's producer id
 
 	asClaimed bool // the slot holds exactly its records, from offset on
 	offset    int64
 }
 
-// Records returns the records whose keys were claimed.
+// Records returns the records whose ids were claimed.
 func (c *Claim) Records() []Record { return c.records }
 
 // Over reports whether it is known what the claim's slot holds.
@@ -59,25 +59,25 @@ type Place struct {
 	Fine      Fine
 }
 
-// Table knows the keys that are pending or stored.
+// Table knows the ids that are pending or stored.
 type Table struct {
 	pending pendingKeys
 	stored  *Window // nil if there is a memory
 	memory  *Memory
-	loans   map[lender]*loan // see Borrow
+	reused  map[clientProducer]*reusedProducer // see Borrow
 
 	// These are for a table from Shared.
-	shared  bool
-	mine    *Claim // what the batch has claimed, if it has to be written in turns
-	settled bool   // a claim is over
+	shared     bool
+	batchClaim *Claim // what the batch has claimed, if it has to be written in turns
+	settled    bool   // a claim is over
 }
 
-// NewTable returns a table with no pending keys.
+// NewTable returns a table with no pending ids.
 func NewTable(stored *Window) *Table {
 	return &Table{stored: stored}
 }
 
-// NewTableIn is NewTable for keys that are stored in a Memory.
+// NewTableIn returns a table that keeps its stored ids in a Memory.
 func NewTableIn(m *Memory) *Table { return &Table{memory: m} }
 
 func (t *Table) find(key Key) (at Place, ok bool) {
@@ -113,7 +113,7 @@ func (t *Table) Restore(slot Slot, at int64, records []Record) *Claim {
 	return c
 }
 
-// Claims returns the claims that have pending keys.
+// Claims returns the claims that have pending ids.
 func (t *Table) Claims() (all []*Claim) {
 	for key, c := range t.pending.all {
 		if c.records[0].Key == key {
@@ -123,11 +123,11 @@ func (t *Table) Claims() (all []*Claim) {
 	return all
 }
 
-// Sweep forgets the pending keys that nobody has sent since a time. Nothing of them may be under
-// way any more. If they are stored all the same, that was before.
+// Sweep forgets the pending ids that no client has sent since a time. No copy of their records may be in
+// flight any more. If such a record is stored after all, it was stored before that time.
 func (t *Table) Sweep(before int64) { t.SweepClaims(func(c *Claim) bool { return c.Used < before }) }
 
-// SweepClaims is Sweep for the claims that are old.
+// SweepClaims is like Sweep, but isOld selects the claims.
 func (t *Table) SweepClaims(isOld func(*Claim) bool) {
 	t.pending.removeFunc(func(c *Claim) bool {
 		old := isOld(c)
@@ -138,7 +138,7 @@ func (t *Table) SweepClaims(isOld func(*Claim) bool) {
 	})
 }
 
-// Pending returns how many keys are pending.
+// Pending returns how many ids are pending.
 func (t *Table) Pending() int { return t.pending.len }
 
 // Knows reports whether some of these records are stored already.
@@ -157,7 +157,8 @@ func (t *Table) Knows(batch []Record) bool {
 
 // Verdict says what to do with a batch.
 type Verdict struct {
-	// Refusal is set if the batch must be refused. Nothing else is then. It is nil unless records are exact.
+	// Refusal is set if the batch must be refused, and then no other field is set. It is nil unless
+	// records are exact.
 	Refusal *Refusal
 	// Claim says into which slot some of the records must be written. It is nil if all records
 	// are stored already.
@@ -171,7 +172,7 @@ type Verdict struct {
 	// Last means that the broker's success proves that the whole batch is stored. Otherwise it
 	// must be submitted again.
 	Last bool
-	// Changed is how many records have the key of a stored record, or of an earlier one in the
+	// Changed is how many records have the id of a stored record, or of an earlier one in the
 	// batch, and other content.
 	Changed int
 
@@ -186,16 +187,16 @@ type place struct {
 	repeat, conflicts bool // see Repeat
 }
 
-// Submit decides on a batch. If nothing is known of some keys, it claims them for the slot
+// Submit decides on a batch. If nothing is known of some ids, it claims them for the slot
 // fresh. Nothing else may have been written into fresh, and nothing else ever may be.
 //
-// If other keys of the batch are pending, their slots come first, so a claim never waits for another
-// one. But records without a key keep their place, and Submit may give them a key; see keyless.go.
+// If other ids of the batch are pending, their slots come first, so a claim never waits for another
+// one. But records without an id keep their place, and Submit may give them a synthetic id; see noid.go.
 func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
 	return t.LookUp(batch).Submit(fresh)
 }
 
-// submit is Submit for a batch that is not refused. unknown says that none of its keys is stored.
+// submit decides on a batch that is not refused. unknown says that none of its ids is stored.
 func (t *Table) submit(batch []Record, fresh Slot, unknown bool) Verdict {
 	if c := t.claimOf(batch); c != nil {
 		return t.submitInTurns(c, batch, fresh)
@@ -203,12 +204,12 @@ func (t *Table) submit(batch []Record, fresh Slot, unknown bool) Verdict {
 	return t.claimAll(batch, fresh, unknown)
 }
 
-// claimAll is submit for records of which none is pending.
+// claimAll decides on a batch that has no pending ids. It claims the free ones for the slot fresh.
 func (t *Table) claimAll(batch []Record, fresh Slot, unknown bool) Verdict {
 	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
-	var sums map[Key]uint16 // made only if a key comes twice
+	var sums map[Key]uint16 // made only if an id comes twice
 	for i := range batch {
 		r := &batch[i]
 		if !unknown {
@@ -219,7 +220,7 @@ func (t *Table) claimAll(batch []Record, fresh Slot, unknown bool) Verdict {
 			}
 		}
 		if r.Key != (Key{}) {
-			if !t.pending.set(r.Key, mine) { // the key comes twice in this batch
+			if !t.pending.set(r.Key, mine) { // the id comes twice in this batch
 				if sums == nil {
 					sums = firstSums(batch)
 				}
@@ -239,7 +240,7 @@ func (t *Table) claimAll(batch []Record, fresh Slot, unknown bool) Verdict {
 	return v
 }
 
-// firstSums returns the Sum of the first record with each key.
+// firstSums returns the Sum of the first record with each id.
 func firstSums(batch []Record) map[Key]uint16 {
 	sums := make(map[Key]uint16, len(batch))
 	for i := len(batch) - 1; i >= 0; i-- {
@@ -257,14 +258,14 @@ func (v *Verdict) known(batch []Record, i int, at Place) {
 		}
 	}
 	conflicts := batch[i].Differs(at)
-	v.places[i] = place{Place: at, rank: before, repeat: true, conflicts: conflicts}
+	v.places[i] = place{Place: at, rank: storedBefore, repeat: true, conflicts: conflicts}
 	if conflicts {
 		v.Changed++
 	}
 }
 
-// before is the rank of a record that was stored before.
-const before = -1
+// storedBefore is the rank of a record that was stored before.
+const storedBefore = -1
 
 // fill makes the caller write the records that are pending in c's slot into that slot again.
 func (t *Table) fill(c *Claim, batch []Record) Verdict {
@@ -273,10 +274,10 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	written := make(map[Key]int32, len(c.records))
 	marks := make(map[uint64]bool) // of the written records
 	gap := false                   // a record of another slot comes next
-	keyless := false               // a record without a key does
+	noIDNext := false              // a record without an id comes next
 	for i := range batch {
 		r := &batch[i]
-		// A pending key may be stored, too: a restart with a longer window brings back old keys.
+		// A pending id may be stored, too: a restart with a longer window brings back old ids.
 		if r.Key != (Key{}) && t.pending.get(r.Key) != c {
 			if at, ok := t.original(r); ok {
 				v.known(batch, i, at)
@@ -286,12 +287,13 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		if r.Key == (Key{}) || t.pending.get(r.Key) != c {
 			v.Last = false
 			gap = gap || len(v.Write) > 0
-			keyless = keyless || r.Key == (Key{}) && len(v.Write) > 0
+			noIDNext = noIDNext || r.Key == (Key{}) && len(v.Write) > 0
 			continue
 		}
-		// Records after one without a key wait for their turn. If the log has to be read anyway, or the slot
-		// is new, so do those after any gap. But those with equal marks stay together: the log could not tell which of them it holds.
-		if (keyless || (c.taken || c == t.mine) && gap) && !marks[r.Mark] {
+		// Records after one without an id wait for a later turn. So do records after any gap, if the log
+		// has to be read anyway or the slot is new. But records with equal marks stay together: the log
+		// could not tell which of them it holds.
+		if (noIDNext || (c.taken || c == t.batchClaim) && gap) && !marks[r.Mark] {
 			continue
 		}
 		marks[r.Mark] = true
@@ -305,7 +307,7 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		}
 		v.places[i].rank = rank
 	}
-	// If the rule has changed, batches with the same keys may have had other content.
+	// If the rule has changed, batches with the same ids may have had other content.
 	c.taken = c.taken || len(v.Write) == len(c.records) && v.writesExact(batch) != hasExact(c.records)
 	// Every batch that was ever sent to the slot holds some of the claim's records. If one with
 	// all of them has the same size as the batch in the slot, both hold the same records.
@@ -323,9 +325,9 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 // the broker has lost the one before it. From now on only the log tells what the slot holds.
 func (t *Table) Taken(c *Claim) { c.taken = true }
 
-// Refused records that a broker has refused what was written for a verdict, and that no copy of it
-// is under way. Once that holds for all who were told to write into the slot, its keys are free
-// again. The slot must not be used again. For a shared store, see Writers.
+// Refused records that a broker has refused the batch of a verdict, and that no copy of it is in flight.
+// Once all batches for the slot are refused, its ids are free again. The slot must not be used again. For
+// a shared store, see Writers.
 func (t *Table) Refused(c *Claim) {
 	c.writers--
 	if c.writers == 0 && !c.over {
@@ -360,13 +362,13 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 		r := &batch[i]
 		c.asClaimed = c.asClaimed && *r == c.records[rank]
 		if r.Key != (Key{}) {
-			t.store(c, r, behind(offset, rank))
+			t.store(c, r, offsetAt(offset, rank))
 		}
 	}
 }
 
-// behind returns the offset of the record at an index of a batch, or −1 if the batch's offset is unknown.
-func behind(offset int64, rank int) int64 {
+// offsetAt returns the offset of the record at an index of a batch, or −1 if the batch's offset is unknown.
+func offsetAt(offset int64, rank int) int64 {
 	if offset < 0 {
 		return -1
 	}
@@ -379,12 +381,12 @@ func (t *Table) store(c *Claim, r *Record, offset int64) {
 }
 
 // Found records what the log holds in a claim's slot: the marks of the records there, and the
-// offset of the first one. The keys of all other records are free again. They are not stored,
+// offset of the first one. The ids of all other records are free again. They are not stored,
 // and can't be any more, since the slot is full.
 func (t *Table) Found(c *Claim, marks []uint64, offset int64) { t.found(c, marks, nil, offset) }
 
-// Holds is Found for a caller that has the records of the slot. Exact records get their content from
-// there: it may not be the one for which the key was claimed.
+// Holds is like Found, but takes the records that the log holds in the slot. Exact records get their
+// content from there, since it may differ from the content for which the id was claimed.
 func (t *Table) Holds(c *Claim, logged []Record, offset int64) {
 	marks := make([]uint64, len(logged))
 	for i := range logged {
@@ -410,7 +412,7 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 			if logged != nil && (r.IsExact() || logged[ranks[0]].IsExact()) {
 				r.Sum, r.Fine = logged[ranks[0]].Sum, logged[ranks[0]].Fine
 			}
-			t.store(c, &r, behind(offset, ranks[0]))
+			t.store(c, &r, offsetAt(offset, ranks[0]))
 		} else {
 			t.pending.remove(r.Key)
 		}
@@ -425,12 +427,12 @@ func (v *Verdict) Offset(partition int32, offset int64) int64 {
 		return -1
 	}
 	if v.places == nil && v.Claim != nil && v.Claim.Slot.Partition == partition {
-		return behind(offset, 0)
+		return offsetAt(offset, 0)
 	}
 	base := int64(-1)
 	for i, at := range v.places {
-		if at.rank != before {
-			at.Place = Place{Partition: v.Claim.Slot.Partition, Offset: behind(offset, int(at.rank))}
+		if at.rank != storedBefore {
+			at.Place = Place{Partition: v.Claim.Slot.Partition, Offset: offsetAt(offset, int(at.rank))}
 		}
 		if at.Partition != partition || at.Place.Offset < 0 {
 			return -1

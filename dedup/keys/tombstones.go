@@ -26,18 +26,18 @@ type Passed struct {
 	Ends map[uint64]uint64
 }
 
-// Stamp is the place of a record in its client's own sequence. ProducerID is −1 if the client has none.
+// Stamp is the producer id, epoch and sequence that the client gave a record. ProducerID is −1 for none.
 type Stamp struct {
 	ProducerID int64
 	Epoch      int16
 	Sequence   int32
 }
 
-// NewTombstones returns a memory for at least the newest most tombstones, and at most twice as many. It numbers
-// them from start on; no earlier process may have used these numbers. shared says that the tables come from
-// Shared.
-func NewTombstones(most int, start uint64, shared bool) *Tombstones {
-	return &Tombstones{replay.NewMemory(most, start), shared}
+// NewTombstones returns a memory that keeps at least the newest limit tombstones, and at most twice as
+// many. It numbers them from start on; no earlier process may have used these numbers. shared says that
+// the tables come from Shared.
+func NewTombstones(limit int, start uint64, shared bool) *Tombstones {
+	return &Tombstones{replay.NewMemory(limit, start), shared}
 }
 
 // Meets reports whether one of these rows is deleted.
@@ -45,14 +45,14 @@ func (ts *Tombstones) Meets(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(row Row) bool { return ts.memory.IsDeleted(row.Key) })
 }
 
-// Pass is called once for each batch, before it is submitted to t for the slot mine. It changes the keys of
+// Pass is called once for each batch, before it is submitted to t for the slot mine. It changes the ids of
 // the records that must be written although they are known. t may be nil if no
-// record has a key. by is the stamp of the first record. The retry of a stored batch must not be passed.
+// record has an id. by is the stamp of the first record. The retry of a stored batch must not be passed.
 func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by Stamp) Passed {
 	b := replay.Batch{By: replay.Stamp(by), Records: make([]replay.Record, len(rows))}
 	for i, row := range rows {
 		b.Records[i] = replay.Record{Row: row.Key, ID: batch[i].Key, Deletes: row.Deletes}
-		if !hasNoKey(batch[i]) && t.hasMet(batch[i].Key, mine) {
+		if !hasNoID(batch[i]) && t.isKnown(batch[i].Key, mine) {
 			b.Records[i].State = replay.Stored
 		}
 	}
@@ -67,7 +67,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 			p.Again++
 		default:
 			r.Key[1] += again.Tombstone
-			if !t.hasMet(r.Key, mine) {
+			if !t.isKnown(r.Key, mine) {
 				p.Again++
 			}
 		}
@@ -75,11 +75,11 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 	return p
 }
 
-// Stored records that a batch is stored which has passed.
+// Stored records that a batch is stored after Pass was called for it.
 func (ts *Tombstones) Stored(p Passed) { ts.memory.EndTombstones(p.Ends) }
 
-// hasMet reports whether a key is stored, or pending in another slot than mine.
-func (t *Table) hasMet(key Key, mine Slot) bool {
+// isKnown reports whether an id is stored, or pending in another slot than mine.
+func (t *Table) isKnown(key Key, mine Slot) bool {
 	if c := t.pending.get(key); c != nil {
 		return c.Slot != mine
 	}

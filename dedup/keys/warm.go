@@ -1,29 +1,29 @@
 package keys
 
-// Keys lie all over the memory, so nearly each one is a miss in the processor's cache. A loop that
-// decides on keys waits for these misses one after the other. The loops here only read what such a loop
+// Ids lie all over the memory, so nearly each one is a miss in the processor's cache. A loop that
+// decides on ids waits for these misses one after the other. The loops here only read what such a loop
 // will need. Nothing depends on their reads, so the processor waits for many at once. They change no
 // result. They keep the sum of what they read, or the compiler would remove them.
 
-// mostWarmed is how many keys are read ahead. More would push each other out of the cache.
-const mostWarmed = 128
+// maxWarmed is how many ids are read ahead. More would push each other out of the cache.
+const maxWarmed = 128
 
-// toWarm returns the records for which a loop reads ahead at a step. At most steps, these are none.
+// toWarm returns the records that a loop should read ahead in this iteration. Usually it returns none.
 func toWarm(step int, left []Record) []Record {
-	if step%mostWarmed != 0 {
+	if step%maxWarmed != 0 {
 		return nil
 	}
-	return left[:min(len(left), mostWarmed)]
+	return left[:min(len(left), maxWarmed)]
 }
 
-// warm reads ahead for keys that are looked for, set or removed.
+// warm reads ahead for ids that are looked for, set or removed.
 func (p *pendingKeys) warm(some []Record) {
 	for i := 0; i < len(some) && p.len > 0; i++ {
 		p.read += *p.head(&some[i].Key)
 	}
 }
 
-// warmToAdd reads ahead for keys that are added. m may be nil.
+// warmToAdd reads ahead for ids that are added. m may be nil.
 func (m *Memory) warmToAdd(some []Record) {
 	if m != nil && len(some) > 0 {
 		read := m.read
@@ -34,7 +34,7 @@ func (m *Memory) warmToAdd(some []Record) {
 	}
 }
 
-// warmToFind reads ahead for keys that are looked for. m may be nil.
+// warmToFind reads ahead for ids that are looked for. m may be nil.
 func (m *Memory) warmToFind(some []Record) {
 	if m != nil && len(some) > 0 {
 		m.warmChains(some)
@@ -43,7 +43,7 @@ func (m *Memory) warmToFind(some []Record) {
 
 func (m *Memory) warmChains(some []Record) {
 	m.warmToAdd(some)
-	var links [mostWarmed]uint32
+	var links [maxWarmed]uint32
 	for i := range some {
 		links[i] = m.chain(&some[i].Key)
 	}
@@ -52,7 +52,7 @@ func (m *Memory) warmChains(some []Record) {
 
 // follow reads some chains side by side: the first entry of each, then the second, and so on.
 func (m *Memory) follow(links []uint32) {
-	for range mostFollowed {
+	for range maxFollowed {
 		left := 0
 		for _, n := range links {
 			links[left] = n
@@ -65,13 +65,13 @@ func (m *Memory) follow(links []uint32) {
 	}
 }
 
-// mostFollowed is how many entries of a chain are read ahead. Few have more.
-const mostFollowed = 4
+// maxFollowed is how many entries of a chain are read ahead. Few have more.
+const maxFollowed = 4
 
-// warmRun reads ahead for the keys of a run that are forgotten next.
+// warmRun reads ahead for the ids of a run that are forgotten next.
 func (m *Memory) warmRun(r *Run) {
-	m.warmed = min(r.Len(), mostWarmed)
-	var links [mostWarmed]uint32
+	m.warmed = min(r.Len(), maxWarmed)
+	var links [maxWarmed]uint32
 	for n, i := r.first, 0; i < m.warmed; n, i = m.next[n], i+1 {
 		links[i] = m.hash(&m.entries[n].key)
 	}

@@ -2,23 +2,23 @@ package keys
 
 import "slices"
 
-// Window remembers where the newest keys are stored, and forgets them in the order in which
+// Window remembers where the newest ids are stored, and forgets them in the order in which
 // they came. Memory does that for several rules.
 type Window struct {
 	entries []entry // a ring; entry n is at n % len(entries)
 	// heads has the number of the newest entry for each hash. From there, entry.older leads to
 	// the others. Links to forgotten entries stay. They are recognised by their numbers.
 	heads      []uint32
-	fines      []Fine // beside entries; nil until a key has one
+	fines      []Fine // beside entries; nil until an id has one
 	begin, end uint64 // the numbers of the oldest entry, and of the next one
 
 	marks   []mark // when entries were added, oldest first
 	now     int64  // the time of the last Sweep
-	dropped uint64 // keys that were forgotten for want of room
-	whole   int64  // since when no key was dropped
+	dropped uint64 // ids that were forgotten for lack of room
+	whole   int64  // since when no id was dropped
 }
 
-// KeyBytes is the memory that each key takes at most.
+// KeyBytes is the memory that each id takes at most.
 const KeyBytes = 40
 
 type entry struct {
@@ -55,8 +55,7 @@ type mark struct {
 	at  int64
 }
 
-// NewWindow returns a window with room for so many keys. now is the time on the caller's
-// clock.
+// NewWindow returns a window for up to room ids. now is the time on the caller's clock.
 func NewWindow(room int, now int64) *Window {
 	heads := 1
 	for heads < room {
@@ -66,19 +65,19 @@ func NewWindow(room int, now int64) *Window {
 	return &Window{entries: make([]entry, room), heads: make([]uint32, heads), begin: 1, end: 1, now: now, whole: now}
 }
 
-// Len returns the number of keys.
+// Len returns the number of ids.
 func (w *Window) Len() int { return int(w.end - w.begin) }
 
-// Room returns how many keys the window has room for.
+// Room returns how many ids the window has room for.
 func (w *Window) Room() int { return len(w.entries) }
 
-// Next returns the number of the next key. Keys are numbered in the order in which they come.
+// Next returns the number of the next id. Ids are numbered in the order in which they come.
 func (w *Window) Next() uint64 { return w.end }
 
-// Oldest returns the number of the oldest key that is not forgotten.
+// Oldest returns the number of the oldest id that is not forgotten.
 func (w *Window) Oldest() uint64 { return w.begin }
 
-// Each calls f for each key from a number on.
+// Each calls f for each id from a number on.
 func (w *Window) Each(from uint64, f func(Key, Place)) {
 	for n := max(from, w.begin); n < w.end; n++ {
 		e := &w.entries[n%uint64(len(w.entries))]
@@ -86,26 +85,26 @@ func (w *Window) Each(from uint64, f func(Key, Place)) {
 	}
 }
 
-// Dropped returns how many keys were forgotten for want of room.
+// Dropped returns how many ids were forgotten for lack of room.
 func (w *Window) Dropped() uint64 { return w.dropped }
 
-// Whole returns since when all stored keys are known, on the caller's clock.
+// Whole returns the time since which no stored id is missing, on the caller's clock.
 func (w *Window) Whole() int64 { return w.whole }
 
-// Stored is a key that was stored at a time on the caller's clock.
+// Stored is an id that was stored at a time on the caller's clock.
 type Stored struct {
 	Key Key
 	Place
 	At int64
 }
 
-// Sort sorts keys by their time.
+// Sort sorts ids by their time.
 func Sort(all []Stored) {
 	slices.SortStableFunc(all, func(a, b Stored) int { return int(max(-1, min(1, a.At-b.At))) })
 }
 
-// Refill adds keys that were stored earlier. It returns all keys, oldest first. None that was
-// stored since a time is missing now, unless there was too little room.
+// Refill adds ids that were stored earlier, and returns all ids, oldest first. Afterwards no id is missing
+// that was stored at or after since, unless there was too little room.
 func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 	all = earlier
 	for n := w.begin; n < w.end; n++ {
@@ -126,7 +125,7 @@ func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 	return all
 }
 
-// WholeSince sets since when all stored keys are known. Earlier ones may be missing.
+// WholeSince sets the time since which no stored id is missing. Earlier ones may be missing.
 func (w *Window) WholeSince(at int64) { w.whole = at }
 
 func (w *Window) head(key Key) *uint32 { return &w.heads[key[0]&uint64(len(w.heads)-1)] }
@@ -141,13 +140,13 @@ func (w *Window) at(number uint32) (e *entry, ago uint32) {
 	return &w.entries[(w.end-uint64(ago))%uint64(len(w.entries))], ago
 }
 
-// Find returns where a key is stored.
+// Find returns where an id is stored.
 func (w *Window) Find(key Key) (at Place, ok bool) {
 	at, number := w.Newest(key)
 	return at, number != 0
 }
 
-// Newest returns the place and the number with which a key was last added. The number is 0 if the key is
+// Newest returns the place and the number with which an id was last added. The number is 0 if the id is
 // not known.
 func (w *Window) Newest(key Key) (at Place, number uint64) {
 	last := uint32(0)
@@ -164,7 +163,7 @@ func (w *Window) Newest(key Key) (at Place, number uint64) {
 	return Place{}, 0
 }
 
-// Add adds a key. If there is no room, it forgets the oldest one.
+// Add adds an id. If there is no room, it forgets the oldest one.
 func (w *Window) Add(key Key, at Place) {
 	if w.Len() == len(w.entries) {
 		w.begin++
@@ -194,7 +193,7 @@ func (w *Window) added(number uint64) int64 {
 	return w.marks[0].at
 }
 
-// Sweep forgets the keys that were stored before a time. It must be called regularly. now and
+// Sweep forgets the ids that were stored before a time. It must be called regularly. now and
 // before are times on the caller's clock.
 func (w *Window) Sweep(now, before int64) {
 	w.now = now

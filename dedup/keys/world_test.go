@@ -31,9 +31,9 @@ type world struct {
 
 	// If each client has an Oncegate of its own, these are the store that they share, and what
 	// is on its way there. store is nil if all use the same table.
-	store sharedStore
-	slots sharedSlots
-	news  []news
+	store   sharedStore
+	slots   sharedSlots
+	updates []update
 
 	// What may still go wrong:
 	deaths   int // sessions that end, wherever they are

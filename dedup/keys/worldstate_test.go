@@ -27,7 +27,7 @@ func (w *world) clone() *world {
 		return same
 	}
 	n := *w
-	n.log, n.sent, n.news, n.store, n.clients = slices.Clone(w.log), slices.Clone(w.sent), slices.Clone(w.news), maps.Clone(w.store), nil
+	n.log, n.sent, n.updates, n.store, n.clients = slices.Clone(w.log), slices.Clone(w.sent), slices.Clone(w.updates), maps.Clone(w.store), nil
 	n.orphans, n.slots = slices.Clone(w.orphans), maps.Clone(w.slots)
 	if w.store == nil {
 		n.table = table(w.table)
@@ -105,7 +105,7 @@ func (w *world) key() string {
 			underWay = append(underWay, d.take())
 		}
 	}
-	for _, n := range w.news {
+	for _, n := range w.updates {
 		if !w.store[n.key].Stored || w.bug == overwrite {
 			d.held(Held{Stored: n.stored, Slot: n.slot, Place: n.at})
 			d.numbers(int(n.key[0]))

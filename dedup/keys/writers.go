@@ -1,17 +1,17 @@
 package keys
 
-// Writers counts the batches that may still fill a slot, or have filled it. A shared store holds it
-// for the slots in which more than the usual has happened.
+// Writers counts the batches that may still fill a slot, or have filled it. The shared store holds a count
+// only for slots whose batch was refused, or that another batch has used.
 //
-// A key stays pending in its slot after a refusal, since somebody else may have sent its record
-// there, too. But the record may be corrected, and come again for another partition. It must not go
-// into the old one. So everybody is counted before writing into the slot of another batch, and
-// counted out after a refusal. A slot without writers can be closed. Its keys are then free.
+// An id stays pending in its slot after a refusal, since another client may have sent its record there,
+// too. But the record may be corrected, and come again for another partition. Then it must not go into the
+// old partition. So a batch is counted before it is written into the slot of another batch, and it is
+// subtracted after a refusal. A slot without writers can be closed. Its ids are then free.
 type Writers int32
 
 const (
-	// OnlyOwner is what holds if the store knows nothing of a slot: the batch for which the keys
-	// were claimed may fill it.
+	// OnlyOwner is the count for a slot that the store has no entry for: only the batch that claimed the
+	// ids may fill it.
 	OnlyOwner Writers = 1
 	// Closed means that the slot is empty, and stays so.
 	Closed Writers = -1
@@ -35,7 +35,7 @@ func (w Writers) Leave() Writers {
 	return w - 1
 }
 
-// Close is called by a batch that needs keys of the slot to be free, and can't write there. The result is
+// Close is called by a batch that needs ids of the slot to be free, and can't write there. The result is
 // Closed if the slot has no writers.
 func (w Writers) Close() Writers {
 	if w == 0 {

@@ -43,9 +43,11 @@ func (s *setting) kind() string {
 	return s.accepted()
 }
 
-// sizeText returns a size in the largest unit that a setting accepts and that keeps it exact.
+// sizeText returns a size in the largest unit that keeps it exact.
 func sizeText(n int64) string {
 	switch {
+	case n%(1<<40) == 0:
+		return fmt.Sprintf("%dTiB", n>>40)
 	case n%(1<<30) == 0:
 		return fmt.Sprintf("%dGiB", n>>30)
 	case n%(1<<20) == 0:

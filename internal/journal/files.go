@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Keys are noted in numbered files. Each is a sequence of items, as goleveldb's package journal
+// Ids are noted in numbered files. Each is a sequence of items, as goleveldb's package journal
 // writes them. An item begins with its kind; the first one of a file is a kindHeader.
 const (
 	suffix     = ".journal"

@@ -15,7 +15,7 @@ import (
 //
 //	 0  magic       uint64, "oncegate"; 0 while the file is being made
 //	 8  version     uint64
-//	16  most        uint64, how many notes the file can hold
+//	16  maxNotes   uint64, how many notes the file can hold
 //	24  used        uint64, how many of them may be in use, from the first one on
 //	32  seed        uint64, the secret for digests
 //	40  boot        uint32, the checksum of the id of the machine's start (see bootID)
@@ -42,8 +42,8 @@ import (
 //
 // The rest of the file holds the data. For a batch in flight, that is the batch as it is sent to
 // the broker, with Kafka's own checksum. For a batch whose client has missed the success, it is 24
-// bytes for each record: the digest of its content, the digest of its key, and its timestamp. Then
-// follows a byte for each record, which is 'o' while the record may pay for a success.
+// bytes for each record: the digest of its content, the digest of its record key, and its timestamp. Then
+// follows a byte for each record, which is 'o' while the record's receipt is unused.
 //
 // A process may be killed between any two writes. So the state is written last when a note is made,
 // and first when it is removed. A note that replaces another one gets the same order. If both are
@@ -68,9 +68,9 @@ const (
 )
 
 type header struct {
-	magic                     atomic.Uint64
-	version, most, used, seed uint64
-	boot                      uint32
+	magic                         atomic.Uint64
+	version, maxNotes, used, seed uint64
+	boot                          uint32
 }
 
 type note struct {
@@ -87,7 +87,7 @@ type fixed struct {
 	Batch
 }
 
-// Batch says which stamped batch a note is about.
+// Batch identifies the stamped batch of a note.
 type Batch struct {
 	At        int64
 	Slot      stamp.Slot

@@ -10,7 +10,7 @@ import (
 	"github.com/syndtr/goleveldb/leveldb/journal"
 )
 
-// keysDir is the name of the directory of keys inside STATE_DIR.
+// keysDir is the name of the directory of ids inside STATE_DIR.
 const keysDir = "keys"
 
 // errVersion says that a file has a format that this Oncegate can't read.
@@ -24,7 +24,7 @@ func (e errVersion) Error() string {
 // alone. It only reads. It runs before any part is opened, because the parts belong together: a
 // newer Oncegate must find all of them as it has left them.
 //
-// So every later format must keep its version where it is now: behind the magic of inflight, and in
+// So every later format must keep its version where it is now: after the magic of inflight, and in
 // the second byte of a numbered file's first item. Files that can't be read are left to their readers.
 func checkFormats(stateDir string) error {
 	name := filepath.Join(stateDir, inflight)

@@ -1,10 +1,10 @@
-// Package journal keeps on disk what has to outlive the process: batches whose clients may have no
-// success yet, and the keys of records (see Keys).
+// Package journal keeps on disk what has to outlive the process: batches that may not be acknowledged to
+// their clients yet, and the ids of records (see Keys).
 //
-// Batches without a producer id are read into a file that is mapped into memory. So they
-// outlive the process without a write. A note beside each says whose it is, and which producer id
-// and sequence it has. The next process uses the same file. The kernel writes the file to the disk
-// when it likes, so it is of use only until the machine stops.
+// Batches without a producer id are read into a memory-mapped file. So they outlive the process without a
+// write. Each has a note, which names its client, its producer id and its sequence. The next process uses
+// the same file. The kernel writes the file to the disk at any time it chooses, so the file is valid only
+// until the machine stops.
 package journal
 
 import (
@@ -29,7 +29,7 @@ type Config struct {
 	Size int64
 	// Fsync makes Keys survive a crash of the machine, not only of the process.
 	Fsync bool
-	// Window is how long Keys count a stored key whose topic they don't know; 0 for ever.
+	// Window is how long Keys remembers a stored id whose topic it doesn't know; 0 means forever.
 	Window time.Duration
 	Log    *zap.Logger
 }
@@ -60,7 +60,7 @@ func Open(cfg Config) (*Journal, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := lockDir(cfg.Dir, inflight) // the file itself: another one could be removed
+	lock, err := lockDir(cfg.Dir, inflight) // lock the file itself: a separate lock file could be removed
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (j *Journal) Size() int64 {
 	defer j.mu.Unlock()
 	j.memory.mu.Lock()
 	defer j.memory.mu.Unlock()
-	return int64(noteAt(j.head.used) + j.memory.room - noteAt(j.head.most))
+	return int64(noteAt(j.head.used) + j.memory.room - noteAt(j.head.maxNotes))
 }
 
 // Errors returns how often the file had no room, or could not be changed.

@@ -8,21 +8,21 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Each run of stored keys has the number of its file as its tag. Files go from the front of the row,
-// since a later one may settle the claims of an earlier one.
+// Each run of stored ids is tagged with the number of its file. The oldest files are removed first, since
+// a later file may settle the claims of an earlier one.
 //
-// A few keys of a quiet rule would keep all the files of a busy one. So if most keys of the first
+// A few ids of a quiet rule would keep all the files of a busy one. So if most ids of the first
 // files are forgotten, the others are copied into one file that takes their place.
 
 // closedFile is a file that is no longer written.
 type closedFile struct {
 	number int
-	keys   int // how many stored keys were noted in it
+	keys   int // how many stored ids were noted in it
 }
 
-// turnTo closes the current file in the books. Keys that are stored from now on are in the file with
-// this number.
-func (k *Keys) turnTo(number int) {
+// switchToFile adds the current file to the closed ones. Ids that are stored from now on belong to the
+// file with this number.
+func (k *Keys) switchToFile(number int) {
 	if k.number > 0 {
 		k.closed = append(k.closed, closedFile{k.number, int(k.stored.Added() - k.before)})
 		k.before = k.stored.Added()
@@ -31,7 +31,7 @@ func (k *Keys) turnTo(number int) {
 	k.stored.SetTag(number)
 }
 
-// begin begins a new file with all pending keys, and removes the files that are not needed any
+// begin begins a new file with all pending ids, and removes the files that are not needed any
 // more.
 func (k *Keys) begin() (err error) {
 	if k.file != nil {
@@ -52,7 +52,7 @@ func (k *Keys) begin() (err error) {
 	if err != nil {
 		return err
 	}
-	k.turnTo(k.number + 1)
+	k.switchToFile(k.number + 1)
 	k.pending, k.refill = k.file.written, false
 	if err := k.removeOld(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWrit
 	return w, nil
 }
 
-// known returns for each closed file how many of its keys are not forgotten. Keys from before the
+// known returns for each closed file how many of its ids are still remembered. Ids from before the
 // first file count for that one.
 func (k *Keys) known() []int {
 	known := make([]int, len(k.closed)+1)
@@ -93,7 +93,7 @@ func (k *Keys) known() []int {
 	return known[:len(k.closed)]
 }
 
-// removeOld removes the first closed files, as far as their stored keys are all forgotten.
+// removeOld removes the first closed files, as far as their stored ids are all forgotten.
 func (k *Keys) removeOld() error {
 	known, n := k.known(), 0
 	for n < len(known) && known[n] == 0 {
@@ -113,13 +113,14 @@ func (k *Keys) remove(n int) error {
 	return nil
 }
 
-// compact replaces the first files by one, if that frees at least half of their room, and that of a whole file.
+// compact replaces the first files by one, if that frees at least half of their room, and at least the
+// room of a whole file.
 func (k *Keys) compact() error {
 	last, kept := -1, 0
 	noted, known := 0, 0
 	for i, n := range k.known() {
 		noted, known = noted+k.closed[i].keys, known+n
-		if int64(noted-known) > max(int64(known), k.most/storedKeyLen) {
+		if int64(noted-known) > max(int64(known), k.maxFileBytes/storedKeyLen) {
 			last, kept = i, known
 		}
 	}
@@ -128,12 +129,12 @@ func (k *Keys) compact() error {
 	}
 	number := k.closed[last].number
 	runs := slices.DeleteFunc(k.stored.Runs(), func(r *keys.Run) bool { return r.Tag() > number })
-	// It is always synced: a crash of the machine must not take keys that were safe before.
+	// It is always synced: a crash of the machine must not take ids that were safe before.
 	w, err := k.create(number, true, func(w *itemWriter) { w.runs(k.stored, runs) })
 	if err != nil {
 		return err
 	}
 	w.Close()
 	k.closed[last].keys = kept
-	return k.remove(last) // after a kill in between, some keys are read twice
+	return k.remove(last) // after a kill in between, some ids are read twice
 }

@@ -12,9 +12,9 @@ import (
 
 // keysVersion is the version of the format. All integers are big-endian.
 //
-//	H  version byte, since when no key was forgotten early int64, the length of the bootID byte, bootID
-//	C  slot, when it was claimed int64, and for each key: key 16 bytes, mark uint64
-//	S  slot, when it was settled int64, and for each stored key: key 16 bytes, offset int64
+//	H  version byte, since when no id was forgotten early int64, the length of the bootID byte, bootID
+//	C  slot, when it was claimed int64, and for each id: id 16 bytes, mark uint64
+//	S  slot, when it was settled int64, and for each stored id: id 16 bytes, offset int64
 //
 // A slot has the topic's id, partition int32, producer id int64, epoch int16, first sequence int32 and the
 // lowest offset int64.
@@ -23,8 +23,8 @@ import (
 // know them skip them.
 //
 //	T  a slot with only a topic, 0, and the topic's name, filled up with zeros
-//	R  an empty slot, 0, and for each rule: its id uint64, its window int64, since when its keys are whole int64
-//	X  the slot of the next item, 0, and for each of its exact keys: key 16 bytes, sum uint16, fine 6 bytes
+//	R  an empty slot, 0, and for each rule: Terms.ID uint64, its window int64, since when no id is missing int64
+//	X  the slot of the next item, 0, and for each of its exact ids: id 16 bytes, sum uint16, fine 6 bytes
 const keysVersion = 1
 
 const (
@@ -38,7 +38,7 @@ const (
 	storedKeyLen = 2 * rowLen // claimed and settled
 )
 
-// itemWriter writes one file of keys. It keeps its first error for flush.
+// itemWriter writes one file of ids. It keeps its first error for flush.
 type itemWriter struct {
 	*os.File
 	items   *journal.Writer
@@ -160,10 +160,10 @@ func (w *itemWriter) settled(slot keys.Slot, of *keys.Topic, at int64, all []key
 	w.end()
 }
 
-// mostCopied is how many keys an item holds at most that were not stored at once.
-const mostCopied = 1000
+// maxCopied is how many ids an item holds at most that were not stored at once.
+const maxCopied = 1000
 
-// runs writes stored keys, oldest first. Those of one partition look as if they had been in one slot.
+// runs writes stored ids, oldest first. Those of one partition look as if they had been in one slot.
 func (w *itemWriter) runs(m *keys.Memory, all []*keys.Run) {
 	keys.SortRuns(all)
 	var some []keys.Stored
@@ -173,7 +173,7 @@ func (w *itemWriter) runs(m *keys.Memory, all []*keys.Run) {
 			some = some[:0]
 		}
 		m.Each(r, func(key keys.Key, at keys.Place) {
-			if len(some) == mostCopied || len(some) > 0 && some[0].Partition != at.Partition {
+			if len(some) == maxCopied || len(some) > 0 && some[0].Partition != at.Partition {
 				end()
 			}
 			some = append(some, keys.Stored{Key: key, Place: at})

@@ -21,7 +21,7 @@ type keyReader struct {
 	claims map[keys.Slot]*keys.Claim
 	whole  int64
 	boot   string
-	rules  map[uint64]notedRule // by their ids; nil if the last file names none
+	rules  map[uint64]notedRule // by Terms.ID; nil if the last file names none
 	swept  int64
 
 	exact   map[keys.Key]keys.Record // the contents for the next item
@@ -43,7 +43,7 @@ func (r *keyReader) readFile(name string, log *zap.Logger) error {
 	return nil
 }
 
-// dropped logs damaged parts. A key that is missing can only cause a duplicate.
+// dropped logs damaged parts. An id that is missing can only cause a duplicate.
 type dropped struct {
 	log  *zap.Logger
 	file string
@@ -116,7 +116,7 @@ func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.R
 			r.table.Found(c, nil, -1)
 			delete(r.claims, slot)
 		}
-		if at/1000 != r.swept/1000 { // keys that were over by then must not fill the room
+		if at/1000 != r.swept/1000 { // ids that had expired by then must not fill the room
 			r.stored.Sweep(at)
 			r.swept = at
 		}
@@ -128,8 +128,8 @@ func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.R
 	}
 }
 
-// meet tells the memory of a topic. Earlier releases have noted no names. Then a topic may belong to any
-// rule, so its keys get the longest window until a client names it. Keys without a topic never get a name.
+// meet adds a topic to the memory. Earlier releases have noted no names. Then a topic may belong to any
+// rule, so its ids get the longest window until a client names it. Ids without a topic never get a name.
 func (r *keyReader) meet(id [16]byte, name string) {
 	window := cmp.Or(r.window, keys.ForEver)
 	if name == "" && id != [16]byte{} {
@@ -140,17 +140,17 @@ func (r *keyReader) meet(id [16]byte, name string) {
 	r.stored.Meet(id, name, window)
 }
 
-// finish sets since when the keys are whole. complete is false if the last items may be missing.
+// finish sets the time since which no id is missing. complete is false if the last items may be missing.
 func (r *keyReader) finish(now int64, complete bool) {
 	if r.whole <= 0 || !complete {
-		return // they are whole since the memory was made
+		return // none is missing since the memory was made
 	}
 	for _, s := range r.stored.Shares() {
 		was, known := r.rules[s.ID]
 		if r.rules == nil {
 			was, known = notedRule{cmp.Or(r.window, now), r.whole}, true
 		}
-		if known { // older keys were forgotten, if the window was shorter
+		if known { // older ids were forgotten, if the window was shorter
 			s.AddedSince(max(was.whole, now-was.window))
 		}
 	}

@@ -11,38 +11,37 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Keys notes on disk which keys are pending and stored, so that Oncegate still knows them after
-// it was killed. Its callers must take turns.
+// Keys notes on disk which ids are pending and stored, so that Oncegate still knows them after
+// it was killed. It is not safe for concurrent use.
 //
-// It is a row of files. A new one begins with the keys that are pending then. An old one is
-// removed once all its stored keys are forgotten (see keyfiles.go).
+// It is a series of files. A new one begins with the ids that are pending then. An old one is
+// removed once all its stored ids are forgotten (see keyfiles.go).
 type Keys struct {
 	cfg    Config
 	table  *keys.Table
 	stored *keys.Memory
 	lock   *os.File
 
-	number  int
-	file    *itemWriter // nil after a failure, until a new one is begun
-	pending int64       // bytes that the file began with
-	most    int64       // bytes in a file, if few keys are pending
-	closed  []closedFile
-	before  uint64        // keys that stored had got when the file was begun
-	refill  bool          // the next file begins with all stored keys
-	settled []keys.Stored // see Settled
-	failing bool
-	failed  int64 // when an item could last not be written, in milliseconds
-	errors  uint64
+	number       int
+	file         *itemWriter // nil after a failure, until a new one is begun
+	pending      int64       // bytes that the file began with
+	maxFileBytes int64       // bytes in a file, if few ids are pending
+	closed       []closedFile
+	before       uint64        // stored.Added() when the file was begun
+	refill       bool          // the next file begins with all stored ids
+	settled      []keys.Stored // see Settled
+	failing      bool
+	failed       int64 // when an item could last not be written, in milliseconds
+	errors       uint64
 }
 
-// keyFileBytes is the largest size of a file of a few keys. With more room for keys, files are
+// keyFileBytes is the largest size of a file of a few ids. With more room for ids, files are
 // larger.
 const keyFileBytes = 1 << 20
 
-// OpenKeys reads what an earlier process has noted into table, whose stored keys are in stored.
-// That must have its rules.
-// From then on it notes what Claimed and Settled are called with. It fails if another process
-// uses the directory, or a newer Oncegate has written to the STATE_DIR around it.
+// OpenKeys reads the ids of an earlier process into table. stored is the table's memory, and its rules
+// must be set. From then on, Claimed and Settled write to the directory. OpenKeys fails if another process
+// uses the directory, or if a newer Oncegate has written to the STATE_DIR around it.
 func OpenKeys(cfg Config, table *keys.Table, stored *keys.Memory) (*Keys, error) {
 	if filepath.Base(cfg.Dir) == keysDir {
 		if err := checkFormats(filepath.Dir(cfg.Dir)); err != nil {
@@ -56,7 +55,7 @@ func OpenKeys(cfg Config, table *keys.Table, stored *keys.Memory) (*Keys, error)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keys{cfg: cfg, table: table, stored: stored, lock: lock, most: max(keyFileBytes, int64(stored.Room())*storedKeyLen/4)}
+	k := &Keys{cfg: cfg, table: table, stored: stored, lock: lock, maxFileBytes: max(keyFileBytes, int64(stored.Room())*storedKeyLen/4)}
 	if err := k.restore(); err != nil {
 		lock.Close()
 		return nil, err
@@ -72,7 +71,7 @@ func (k *Keys) restore() error {
 	}
 	r := keyReader{table: k.table, stored: k.stored, window: k.cfg.Window.Milliseconds(), claims: make(map[keys.Slot]*keys.Claim)}
 	for _, n := range numbers {
-		k.turnTo(n)
+		k.switchToFile(n)
 		if err := r.readFile(fileName(k.cfg.Dir, n), k.cfg.Log); err != nil {
 			return err
 		}
@@ -81,28 +80,28 @@ func (k *Keys) restore() error {
 	if n := k.stored.Len() + k.table.Pending(); n > 0 {
 		k.cfg.Log.Info("restored the ids from STATE_DIR", zap.Int("keys", n))
 	}
-	k.note(k.begin()) // the disk may be full
+	k.recordResult(k.begin()) // the disk may be full
 	return nil
 }
 
 // Empty reports whether nothing was ever noted in the directory.
 func (k *Keys) Empty() bool { return k.number == 0 }
 
-// Refill notes all stored keys. Nothing may have been noted before. If the process ends meanwhile,
+// Refill notes all stored ids. Nothing may have been noted before. If the process ends meanwhile,
 // the directory stays empty.
 func (k *Keys) Refill() error {
 	k.refill = true
 	return k.begin()
 }
 
-// RulesChanged notes since when the keys of each rule are whole.
+// RulesChanged notes for each rule the time since which none of its ids is missing.
 func (k *Keys) RulesChanged() {
 	if !k.Empty() {
 		k.write(k.putRules)
 	}
 }
 
-// Claimed notes the keys of a claim. If it returns before the claim's records are sent, their
+// Claimed notes the ids of a claim. If it returns before the claim's records are sent, their
 // retries go into the same slot even after a restart.
 func (k *Keys) Claimed(c *keys.Claim) {
 	k.write(func(w *itemWriter) { w.claim(c, k.stored.Topic(c.Slot.Topic)) })
@@ -134,14 +133,14 @@ func (k *Keys) write(items func(*itemWriter)) {
 		items(k.file)
 		err = k.file.flush(k.cfg.Fsync)
 	}
-	if err == nil && k.file.written > k.most+2*k.pending {
+	if err == nil && k.file.written > k.maxFileBytes+2*k.pending {
 		err = k.begin()
 	}
-	k.note(err)
+	k.recordResult(err)
 }
 
-// note records whether writing has worked.
-func (k *Keys) note(err error) {
+// recordResult records whether writing has worked.
+func (k *Keys) recordResult(err error) {
 	if err != nil {
 		k.errors++
 		k.failed = time.Now().UnixMilli()

@@ -56,7 +56,7 @@ func TestQuietKeysKeepNoFiles(t *testing.T) {
 	dir := t.TempDir()
 	n := openRuled(t, dir, 500, 100)
 	for i := range uint64(10_000) {
-		n.log.most = 10_000
+		n.log.maxFileBytes = 10_000
 		if i%50 == 0 {
 			n.storeIn("quiet", i+1)
 		} else {

@@ -78,14 +78,14 @@ func TestKeysAreRestored(t *testing.T) {
 	const room = 2000
 	dir := t.TempDir()
 	n := openKeys(t, dir, room)
-	n.log.most = 20_000
+	n.log.maxFileBytes = 20_000
 	pending, _ := n.claim(1, 2)
 	for i := range uint64(5000) {
 		n.store(int64(i*2), 100+2*i, 101+2*i)
 		if i%1000 == 999 {
 			dir = copyOf(t, dir)
 			n = openKeys(t, dir, room)
-			n.log.most, n.slots = 20_000, int64(i*10)
+			n.log.maxFileBytes, n.slots = 20_000, int64(i*10)
 		}
 	}
 	if n.stored.Len() != room || n.table.Pending() != 2 {
@@ -151,7 +151,7 @@ func TestKeysOfTwoTopics(t *testing.T) {
 // More keys are pending than fit into a file. That does not make each write begin a new one.
 func TestManyPendingKeys(t *testing.T) {
 	n := openKeys(t, t.TempDir(), 100)
-	n.log.most = 1000
+	n.log.maxFileBytes = 1000
 	for i := range uint64(1000) {
 		n.claim(i + 1)
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 )
 
-// memory lends parts of a file that is mapped into memory. The kernel would kill the process if it
-// wrote to memory for which the disk has no room. So room is taken before it is needed.
+// memory allocates parts of a file that is mapped into memory. The kernel would kill the process if it
+// wrote to memory for which the disk has no room. So disk space is reserved before it is needed.
 type memory struct {
-	file *os.File
-	all  []byte       // the whole file
-	back func([]byte) // takeBack
+	file      *os.File
+	all       []byte       // the whole file
+	onRelease func([]byte) // takeBack
 
 	mu   sync.Mutex
 	free []span // unused parts, in their order; neighbours are joined
@@ -57,7 +57,7 @@ func (m *memory) chunk(size int) (*frame.Chunk, error) {
 		m.free = slices.Delete(m.free, i, i+1)
 	}
 	m.peak = max(m.peak, to)
-	return frame.Lend(m.all[from:to:to], m.back), nil
+	return frame.Lend(m.all[from:to:to], m.onRelease), nil
 }
 
 func (m *memory) takeBack(b []byte) {
@@ -74,7 +74,7 @@ func (m *memory) takeBack(b []byte) {
 	}
 }
 
-// trim gives the room back behind what was used since the last call.
+// trim gives the room back after what was used since the last call.
 func (m *memory) trim() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +108,7 @@ func (m *memory) cut(from int) error {
 
 var zeros [64 << 10]byte
 
-// fill takes room for a part of the file. Unlike fallocate, writing zeros is possible everywhere.
+// fill reserves disk space for a part of the file. Unlike fallocate, writing zeros is possible everywhere.
 // It reserves nothing where the file system copies on write.
 func fill(f *os.File, from, to int) error {
 	for from < to {

@@ -70,14 +70,14 @@ func (j *Journal) Missed(b *Batch, records []stamp.Record, sent *Note) *Note {
 	return n
 }
 
-// frontShare is the part of the memory that has room for all digests.
+// The first 1/frontShare of the memory has room for all digests.
 const frontShare = 32
 
 // Move moves the note's data towards the front of the file, if it is far from there. It returns the
 // note to use from now on. Trim gives back only the end of the file, so a note that stays for
 // minutes must not lie there.
 func (n *Note) Move() *Note {
-	if n == nil || int64(n.data) < int64(noteAt(n.of.head.most))+n.of.cfg.Size/frontShare {
+	if n == nil || int64(n.data) < int64(noteAt(n.of.head.maxNotes))+n.of.cfg.Size/frontShare {
 		return n
 	}
 	j := n.of
@@ -126,7 +126,7 @@ func (j *Journal) prepare(b *Batch, data []byte, chunk *frame.Chunk) *Note {
 	return n
 }
 
-// publish makes a prepared note count.
+// publish makes a prepared note valid.
 func (n *Note) publish(state uint32) {
 	if n != nil {
 		n.sum = n.checksum()
@@ -142,7 +142,7 @@ func (j *Journal) unused() (n *Note, order uint64, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(j.notes) == 0 {
-		from, to := j.head.used, min(j.head.most, j.head.used+stepNotes)
+		from, to := j.head.used, min(j.head.maxNotes, j.head.used+stepNotes)
 		if from == to {
 			return nil, 0, errFull
 		}
@@ -220,7 +220,7 @@ func (n *Note) Records() (records []stamp.Record) {
 	return records
 }
 
-// SetOpen notes whether a record of a missed batch may pay for a success.
+// SetOpen notes whether the receipt for a record of a missed batch is still unused.
 func (n *Note) SetOpen(record int, is bool) {
 	if n == nil {
 		return

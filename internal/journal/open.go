@@ -26,14 +26,14 @@ func (j *Journal) open() error {
 	if err != nil {
 		return err
 	}
-	j.memory.file, j.memory.back = file, j.memory.takeBack
+	j.memory.file, j.memory.onRelease = file, j.memory.takeBack
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
 	// The file may be shorter than it was made: its process may have been killed in memory.cut.
-	most := max(stepNotes, uint64(j.cfg.Size/bytesPerNote))
-	size := roundUp(noteAt(most), frame.MinChunk) + int(j.cfg.Size)
+	maxNotes := max(stepNotes, uint64(j.cfg.Size/bytesPerNote))
+	size := roundUp(noteAt(maxNotes), frame.MinChunk) + int(j.cfg.Size)
 	all, err := mapFile(file, max(size, int(info.Size())))
 	if err != nil {
 		return err
@@ -60,15 +60,15 @@ func (j *Journal) open() error {
 		}
 	}
 	j.memory.all = all[:size]
-	return j.begin(most, size-int(j.cfg.Size))
+	return j.begin(maxNotes, size-int(j.cfg.Size))
 }
 
 // bytesPerNote is how many bytes of batches a file has for each note.
 const bytesPerNote = 4 << 10
 
-// begin makes a new file for so many notes, whose data begins at from. It counts only once it has
+// begin makes a new file for maxNotes notes, whose data begins at from. It is valid only once it has
 // its magic.
-func (j *Journal) begin(most uint64, from int) error {
+func (j *Journal) begin(maxNotes uint64, from int) error {
 	m := &j.memory
 	if err := m.file.Truncate(0); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (j *Journal) begin(most uint64, from int) error {
 		return err
 	}
 	j.notes, m.free = nil, []span{{from, len(m.all)}}
-	j.head.version, j.head.most, j.head.seed, j.head.boot = version, most, rand.Uint64(), boot()
+	j.head.version, j.head.maxNotes, j.head.seed, j.head.boot = version, maxNotes, rand.Uint64(), boot()
 	j.head.magic.Store(magic)
 	return nil
 }
@@ -92,7 +92,7 @@ func boot() uint32 { return checksum([]byte(bootID())) }
 // their data. ok is false if the file is damaged.
 func (j *Journal) read(size uint64) (left []*Note, ok bool) {
 	head := j.head
-	if head.magic.Load() != magic || head.used > head.most || head.most > (size-headerBytes)/uint64(noteBytes) {
+	if head.magic.Load() != magic || head.used > head.maxNotes || head.maxNotes > (size-headerBytes)/uint64(noteBytes) {
 		return nil, false
 	}
 	for i := range head.used {
@@ -103,9 +103,9 @@ func (j *Journal) read(size uint64) (left []*Note, ok bool) {
 		}
 	}
 	slices.SortFunc(left, func(a, b *Note) int { return cmp.Compare(a.data, b.data) })
-	at := uint64(noteAt(head.most))
+	at := uint64(noteAt(head.maxNotes))
 	for _, n := range left {
-		if n.sum != n.checksum() || n.data < at || n.data > size || n.length > size-n.data || !n.hasItsData() {
+		if n.sum != n.checksum() || n.data < at || n.data > size || n.length > size-n.data || !n.hasValidData() {
 			return nil, false
 		}
 		at = n.data + n.length
@@ -113,8 +113,8 @@ func (j *Journal) read(size uint64) (left []*Note, ok bool) {
 	return left, true
 }
 
-// hasItsData reports whether a note has a valid state, and its data has the right checksum.
-func (n *Note) hasItsData() bool {
+// hasValidData reports whether a note has a valid state, and its data has the right checksum.
+func (n *Note) hasValidData() bool {
 	switch n.state.Load() {
 	case stateSend, stateWait:
 		return true // see isIntact
@@ -134,13 +134,13 @@ func isIntact(batch []byte) bool {
 
 // adopt keeps the notes that read has returned. The rest of the file can be used.
 func (j *Journal) adopt(left []*Note) error {
-	m, at := &j.memory, roundUp(noteAt(j.head.most), frame.MinChunk)
+	m, at := &j.memory, roundUp(noteAt(j.head.maxNotes), frame.MinChunk)
 	for _, n := range left {
 		if from := int(n.data); from > at {
 			m.free = append(m.free, span{at, from})
 		}
 		at = int(n.data + n.length)
-		n.chunk = frame.Lend(n.Bytes(), m.back)
+		n.chunk = frame.Lend(n.Bytes(), m.onRelease)
 	}
 	m.free = append(m.free, span{at, len(m.all)})
 	slices.SortFunc(left, func(a, b *Note) int { return cmp.Compare(a.order, b.order) })

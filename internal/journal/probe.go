@@ -51,7 +51,7 @@ func Probe(cfg Config) (room Room, err error) {
 	return room, err
 }
 
-// ProbeKeys returns an error if OpenKeys would fail, or no key could be noted. It may be ErrInUse.
+// ProbeKeys returns an error if OpenKeys would fail, or no id could be noted. It may be ErrInUse.
 func ProbeKeys(cfg Config) error {
 	if err := checkFormats(filepath.Dir(cfg.Dir)); err != nil {
 		return err

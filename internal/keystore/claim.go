@@ -13,24 +13,24 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Batch is a batch of records whose keys are claimed for a slot.
+// Batch is a batch of records whose ids are claimed for a slot.
 type Batch struct {
 	Records []keys.Record
 	Slot    keys.Slot
-	At      int64         // when the keys are claimed, in milliseconds
+	At      int64         // when the ids are claimed, in milliseconds
 	Window  time.Duration // of its rule; 0 for Config.Window
-	Held    []keys.Held   // the answers, one for each record
-	Unsure  bool          // Claim has failed, and keys may be pending in the slot
+	Held    []keys.Held   // what the store holds, one for each record
+	Unsure  bool          // Claim has failed, and ids may be pending in the slot
 }
 
-// pendingFor is how much longer than others a pending key is kept. It must outlive the brokers'
+// pendingFor is how much longer than others a pending id is kept. It must outlive the brokers'
 // memory of the slot's producer, which is a day.
 const pendingFor = 24 * time.Hour
 
-// Claim claims the keys of some batches, in one round trip. If it fails, Batch.Unsure says
-// whether keys may be pending in a batch's slot.
+// Claim claims the ids of some batches, in one round trip. If it fails, Batch.Unsure says
+// whether ids may be pending in a batch's slot.
 func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
-	type question struct {
+	type request struct {
 		batch *Batch
 		i     int
 	}
@@ -38,9 +38,9 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	for _, b := range batches {
 		size += len(b.Records)
 	}
-	asked := make([]question, 0, size)
-	// A key that comes twice in a batch is claimed once, for the reason given at the type once. So
-	// are records that only look the same: see keys.Shared.
+	requests := make([]request, 0, size)
+	// An id that comes twice in a batch is claimed only once; the type once explains why. The same holds
+	// for records that only look the same: see keys.Shared.
 	type repeat struct{ first, again *keys.Held }
 	var repeats []repeat
 	for _, b := range batches {
@@ -55,7 +55,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			if n != i {
 				repeats = append(repeats, repeat{&b.Held[n], &b.Held[i]})
 			} else if !b.Held[i].Stored {
-				asked = append(asked, question{batch: b, i: i})
+				requests = append(requests, request{batch: b, i: i})
 			}
 		}
 	}
@@ -64,28 +64,28 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			*r.again = *r.first
 		}
 	}()
-	if len(asked) == 0 {
+	if len(requests) == 0 {
 		return nil
 	}
 	if err := s.down.Load(); err != nil {
 		return *err
 	}
-	var along []*news
-	if s.newsCanWait() {
-		defer s.tellSoon()
+	var updates []*update
+	if s.updatesCanWait() {
+		defer s.flushSoon()
 	} else {
-		along = s.takeNews(max(most, len(asked)))
+		updates = s.takeUpdates(max(maxCommands, len(requests)))
 	}
 	claims := newSetList()
 	defer claims.release()
-	err := s.send(ctx, along, func(pipe redis.Pipeliner) {
+	err := s.send(ctx, updates, func(pipe redis.Pipeliner) {
 		var of *Batch
 		var claim string
 		var plain, keep any // each conversion to any would allocate
 		var names texts
-		names.Grow(len(asked) * nameLen)
-		for n := range asked {
-			q := &asked[n]
+		names.Grow(len(requests) * nameLen)
+		for n := range requests {
+			q := &requests[n]
 			if q.batch != of {
 				of, claim = q.batch, pending(q.batch.Slot, q.batch.At)
 				plain, keep = claim, milliseconds(s.window(of.Window)+pendingFor)
@@ -97,17 +97,17 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			pipe.Process(ctx, once{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", keep)})
 		}
 	})
-	for n := range asked {
-		q := &asked[n]
+	for n := range requests {
+		q := &requests[n]
 		q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
 	}
 	if err != nil {
 		return err
 	}
-	for n := range asked {
-		q := &asked[n]
+	for n := range requests {
+		q := &requests[n]
 		h := &q.batch.Held[q.i]
-		if claims.all[n].Err() == redis.Nil { // the key was free
+		if claims.all[n].Err() == redis.Nil { // the id was free
 			*h = keys.Held{Slot: q.batch.Slot, At: q.batch.At}
 			if r := &q.batch.Records[q.i]; r.IsExact() {
 				h.Place = r.At(0, 0)
@@ -154,12 +154,12 @@ func (f firstMarks) meet(i int) int {
 // milliseconds returns the argument for PX. It is at least 1.
 func milliseconds(d time.Duration) string { return strconv.FormatInt(max(1, d.Milliseconds()), 10) }
 
-// window returns the window of a rule. It is given as in Batch.
+// window returns the window of a rule, or Config.Window if the rule has none.
 func (s *backend) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
 
-// once is a command that the client library must not send again after a lost answer. In between,
-// somebody else may have filled the slot with one of the keys, and set another one free. The
-// second answer would hide that.
+// once is a command that the client library must not retry after a lost response. Meanwhile, another
+// process may have filled the slot with one of the ids, and freed another one. The second response would
+// hide that.
 type once struct{ *redis.StatusCmd }
 
 // NoRetry implements redis.Cmder.

@@ -29,8 +29,8 @@ const onlyOneNode = "can't find the other nodes of the shared store's cluster; i
 // adoptAgain is the time between two tries of adoptCluster while the store works without it.
 const adoptAgain = time.Minute
 
-// adoptCluster turns to a client for clusters, if the one server that the settings name is a node of
-// a cluster. It reports whether it has done so now.
+// adoptCluster switches to a cluster client if the one server in the settings is a node of a cluster. It
+// reports whether this call has switched.
 //
 // The user may lack the right to ask for the nodes, or their addresses may not lead to them from here. Then
 // the first client stays. That works as long as its node has all hash slots.
@@ -38,8 +38,8 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	if !s.isNode.Load() || s.found.Load() != nil || s.down.Load() == nil && time.Now().Before(s.adoptAfter) {
 		return false
 	}
-	cluster := s.newClient(true, s.admit).(*redis.ClusterClient)
-	within, cancel := context.WithTimeout(ctx, s.patience())
+	cluster := s.newClient(true, s.onConnectCheckOnly).(*redis.ClusterClient)
+	within, cancel := context.WithTimeout(ctx, s.timeout())
 	defer cancel()
 	err := s.checkMasters(within, cluster)
 	if err == nil {
@@ -93,8 +93,8 @@ func nodeIDs(ctx context.Context, server redis.Cmdable) (map[string]bool, error)
 	return ids, err
 }
 
-// admit is called for a new connection that needs no more than examine.
-func (s *backend) admit(ctx context.Context, conn *redis.Conn) error {
+// onConnectCheckOnly examines the server of a new connection. Unlike onConnect, it restores no ids.
+func (s *backend) onConnectCheckOnly(ctx context.Context, conn *redis.Conn) error {
 	_, err := s.examine(ctx, conn)
 	return err
 }

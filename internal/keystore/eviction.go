@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	policyUntold = "the shared store does not tell whether it may evict ids; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
-	policyEvicts = "the shared store may evict ids at any time, so repeats may be stored; set its maxmemory-policy to noeviction"
+	policyUnknownText = "the shared store does not tell whether it may evict ids; make sure that its maxmemory-policy is noeviction, or repeats may be stored"
+	policyEvicts      = "the shared store may evict ids at any time, so repeats may be stored; set its maxmemory-policy to noeviction"
 )
 
-// checkPolicy returns an error if a server's INFO shows that it may evict keys. safe is true if the server
+// checkPolicy returns an error if a server's INFO shows that it may evict ids. safe is true if the server
 // says that it does not.
 //
 // A policy that only CONFIG GET shows causes a warning, since release 0.3.0 works with such a server.
 func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[string]string) (safe bool, err error) {
 	policy := info["maxmemory_policy"]
 	switch {
-	case policy == "noeviction", info["kvrocks_version"] != "": // Kvrocks keeps its keys on disk
+	case policy == "noeviction", info["kvrocks_version"] != "": // Kvrocks keeps its ids on disk
 		return true, nil
 	case policy != "":
 		return false, fmt.Errorf("its maxmemory-policy is %s, so it may evict ids at any time; set noeviction", policy)
@@ -35,9 +35,9 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 	case "noeviction":
 		return true, nil
 	case "":
-		s.untold.Do(func() {
-			s.cfg.Log.Warn(policyUntold)
-			s.doubt(policyUntold)
+		s.policyUnknown.Do(func() {
+			s.cfg.Log.Warn(policyUnknownText)
+			s.doubt(policyUnknownText)
 		})
 	default:
 		s.mayEvict.Do(func() {
@@ -49,7 +49,7 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 }
 
 // watchEviction returns an error if a master has begun to allow eviction. If its INFO does not tell that, and
-// CONFIG GET does not rule it out, it looks at the count of evicted keys. info is from INFO memory.
+// CONFIG GET does not rule it out, it looks at the count of evicted ids. info is from INFO memory.
 func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]string) error {
 	if sh.onDisk {
 		return nil

@@ -26,7 +26,7 @@ func Open(cfg Config) (*Store, error) {
 	return &Store{s}, nil
 }
 
-// Claim claims the keys of some batches; see backend.Claim.
+// Claim claims the ids of some batches; see backend.Claim.
 //
 //go:noinline
 func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
@@ -40,7 +40,7 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Dura
 	s.hidden.(*backend).Settle(t, c, mine, window)
 }
 
-// Free sets the keys free that are pending in the slot of a batch; see backend.Free.
+// Free sets the ids free that are pending in the slot of a batch; see backend.Free.
 //
 //go:noinline
 func (s *Store) Free(b *Batch) { s.hidden.(*backend).Free(b) }
@@ -52,12 +52,12 @@ func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, window time.Du
 	return s.hidden.(*backend).CountWriters(ctx, slot, window, change)
 }
 
-// Stats returns how the store is.
+// Stats returns the store's state and counters.
 //
 //go:noinline
 func (s *Store) Stats() Stats { return s.hidden.(*backend).Stats() }
 
-// Close tells the store what it does not know yet, and closes the connections.
+// Close sends the pending updates, and closes the connections.
 //
 //go:noinline
 func (s *Store) Close() { s.hidden.(*backend).Close() }

@@ -16,18 +16,18 @@ func (s *Store) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	return s.hidden.(*backend).Joined(ctx, slots)
 }
 
-// Joined reports for each slot whether others than its owner count as its writers. Where the store gives no
-// answer, they may.
+// Joined reports for each slot whether others than its owner count as its writers. If the store does not
+// answer, it reports true.
 func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
-	answers := make([]*redis.StringCmd, len(slots))
+	responses := make([]*redis.StringCmd, len(slots))
 	answered := s.down.Load() == nil && s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		for i, slot := range slots {
-			answers[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
-			pipe.Process(ctx, answers[i])
+			responses[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
+			pipe.Process(ctx, responses[i])
 		}
 	}) == nil
 	joined := make([]bool, len(slots))
-	for i, a := range answers {
+	for i, a := range responses {
 		joined[i] = !answered || a.Err() != redis.Nil && a.Val() != strconv.Itoa(int(keys.OnlyOwner))
 	}
 	return joined

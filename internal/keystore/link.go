@@ -12,21 +12,21 @@ import (
 
 // link is a connection to a server. Before the client library uses an idle connection, it asks for
 // SyscallConn, and drops the connection at an error. A claim is never sent twice, so it must not get
-// a connection that is of no use.
+// a broken connection.
 type link struct {
 	net.Conn
-	socket syscall.Conn // below TLS
-	secure bool
-	born   uint64 // the value of era when it was made
-	era    *atomic.Uint64
+	socket     syscall.Conn // below TLS
+	secure     bool
+	bornIn     uint64 // the value of generation when it was made
+	generation *atomic.Uint64
 }
 
-var errRetired = errors.New("the connection is older than the last failure")
+var errOldConnection = errors.New("the connection is older than the last failure")
 
 // SyscallConn implements syscall.Conn.
 func (l *link) SyscallConn() (syscall.RawConn, error) {
-	if l.born != l.era.Load() {
-		return nil, errRetired
+	if l.bornIn != l.generation.Load() {
+		return nil, errOldConnection
 	}
 	raw, err := l.socket.SyscallConn()
 	if err != nil || !l.secure {
@@ -45,9 +45,9 @@ func (l *link) SyscallConn() (syscall.RawConn, error) {
 	return raw, err
 }
 
-// retire makes sure that no open connection gets another command. If one has failed, the others may
+// dropConnections makes sure that no open connection gets another command. If one has failed, the others may
 // be dead without a sign, or lead to a former master. Each would cost a failure of its own.
-func (s *backend) retire() { s.era.Add(1) }
+func (s *backend) dropConnections() { s.generation.Add(1) }
 
 func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if s.cfg.Network != nil {
@@ -58,7 +58,7 @@ func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, err
 		if err != nil {
 			return nil, err
 		}
-		return &link{conn, conn.(syscall.Conn), false, s.era.Load(), &s.era}, nil
+		return &link{conn, conn.(syscall.Conn), false, s.generation.Load(), &s.generation}, nil
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	cfg, err := s.cfg.TLS.Config(host)
@@ -69,5 +69,5 @@ func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	return &link{conn, conn.(*tls.Conn).NetConn().(syscall.Conn), true, s.era.Load(), &s.era}, nil
+	return &link{conn, conn.(*tls.Conn).NetConn().(syscall.Conn), true, s.generation.Load(), &s.generation}, nil
 }

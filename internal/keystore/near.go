@@ -13,25 +13,25 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// nearKey is a key that this process has stored. It is forgotten no later than in the store: its
-// time begins when the key was claimed.
+// nearKey is an id that this process has stored. It is forgotten no later than in the store: its
+// time begins when the id was claimed.
 type nearKey struct {
 	key   keys.Key
 	at    keys.Place
 	until int64 // in milliseconds
 }
 
-// nearBytes is the share of Config.Bytes for each key. A key takes less than half of that, also while
-// it is copied for a store that has lost it. But more keys would take too long to give back.
+// nearBytes is how much of Config.Bytes each id gets. An id takes less than half of that, even while it is
+// copied for a store that has lost it. But restoring more ids would take too long.
 const nearBytes = 300
 
-// nearCache holds the newest keys that this process has stored. Those are the ones that are sent again,
+// nearCache holds the newest ids that this process has stored. Those are the ones that are sent again,
 // and the ones that a replica lacks. It is safe for concurrent use.
 type nearCache struct {
 	mu    sync.Mutex
 	keys  *keys.Window
-	until []int64 // for each key, at its number modulo the length: see nearKey
-	begin uint64  // the time of all keys with lower numbers is over
+	until []int64 // for each id, at its number modulo the length: see nearKey
+	begin uint64  // all ids with lower numbers have expired
 }
 
 func newNear(limit int64) (*nearCache, error) {
@@ -44,7 +44,7 @@ func newNear(limit int64) (*nearCache, error) {
 
 func (c *nearCache) untilOf(number uint64) *int64 { return &c.until[number%uint64(len(c.until))] }
 
-// add adds keys that count until a time, in milliseconds.
+// add adds ids that count until a time, in milliseconds.
 func (c *nearCache) add(all []keys.Stored, until int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,8 +66,8 @@ func (c *nearCache) answer(b *Batch) {
 	}
 }
 
-// nearLen returns how many keys the near cache has. A key whose time is over counts until that of all
-// older ones is over, too.
+// nearLen returns how many ids the near cache has. An expired id counts until all older ones have expired,
+// too.
 func (s *backend) nearLen() int {
 	c := s.near
 	c.mu.Lock()
@@ -80,7 +80,7 @@ func (s *backend) nearLen() int {
 	return int(c.keys.Next() - c.begin)
 }
 
-// nearKeys returns the keys of the near cache whose time is not over, oldest first.
+// nearKeys returns the ids of the near cache that have not expired, oldest first.
 func (s *backend) nearKeys() []nearKey {
 	c := s.near
 	c.mu.Lock()
@@ -96,24 +96,24 @@ func (s *backend) nearKeys() []nearKey {
 	return all
 }
 
-// most is how many commands are sent at a time.
-const most = 1000
+// maxCommands is how many commands are sent at a time.
+const maxCommands = 1000
 
-// remind gives a server the keys that it lacks, of those that this process has stored.
-func (s *backend) remind(ctx context.Context, conn *redis.Conn) error {
+// restoreNearCache writes the ids of the near cache to a server, where it lacks them.
+func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error {
 	all := s.nearKeys()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.patience()) // there may be many
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.timeout()) // there may be many
 	defer cancel()
 	var lacked int
 	for len(all) > 0 {
 		pipe := conn.Pipeline()
-		for _, n := range all[:min(most, len(all))] {
+		for _, n := range all[:min(maxCommands, len(all))] {
 			if left := time.Until(time.UnixMilli(n.until)); left >= time.Millisecond {
 				pipe.SetNX(ctx, nameOf(n.key), stored(n.at), left)
 			}
 		}
 		cmds, err := pipe.Exec(ctx)
-		if _, refused := err.(redis.Error); err != nil && !refused { // a node of a cluster refuses the keys of others
+		if _, refused := err.(redis.Error); err != nil && !refused { // a node of a cluster refuses the ids of other nodes
 			return err
 		}
 		for _, cmd := range cmds {
@@ -121,7 +121,7 @@ func (s *backend) remind(ctx context.Context, conn *redis.Conn) error {
 				lacked++
 			}
 		}
-		all = all[min(most, len(all)):]
+		all = all[min(maxCommands, len(all)):]
 	}
 	if lacked > 0 {
 		s.restored.Add(uint64(lacked))

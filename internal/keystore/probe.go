@@ -9,28 +9,28 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Probe returns why Oncegate could not use the store. It claims a few random keys, and sets them
-// free again. Unlike Open, it does not note since when the store has lost no keys.
+// Probe returns why Oncegate could not use the store. It claims a few random ids, and sets them
+// free again. Unlike Open, it does not note since when the store has lost no ids.
 func Probe(ctx context.Context, cfg Config) (err error) {
 	s := &backend{cfg: cfg}
 	if s.near, err = newNear(0); err != nil {
 		return err
 	}
-	s.first = s.newClient(cfg.Cluster, s.admit)
+	s.first = s.newClient(cfg.Cluster, s.onConnectCheckOnly)
 	defer s.closeClients()
 	if err := s.first.Info(ctx, "server").Err(); err != nil {
 		return err
 	}
 	s.adoptCluster(ctx)
 
-	// So many keys reach each node of a usual cluster.
+	// So many ids reach each node of a usual cluster.
 	b := &Batch{Records: make([]keys.Record, 64), At: time.Now().UnixMilli(), Window: time.Second}
 	for i := range b.Records {
 		b.Records[i] = keys.Record{Key: keys.Key{rand.Uint64(), rand.Uint64()}, Mark: uint64(i)}
 	}
 	err = s.Claim(ctx, []*Batch{b})
 	s.Free(b) // also after an error: some may have been claimed
-	err = cmp.Or(err, s.catchUp(ctx))
+	err = cmp.Or(err, s.flushUpdates(ctx))
 	for _, refusal := range s.refusals.Range {
 		err = cmp.Or(err, refusal.(error))
 	}

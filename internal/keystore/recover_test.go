@@ -84,7 +84,7 @@ func TestMuchNews(t *testing.T) {
 		s.acknowledge(b)
 	}
 	await(t, "the store has the news", func() bool {
-		s.look(t.Context())
-		return !s.Stats().Down && len(s.unsent) == 0
+		s.ping(t.Context())
+		return !s.Stats().Down && len(s.pendingUpdates) == 0
 	})
 }

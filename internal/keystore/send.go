@@ -10,34 +10,35 @@ import (
 	"go.uber.org/zap"
 )
 
-// send tells the store some news, and then asks more. If it fails, the news wait again.
+// send sends some updates, and then the commands that more adds, in one pipeline. If it fails, the updates
+// are queued again.
 //
-// A command that the store refuses for good concerns only itself. If it is among the news, its key stays
-// pending: whoever sends that record again finds out whether it is stored. If it is among the others, send
-// returns the refusal, but the store does not count as down.
-func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipeliner)) error {
+// If the store permanently refuses one command, the others are not affected. If that command is an update,
+// its id stays pending; when the record comes again, Oncegate finds out whether it is stored. If it is one
+// of the other commands, send returns the refusal, but the store does not count as down.
+func (s *backend) send(ctx context.Context, updates []*update, more func(redis.Pipeliner)) error {
 	pipe, sets := s.client().Pipeline(), newSetList()
 	defer sets.release()
-	for _, n := range unsent {
-		s.tell(ctx, pipe, sets, n)
+	for _, n := range updates {
+		s.appendUpdate(ctx, pipe, sets, n)
 	}
-	told := pipe.Len()
+	updateCount := pipe.Len()
 	more(pipe)
-	within, cancel := context.WithTimeout(ctx, s.patience())
+	within, cancel := context.WithTimeout(ctx, s.timeout())
 	defer cancel()
 	cmds, err := pipe.Exec(within)
 	if err == redis.Nil || isFinal(err) {
-		err = passingError(cmds)
+		err = temporaryError(cmds)
 		if err == nil {
-			s.noteRefusal(cmds[:told])
-			return s.noteRefusal(cmds[told:])
+			s.noteRefusal(cmds[:updateCount])
+			return s.noteRefusal(cmds[updateCount:])
 		}
 	}
 	if err == nil {
 		return nil
 	}
 	s.mu.Lock()
-	s.unsent = append(unsent, s.unsent...)
+	s.pendingUpdates = append(updates, s.pendingUpdates...)
 	s.mu.Unlock()
 	if ctx.Err() != nil { // the client has gone
 		return err
@@ -48,8 +49,8 @@ func (s *backend) send(ctx context.Context, unsent []*news, more func(redis.Pipe
 	return s.failed(err)
 }
 
-// passingError returns the first error that concerns the whole store. redis.Nil is the answer for a free key.
-func passingError(cmds []redis.Cmder) error {
+// temporaryError returns the first error that concerns the whole store. redis.Nil is the response for a free id.
+func temporaryError(cmds []redis.Cmder) error {
 	for _, cmd := range cmds {
 		if err := cmd.Err(); err != nil && err != redis.Nil && !isFinal(err) {
 			return err
@@ -68,7 +69,7 @@ func isFinal(err error) bool {
 	switch kind {
 	case "CROSSSLOT", "WRONGTYPE", "NOPERM":
 		return true
-	case "ERR": // it is also the word for much that passes, such as too many clients
+	case "ERR": // many temporary errors begin with it too, such as too many clients
 		return strings.HasPrefix(text, "unknown command") || strings.Contains(text, "WRONGTYPE") || strings.Contains(text, "user executing the script")
 	}
 	return false

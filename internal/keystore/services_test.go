@@ -54,7 +54,7 @@ func (s *opened) usesScripts(t *testing.T) {
 	t.Helper()
 	settleAs(s.backend, s.insist(t, 1, "abcd"), false)
 	s.Free(s.insist(t, 2, "efgh"))
-	await(t, "the store has the news", func() bool { return s.catchUp(t.Context()) == nil })
+	await(t, "the store has the news", func() bool { return s.flushUpdates(t.Context()) == nil })
 	expect(t, "afterwards", s.claim(t, 3, "adeh"), "@0", "@3", "mine", "mine")
 }
 
@@ -114,8 +114,8 @@ func TestRefusedCommandBlocksNoOthers(t *testing.T) {
 	s := byHand(t, nil, server.Addr)
 	goesOn := func(letter string) {
 		t.Helper()
-		if err := s.Claim(t.Context(), []*Batch{batch(9, letter)}); err != nil || s.Stats().Down || len(s.unsent) > 0 {
-			t.Fatalf("%v; %d news wait", err, len(s.unsent))
+		if err := s.Claim(t.Context(), []*Batch{batch(9, letter)}); err != nil || s.Stats().Down || len(s.pendingUpdates) > 0 {
+			t.Fatalf("%v; %d news wait", err, len(s.pendingUpdates))
 		}
 	}
 
@@ -167,7 +167,7 @@ func TestEvictionIsAllowedLater(t *testing.T) {
 	s := byHand(t, nil, server.Addr)
 	for _, policy := range []string{"volatile-lru", "noeviction"} {
 		server.Do(t, "config", "set", "maxmemory-policy", policy)
-		s.tend(t.Context())
+		s.checkHealth(t.Context())
 		err := s.Claim(t.Context(), []*Batch{batch(1, "a")})
 		if (err == nil) != (policy == "noeviction") || err != nil && !strings.Contains(err.Error(), "set noeviction") {
 			t.Errorf("with %s: %v", policy, err)
@@ -181,12 +181,12 @@ func TestEvictionThatOnlyConfigTells(t *testing.T) {
 	server := redis.Start(t, "--maxmemory-policy", "noeviction")
 	addr := hiding(t, server, "maxmemory_policy")
 	s := byHand(t, nil, addr)
-	s.tend(t.Context())
+	s.checkHealth(t.Context())
 	if s.logged("maxmemory-policy") {
 		t.Errorf("the log has %v", s.logs.All())
 	}
 	server.Do(t, "config", "set", "maxmemory-policy", "allkeys-lru")
-	s.tend(t.Context())
+	s.checkHealth(t.Context())
 	s.keep(t, 1, "abc", 0)
 	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "allkeys-lru") || !s.logged("may evict ids at any time") || s.logged("evicts ids") {
 		t.Errorf("the probe says %q, %v; the log has %v", doubts, err, s.logs.All())
@@ -195,7 +195,7 @@ func TestEvictionThatOnlyConfigTells(t *testing.T) {
 		server.Do(t, "config", "set", "maxmemory", limit)
 		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
 	}
-	s.tend(t.Context())
+	s.checkHealth(t.Context())
 	if !s.logged("evicts ids") {
 		t.Errorf("the log has %v", s.logs.All())
 	}
@@ -214,7 +214,7 @@ func TestEvictionThatIsNotTold(t *testing.T) {
 		server.Do(t, "settings", "set", "maxmemory", limit)
 		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
 	}
-	if s.tend(t.Context()); !s.logged("evicts ids") {
+	if s.checkHealth(t.Context()); !s.logged("evicts ids") {
 		t.Errorf("the log has %v", s.logs.All())
 	}
 }

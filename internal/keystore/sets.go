@@ -8,7 +8,7 @@ import (
 )
 
 // setList holds the SET commands of one pipeline. Their memory is used again: the two commands of
-// a key would make more garbage than all else that is done for it.
+// an id would make more garbage than all else that is done for it.
 type setList struct {
 	all  []*command
 	used int
@@ -20,8 +20,8 @@ type command struct {
 	args [7]any
 }
 
-// mostReleased is the largest number of commands whose memory is used again.
-const mostReleased = 1 << 14
+// maxReleased is the largest number of commands whose memory is used again.
+const maxReleased = 1 << 14
 
 var released = sync.Pool{New: func() any { return new(setList) }}
 
@@ -41,7 +41,7 @@ func (c *setList) set(ctx context.Context, name string, args ...any) *redis.Stat
 
 // release lets another pipeline have the memory. The pipeline must have ended.
 func (c *setList) release() {
-	if len(c.all) <= mostReleased {
+	if len(c.all) <= maxReleased {
 		c.used = 0
 		released.Put(c)
 	}

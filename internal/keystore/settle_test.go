@@ -78,7 +78,7 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 			var sent commands
 			for range c.attempts + 1 {
 				sent.list = nil
-				s.tell(t.Context(), &sent, newSetList(), s.unsent[0])
+				s.appendUpdate(t.Context(), &sent, newSetList(), s.pendingUpdates[0])
 			}
 			if !slices.Equal(sent.list, c.want) {
 				t.Errorf("%s: %q, want %q", name, sent.list, c.want)
@@ -138,9 +138,9 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 		foreign bool
 		behind  bool
 	}{
-		"few":                          {keys: fewNews - 1},
-		"many":                         {keys: fewNews, behind: true},
-		"those of somebody else":       {keys: fewNews, foreign: true},
+		"few":                          {keys: fewUpdates - 1},
+		"many":                         {keys: fewUpdates, behind: true},
+		"those of somebody else":       {keys: fewUpdates, foreign: true},
 		"more than the near cache has": {keys: 1<<20/nearBytes + 1},
 	} {
 		s := open(t, nil, testredis.Start(t).Addr)
@@ -156,7 +156,7 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 		if behind := !isStored(); behind != c.behind || behind != (len(s.wake) > 0) {
 			t.Errorf("%s: behind the claim: %t; %d calls for them", name, behind, len(s.wake))
 		}
-		if s.catchUp(t.Context()); !isStored() {
+		if s.flushUpdates(t.Context()); !isStored() {
 			t.Errorf("%s: the key stays pending", name)
 		}
 	}

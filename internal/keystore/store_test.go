@@ -157,7 +157,7 @@ func TestFreeAgain(t *testing.T) {
 		v.Claim.At = at.Held[0].At
 		table.Found(v.Claim, marks, 70)
 		s.Settle(table, v.Claim, false, 0)
-		s.look(t.Context())
+		s.ping(t.Context())
 	}
 	found(b, nil)
 	expect(t, "free again", a.claim(t, 2, "x"), "mine")
@@ -257,7 +257,7 @@ func TestStoreIsDown(t *testing.T) {
 				for range 100 {
 					s.Claim(t.Context(), []*Batch{batch(3, "c")})
 				}
-				if took := time.Since(began); took > 2*patience {
+				if took := time.Since(began); took > 2*defaultTimeout {
 					t.Errorf("100 more failures took %v", took)
 				}
 				return err
@@ -318,7 +318,7 @@ func TestFailover(t *testing.T) {
 	}
 	s := open(t, func(c *Config) { withPassword(c); c.Master = "main" }, sentinel.Addr)
 	s.store(t, 1, "a", 5)
-	s.look(t.Context())
+	s.ping(t.Context())
 	direct := open(t, withPassword, replica.Addr)
 	await(t, "the replica has the key", func() bool {
 		n, err := direct.client().Exists(t.Context(), nameOf(keys.Key{'a', 1})).Result()
@@ -359,7 +359,7 @@ func TestKeysExpire(t *testing.T) {
 func TestNewsOfALargeBatch(t *testing.T) {
 	t.Parallel()
 	b := batch(1, "")
-	for i := range uint64(2*most + 1) {
+	for i := range uint64(2*maxCommands + 1) {
 		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Mark: i}), append(b.Held, keys.Held{Slot: b.Slot})
 	}
 	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
@@ -367,8 +367,8 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	table.Acknowledged(&v, b.Records, 0)
 	var s backend
 	s.Settle(table, v.Claim, false, 0)
-	for _, want := range []int{most, most, 1} {
-		if some := s.takeNews(most); len(some) != 1 || len(some[0].names) != want {
+	for _, want := range []int{maxCommands, maxCommands, 1} {
+		if some := s.takeUpdates(maxCommands); len(some) != 1 || len(some[0].names) != want {
 			t.Fatalf("the next news don't have %d keys", want)
 		}
 	}
@@ -390,7 +390,7 @@ func TestCluster(t *testing.T) {
 	s := open(t, func(c *Config) { c.Cluster = true }, server.Addr)
 	expect(t, "first", s.claim(t, 1, "abcdefgh"), slices.Repeat([]string{"mine"}, 8)...)
 	s.store(t, 2, "xy", 5)
-	s.look(context.Background())
+	s.ping(context.Background())
 	expect(t, "stored", open(t, func(c *Config) { c.Cluster = true }, server.Addr).claim(t, 3, "yxa"), "@6", "@5", "#1")
 }
 
@@ -427,7 +427,7 @@ func TestLogin(t *testing.T) {
 	own := certs.Files{CAFile: ca.CAFile(), CertFile: cert, KeyFile: key}
 	s := as("gate", "secret", own)
 	s.store(t, 1, "a", 5)
-	s.look(t.Context())
+	s.ping(t.Context())
 	expect(t, "with all rights it needs", as("gate", "secret", own).claim(t, 2, "a"), "@5")
 	for want, s := range map[string]*opened{
 		"WRONGPASS":   as("gate", "wrong", own),
@@ -488,7 +488,7 @@ func TestRestartThatLoadsSlowly(t *testing.T) {
 	})
 	must("config", "set", "appendonly", "no")
 	a.store(t, 1, "a", 7)
-	a.look(t.Context())
+	a.ping(t.Context())
 	server.Kill()
 	server.Restart(t)
 	a.insist(t, 2, "b")

@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Each key has a name of its own in the store: a prefix and the digest. All integers are
+// Each id has a Redis key, here called its name: a prefix and the digest. All integers are
 // big-endian. The value is one of
 //
 //	P  partition int32, producer id int64, epoch int16, first sequence int32, lowest offset int64, when it was claimed int64
@@ -16,9 +16,9 @@ import (
 //	Q  the same as P, digest of the content uint16, and 6 more bytes of it
 //	T  the same as S, and 6 more bytes of the digest
 //
-// P is a key that is pending in this slot, and S one that is stored there. The topic is a part of the digest.
+// P is an id that is pending in this slot, and S one that is stored there. The topic is a part of the digest.
 // Q and T are only written for a rule that refuses conflicts. A release that can't read them has no such
-// rule, and must not answer for these keys: it would give a success for other content.
+// rule, and must not answer for these ids: it would give a success for other content.
 //
 // This is format 1. Oncegates of different releases share a store during a rollout, so it never
 // changes:
@@ -57,10 +57,10 @@ func (t *texts) add(b []byte) string {
 	return t.String()[t.Len()-len(b):]
 }
 
-// name is nameOf.
+// name returns the same as nameOf.
 func (t *texts) name(key keys.Key) string { return t.add(appendName(make([]byte, 0, nameLen), key)) }
 
-// stored is the function with this name.
+// stored returns the same as the function stored.
 func (t *texts) stored(at keys.Place) string {
 	return t.add(appendStored(make([]byte, 0, storedLen+fineLen), at))
 }
@@ -74,7 +74,7 @@ func pending(slot keys.Slot, at int64) string {
 	return string(binary.BigEndian.AppendUint64(b, uint64(at)))
 }
 
-// pendingAs returns the value of a record's key. claim is the result of pending for its slot.
+// pendingAs returns the value of a record's id. claim is the result of pending for its slot.
 func pendingAs(claim string, r *keys.Record) string {
 	if !r.IsExact() {
 		return claim
@@ -98,7 +98,7 @@ func appendStored(b []byte, at keys.Place) []byte {
 	return append(b, fine...)
 }
 
-// parse reads a value of a key that belongs to a topic.
+// parse reads a value of an id that belongs to a topic.
 func parse(value string, topic [16]byte) (h keys.Held, err error) {
 	b := []byte(value)
 	switch {

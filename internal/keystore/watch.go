@@ -14,19 +14,19 @@ import (
 	"go.uber.org/zap"
 )
 
-// A store loses keys if it restarts, if a replica takes over, or if somebody empties it. It always
+// A store loses ids if it restarts, if a replica takes over, or if somebody empties it. It always
 // loses its newest writes. Each process finds that out by itself, once a second and for each master:
 //
-//   - It counts up a mark of its own there. If the mark has gone back, writes were lost.
-//   - Writes behind the last mark can only be lost if the master's life ends (see lifeOf).
+//   - It increments a counter there, called its mark. If the mark has gone back, writes were lost.
+//   - Writes after the last mark can only be lost if the master's life ends (see lifeOf).
 //
-// In both cases the master gets the keys of the near cache. A mark has the name
+// In both cases the master gets the ids of the near cache. A mark has the name
 // "oncegate:mark:PROCESS:N", which no other process reads. N chooses the master in a cluster.
 
 // markFor is how long the store keeps the mark of a process that was killed.
 const markFor = 24 * time.Hour
 
-// shard is a part of the keys that has a master of its own.
+// shard is a part of the ids that has a master of its own.
 type shard struct {
 	mark    string    // its name
 	count   int64     // the last value of the mark that the master has confirmed
@@ -34,7 +34,7 @@ type shard struct {
 
 	master *redis.Client
 	conn   *redis.Conn // it is never idle, and it is not replaced unnoticed; nil if there is none
-	run    string      // tells the server's process from all others
+	run    string      // identifies the server's process
 
 	// These are about the server on conn. See watchEviction.
 	onDisk  bool
@@ -42,7 +42,7 @@ type shard struct {
 	evicted int64
 
 	mu   sync.Mutex
-	life string // in which the master has got the keys of the near cache
+	life string // the master's life (see lifeOf) in which it last got the ids of the near cache
 }
 
 // lifeOf returns a name that changes when a server restarts, or becomes a master again.
@@ -57,8 +57,9 @@ func parseInfo(text string) map[string]string {
 	return info
 }
 
-// tend looks after the store. It counts as down until each of its masters takes writes.
-func (s *backend) tend(ctx context.Context) {
+// checkHealth checks all masters, and sends the pending updates. The store counts as down until each of
+// its masters accepts writes.
+func (s *backend) checkHealth(ctx context.Context) {
 	err := s.watch(ctx)
 	if s.adoptCluster(ctx) {
 		err = s.watch(ctx)
@@ -68,7 +69,7 @@ func (s *backend) tend(ctx context.Context) {
 	case err != nil:
 		s.failed(err)
 	default:
-		s.look(ctx)
+		s.ping(ctx)
 	}
 }
 
@@ -89,18 +90,18 @@ func (s *backend) watch(ctx context.Context) error {
 // markName returns the name of one of this process's marks.
 func (s *backend) markName(n int) string { return fmt.Sprintf("%smark:%s:%d", prefix, s.process, n) }
 
-// namesPerMaster is how many names are tried to find a mark for each master. One that gets none has
-// next to no keys.
+// namesPerMaster is how many names are tried to find a mark for each master. A master that gets none
+// has almost no ids.
 const namesPerMaster = 256
 
-// findMasters asks a cluster who has which keys now. The client library would ask only once a minute,
+// findMasters asks a cluster for its current masters. The client library would ask only once a minute,
 // unless a node redirects it. A dead node redirects nobody.
 func (s *backend) findMasters(ctx context.Context) error {
 	cluster, ok := s.client().(*redis.ClusterClient)
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*s.patience()) // the first node that is asked may hang
+	ctx, cancel := context.WithTimeout(ctx, 3*s.timeout()) // the first node that is asked may hang
 	defer cancel()
 	var mu sync.Mutex
 	left := make(map[*redis.Client]bool)
@@ -152,7 +153,7 @@ func (sh *shard) hangUp() {
 	}
 }
 
-// check gives a master the keys that it may have lost. If its old connection is broken, it tries a
+// check gives a master the ids that it may have lost. If its old connection is broken, it tries a
 // new one at once.
 func (s *backend) check(ctx context.Context, sh *shard) error {
 	for {
@@ -162,7 +163,7 @@ func (s *backend) check(ctx context.Context, sh *shard) error {
 			return err
 		}
 		if old {
-			s.retire()
+			s.dropConnections()
 		}
 		sh.hangUp()
 		var cause interface{ Timeout() bool }
@@ -172,22 +173,22 @@ func (s *backend) check(ctx context.Context, sh *shard) error {
 	}
 }
 
-// isRefusal reports whether an error is an answer, and a new connection would get the same.
+// isRefusal reports whether the server has sent this error, and would send it on a new connection too.
 func isRefusal(err error) bool {
 	var answer redis.Error
 	return errors.As(err, &answer) && !redis.IsReadOnlyError(err)
 }
 
-// isRedirection reports whether a node of a cluster says that another one has the key.
+// isRedirection reports whether a node of a cluster says that another one has the id.
 func isRedirection(err error) bool {
 	_, moved := redis.IsMovedError(err)
 	_, moving := redis.IsAskError(err)
 	return moved || moving
 }
 
-// countUp is check on one connection.
+// countUp increments a master's mark on one connection, and restores the ids that it may have lost.
 func (s *backend) countUp(ctx context.Context, sh *shard) error {
-	within, cancel := context.WithTimeout(ctx, s.patience())
+	within, cancel := context.WithTimeout(ctx, s.timeout())
 	defer cancel()
 	if sh.conn == nil {
 		sh.conn = sh.master.Conn()
@@ -252,14 +253,14 @@ func (s *backend) noteLoss(sh *shard) {
 	s.cfg.Log.Warn("the shared store has lost its newest data; messages whose ids no running Oncegate remembers may be stored twice")
 }
 
-// has reports whether the master has got the keys of the near cache in a life.
+// has reports whether the master has got the ids of the near cache in a life.
 func (sh *shard) has(life string) bool {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	return sh.life == life
 }
 
-// restore gives a master the keys of the near cache, unless it has got them in this life. The master
+// restore gives a master the ids of the near cache, unless it has got them in this life. The master
 // must take writes.
 func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life string) error {
 	sh.mu.Lock()
@@ -267,7 +268,7 @@ func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life
 	if sh.life == life {
 		return nil
 	}
-	if err := s.remind(ctx, conn); err != nil {
+	if err := s.restoreNearCache(ctx, conn); err != nil {
 		return err
 	}
 	sh.life = life
@@ -275,9 +276,9 @@ func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life
 	return nil
 }
 
-// leave removes the marks, and gives the connections back. It waits for no store that is down.
-func (s *backend) leave() {
-	ctx, cancel := context.WithTimeout(context.Background(), s.patience())
+// removeMarks removes the marks, and closes the connections. It waits for no store that is down.
+func (s *backend) removeMarks() {
+	ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
 	defer cancel()
 	for _, sh := range s.shards {
 		if sh.conn != nil && s.down.Load() == nil {
@@ -287,14 +288,15 @@ func (s *backend) leave() {
 	}
 }
 
-// sinceName is the name under which the store notes since when it has lost no keys.
+// sinceName is the name under which the store notes since when it has lost no ids.
 const sinceName = prefix + "since"
 
-// look tells the store what it does not know yet, and finds out whether it answers. If the store
-// was restarted without its keys, it gets them back now (see meet).
-func (s *backend) look(ctx context.Context) {
+// ping sends the pending updates, and finds out whether the store answers. If the store was restarted
+// without its ids, it gets them back now (see onConnect).
+func (s *backend) ping(ctx context.Context) {
 	now, lost := time.Now().UnixMilli(), s.lost.Load()
-	// With the options of a claim, a server that is too old stays down. Their capitals tell it from a claim in a trace.
+	// This command has the options of a claim, so that a server that is too old stays down. They are in
+	// capitals, so that a trace shows that it is not a claim.
 	since := redis.NewStatusCmd(ctx, "set", sinceName, now, "NX", "GET")
 	// A write comes first. The library leaves a master that has become a replica only if that
 	// refuses the first command.
@@ -307,7 +309,7 @@ func (s *backend) look(ctx context.Context) {
 	if isFinal(err) {
 		s.failed(err)
 	}
-	if err != nil || s.catchUp(ctx) != nil {
+	if err != nil || s.flushUpdates(ctx) != nil {
 		return
 	}
 	if lost {

@@ -35,7 +35,7 @@ func byHand(t *testing.T, change func(*Config), addrs ...string) *opened {
 func (s *opened) keep(t *testing.T, producer int64, letters string, offset int64) {
 	t.Helper()
 	s.store(t, producer, letters, offset)
-	await(t, "the store has the news", func() bool { s.look(t.Context()); return !s.Stats().Down })
+	await(t, "the store has the news", func() bool { s.ping(t.Context()); return !s.Stats().Down })
 }
 
 // The server closes connections that are idle. With TLS, too, the next claim takes a new one.
@@ -60,7 +60,7 @@ func TestIdleConnectionIsClosed(t *testing.T) {
 		if err := s.Claim(t.Context(), []*Batch{batch(1, "a")}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if s.tend(t.Context()); s.Stats().Errors > before {
+		if s.checkHealth(t.Context()); s.Stats().Errors > before {
 			t.Errorf("%s: the store counted as down: %v", name, s.logs.All())
 		}
 	}
@@ -113,13 +113,13 @@ func TestLossWithoutARestart(t *testing.T) {
 	writer, other := byHand(t, nil, server.Addr), byHand(t, nil, server.Addr)
 	writer.keep(t, 1, "abc", 5)
 	for _, s := range []*opened{writer, other} {
-		if s.tend(t.Context()); s.logged("lost") {
+		if s.checkHealth(t.Context()); s.logged("lost") {
 			t.Fatalf("nothing is lost yet: %v", s.logs.All())
 		}
 	}
 	server.Do(t, "flushall")
 	for _, s := range []*opened{writer, other} {
-		if s.tend(t.Context()); !s.logged("has lost") {
+		if s.checkHealth(t.Context()); !s.logged("has lost") {
 			t.Errorf("the log does not say it: %v", s.logs.All())
 		}
 	}
@@ -144,13 +144,13 @@ func TestLossOfTheNewestKeys(t *testing.T) {
 	server, earlier := redis.Start(t), t.TempDir()
 	s := byHand(t, nil, withoutIdentity(t, server))
 	s.keep(t, 1, "a", 5)
-	s.tend(t.Context())
+	s.checkHealth(t.Context())
 	server.Kill()
 	if err := os.CopyFS(earlier, os.DirFS(server.Data())); err != nil {
 		t.Fatal(err)
 	}
 	server.Restart(t)
-	await(t, "the store is back", func() bool { s.look(t.Context()); return !s.Stats().Down })
+	await(t, "the store is back", func() bool { s.ping(t.Context()); return !s.Stats().Down })
 	s.keep(t, 2, "bc", 6)
 	server.Kill()
 	server.Empty(t)
@@ -158,7 +158,7 @@ func TestLossOfTheNewestKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Restart(t)
-	await(t, "two keys are put back", func() bool { s.tend(t.Context()); return s.Stats().Lost == 2 })
+	await(t, "two keys are put back", func() bool { s.checkHealth(t.Context()); return s.Stats().Lost == 2 })
 	expect(t, "another Oncegate", open(t, nil, server.Addr).claim(t, 3, "abc"), "@5", "@6", "@7")
 }
 
@@ -170,9 +170,9 @@ func TestRestartWithoutLoss(t *testing.T) {
 	s.keep(t, 1, "a", 5)
 	since := s.since.Load()
 	server.Kill()
-	s.tend(t.Context())
+	s.checkHealth(t.Context())
 	server.Restart(t)
-	await(t, "the store is back", func() bool { s.tend(t.Context()); return !s.Stats().Down })
+	await(t, "the store is back", func() bool { s.checkHealth(t.Context()); return !s.Stats().Down })
 	if s.logged("lost") || s.since.Load() != since {
 		t.Errorf("the window began at %d, and now at %d: %v", since, s.since.Load(), s.logs.All())
 	}
@@ -189,11 +189,11 @@ func TestKeysGoBackWhenWritesAreAccepted(t *testing.T) {
 	master.Store(next)
 	old.Kill()
 	await(t, "the refusal", func() bool {
-		s.tend(t.Context())
+		s.checkHealth(t.Context())
 		return strings.Contains(next.Do(t, "info", "errorstats"), "NOREPLICAS")
 	})
 	next.Do(t, "config", "set", "min-replicas-to-write", 0)
-	await(t, "the keys are back", func() bool { s.tend(t.Context()); return s.Stats().Lost == 3 })
+	await(t, "the keys are back", func() bool { s.checkHealth(t.Context()); return s.Stats().Lost == 3 })
 }
 
 // During a planned change of a cluster, a node may send the mark on to another. Claims follow such
@@ -219,7 +219,7 @@ func TestWatchIsRedirected(t *testing.T) {
 		s := byHand(t, nil, fake.Addr())
 		before := s.Stats().Errors
 		refusing.Store(true)
-		if s.tend(t.Context()); refused.Load() == 0 || s.Stats().Errors > before {
+		if s.checkHealth(t.Context()); refused.Load() == 0 || s.Stats().Errors > before {
 			t.Errorf("after %d times %s: %v", refused.Load(), answer, s.logs.All())
 		}
 	}

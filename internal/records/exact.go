@@ -6,9 +6,10 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// MakeExact adds the rest of the digest to each Sum in the batch's keys. The Sum stays the same.
+// MakeExact adds the rest of the digest to each Sum in all. The Sum stays the same.
 //
-// The digest need not withstand an attack: who makes two contents with one digest loses only their own record.
+// The digest need not withstand an attack: a client that makes two contents with one digest loses only
+// its record.
 func (b *Batch) MakeExact(all []keys.Record) {
 	for i := range all {
 		if r := &b.records[i]; all[i].Sum != 0 {

@@ -27,8 +27,8 @@ func varint(b []byte) (value int64, n int) {
 	return zigzag>>1 ^ -(zigzag & 1), n
 }
 
-// fieldAt reads the byte string that has its length before it at an index. It returns nil for null.
-// end is the index behind the field. It is −1 if the field can't be read, or if at is −1.
+// fieldAt reads the length-prefixed byte string at the index at. It returns nil for null. end is the index
+// after the field. It is −1 if the field can't be read, or if at is −1.
 func fieldAt(b []byte, at int) (field []byte, end int) {
 	if at < 0 {
 		return nil, -1
@@ -75,7 +75,7 @@ func (r *record) eachHeader(f func(header)) bool {
 // batch mostly have the same headers. The names refer to the batch.
 type harmless [16]string
 
-// headerScan finds all that a key needs of a record's headers, in one pass.
+// headerScan finds all headers of a record that matter for its id, in one pass.
 type headerScan struct {
 	id *Identity
 	// Of the last record:
@@ -97,7 +97,7 @@ func (s *headerScan) read(r *record) {
 		}
 		switch {
 		case *known == text && text != "":
-		case s.id.Deliveries.Has(text) && !s.id.isOwn(&h):
+		case s.id.Deliveries.Has(text) && !s.id.isIDHeader(&h):
 			s.marks = append(s.marks, h)
 			s.counters = true
 		default:
@@ -113,15 +113,15 @@ func (s *headerScan) read(r *record) {
 	}
 }
 
-// isOwn reports whether h is a header that holds the id, or a part of it.
-func (id *Identity) isOwn(h *header) bool {
+// isIDHeader reports whether h is a header that holds the id, or a part of it.
+func (id *Identity) isIDHeader(h *header) bool {
 	if parts := id.parsed(); parts != nil {
 		return parts.ReadsHeader(h.text())
 	}
 	return id.By == ByHeader && string(h.name) == id.Header
 }
 
-// Counter is a header that looks like a retry counter, but is no part of its record's key.
+// Counter is a header that looks like a retry counter, but is not part of its record's id.
 type Counter struct {
 	Record int // index in the batch
 	Header string
@@ -141,7 +141,7 @@ func (b *Batch) Counters(id *Identity) (all []Counter) {
 			at++
 			switch {
 			case found || *known == text || text == "":
-			case text == name || match.LooksLikeCounter(text) && !id.isOwn(&h) && !id.Deliveries.Has(text):
+			case text == name || match.LooksLikeCounter(text) && !id.isIDHeader(&h) && !id.Deliveries.Has(text):
 				if text != name {
 					name = string(h.name)
 				}

@@ -10,15 +10,16 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// mostJoined limits the decompressed records of a joined batch, in bytes.
-const mostJoined = 4 << 20
+// maxJoined limits the decompressed records of a joined batch, in bytes.
+const maxJoined = 4 << 20
 
 var errNotJoined = errors.New("the batches can't be joined")
 
-// Join returns one batch with the records of several, each with its own timestamp. The batches must be
-// BatchOK. The result has the stamp of the first, and the codec of the first that is compressed: some clients
-// compress only what gets smaller. Join fails if a broker might refuse
-// the framing of one of them: it could not see that in the result. The result lies in room, if it fits.
+// Join returns one batch with the records of several. Each record keeps its timestamp. The batches must be
+// BatchOK. The result has the stamp of the first batch. It has the codec of the first compressed batch,
+// since some clients compress only what gets smaller. Join fails if a broker might refuse the framing of
+// one of the batches, because the broker could not see that in the result. The result uses the memory of
+// room, if it fits.
 func Join(room []byte, batches [][]byte) ([]byte, error) {
 	first, _ := wire.PeekBatch(batches[0])
 	joined := kmsg.RecordBatch{
@@ -63,7 +64,7 @@ func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset
 			return nil, err
 		}
 	}
-	if len(out)+len(raw) > mostJoined {
+	if len(out)+len(raw) > maxJoined {
 		return nil, errNotJoined
 	}
 	var head [1 + 2*binary.MaxVarintLen64]byte

@@ -24,15 +24,15 @@ type Identity struct {
 	Topic    string             // its name tells the registry where to look for a schema
 	// OnCompacted says that the identity holds on a compacted topic, whatever its parts are.
 	OnCompacted bool
-	// Deliveries are further headers that mark a new delivery. Such headers are part of the key.
+	// Deliveries are further headers that mark a new delivery. Such headers are part of the id.
 	Deliveries match.Deliveries
-	// Scope tells the topic from all others. It must change when the topic is created anew.
+	// Scope identifies the topic. It must change when the topic is created again.
 	Scope string
-	// Sequences gives records without a key another one if their client has a producer id: the
-	// client's id and sequence.
+	// Sequences gives an id to records that have none, if their client has a producer id. That id is made
+	// from the producer id and the sequence.
 	Sequences bool
-	Partition int32 // for Sequences: each partition has its own
-	// Shared says that others share the keys. Then nobody knows all the keys of a slot, and the log
+	Partition int32 // for Sequences: each partition has separate sequence numbers
+	// Shared says that other Oncegates share the ids. Then none knows all ids of a slot, and the log
 	// can't tell which of several equal records it holds. So Sequences recognises such records only
 	// in a batch with the same bounds, as a broker does.
 	Shared bool
@@ -46,8 +46,8 @@ type By uint8
 
 const (
 	ByHeader  By = iota // a header with a value that is not empty
-	ByKey               // key and value, if the key is not empty
-	ByContent           // key and value
+	ByKey               // record key and value, if the record key is not empty
+	ByContent           // record key and value
 	ByParts             // any other identity
 	ByNothing           // no record has an id
 )
@@ -66,8 +66,8 @@ type Lacking struct {
 	identity.Lack
 }
 
-// Keys is ReadKeys for an identity that needs no registry. It returns the keys of the batch's
-// records, and how many records have one of their own.
+// Keys is like ReadKeys, for an identity that needs no registry. It returns the ids of the batch's
+// records, and how many records have an id under the identity.
 func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	got, err := b.ReadKeys(context.Background(), id)
 	if err != nil {
@@ -76,8 +76,7 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 	return got.Records, got.Declared
 }
 
-// ReadKeys returns the keys of the batch's records. An error is temporary: the registry gave no
-// answer.
+// ReadKeys returns the ids of the batch's records. An error is temporary: the registry did not answer.
 func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	src, err := newSource(id)
 	if err != nil {
@@ -91,7 +90,7 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	d := newDigester(append(binary.AppendUvarint([]byte{byte(id.By)}, uint64(len(name))), name+id.Scope...))
 	all := make([]keys.Record, len(b.records))
 	var lacking []Lacking
-	var keyless []int
+	var withoutID []int
 	headers := headerScan{id: id}
 	for i := range b.records {
 		r := &b.records[i]
@@ -111,17 +110,17 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 		lacking = append(lacking, Lacking{i, r.tombstone, src.lack})
 		all[i].Mark = d.sum(ofContent, r.content)[0]
 		if id.Sequences && b.header.ProducerID >= 0 {
-			keyless = append(keyless, i)
+			withoutID = append(withoutID, i)
 		}
 	}
 	b.noCounters = !headers.counters
 	equal := make(map[uint64]int)
 	if id.Shared {
-		for _, i := range keyless {
+		for _, i := range withoutID {
 			equal[all[i].Mark]++
 		}
 	}
-	for _, i := range keyless {
+	for _, i := range withoutID {
 		var stamp [8 + 2 + 4 + 4 + 4 + 4]byte
 		binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
 		binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
@@ -136,8 +135,8 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	return Keyed{all, len(all) - len(lacking), lacking}, nil
 }
 
-// Values returns two digests for each record: Key of its key, and Sum of its value. They are good
-// enough for counting, but not for leaving a record out. scope is as in Identity.
+// Values returns two digests for each record: Key is a digest of its record key, and Sum covers its value.
+// They are good enough for counting, but not for skipping a record. scope is as in Identity.
 func (b *Batch) Values(scope string) []keys.Record {
 	all, topic := make([]keys.Record, len(b.records)), xxhash.Sum64String(scope)
 	for i := range b.records {
@@ -149,7 +148,7 @@ func (b *Batch) Values(scope string) []keys.Record {
 	return all
 }
 
-// keyAndValue returns the bytes that make a record unique by its key or content. ok is false if it
+// keyAndValue returns the bytes that make a record unique by its record key or content. ok is false if it
 // has none.
 func (r *record) keyAndValue(by By) (what []byte, ok bool) {
 	if r.headers < 0 || by == ByKey && len(r.key()) == 0 {
@@ -159,7 +158,7 @@ func (r *record) keyAndValue(by By) (what []byte, ok bool) {
 }
 
 // digester makes digests for one topic. SHA-256 makes sure that nobody can find a value with the
-// digest of somebody else's: the second one would be left out.
+// digest of somebody else's: the second one would be skipped.
 type digester struct {
 	scope [sha256.Size]byte
 	hash  openHash
@@ -177,7 +176,7 @@ func newDigester(scope []byte) digester {
 	return digester{scope: sha256.Sum256(scope), hash: sha256.New().(openHash), buf: make([]byte, 0, 2*sha256.BlockSize)}
 }
 
-// kind tells digests of different things from each other.
+// kind keeps digests of different things apart.
 type kind byte
 
 const (
@@ -188,15 +187,16 @@ const (
 	ofTombstone
 )
 
-// key returns the key of a record whose identity is what. A tombstone and a new delivery carry the
-// identity of an earlier record, but are records of their own. tombstone is false if what holds the
-// value, and so tells that itself. marks are the headers of a new delivery.
+// key returns the digest of a record's id. what holds the bytes of the id. A tombstone and a new delivery
+// have the id of an earlier record, but they are not repeats, so they get other digests. tombstone is
+// false if what includes the value, since the digest differs anyway then. marks are the headers of a new
+// delivery.
 func (d *digester) key(r *record, marks []header, what []byte, tombstone bool) keys.Key {
 	d.parts = d.parts[:0]
 	of := ofDelivery
 	switch {
 	case tombstone:
-		of, d.parts = ofTombstone, appendField(d.parts, r.key()) // each record key needs its own
+		of, d.parts = ofTombstone, appendField(d.parts, r.key()) // each record key needs a separate digest
 	case len(marks) == 0:
 		return d.sum(ofIdentity, what)
 	}
@@ -218,7 +218,7 @@ func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
 		d.buf = append(d.buf, p...)
 	}
 	// sha256.Sum256 spends a third of its time on copies for the padding. So the padding is added here
-	// (FIPS 180-4, 5.1.1). Then the hash's state is the digest. It comes behind a tag of four bytes.
+	// (FIPS 180-4, 5.1.1). Then the hash's state is the digest. It comes after a tag of four bytes.
 	var zeros [sha256.BlockSize]byte
 	size := len(d.buf)
 	d.buf = append(append(d.buf, 0x80), zeros[:(sha256.BlockSize-9-size)&(sha256.BlockSize-1)]...)

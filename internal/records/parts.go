@@ -44,9 +44,9 @@ func (b *Batch) IsTombstone(i int) bool { return b.records[i].tombstone }
 // Its list of headers is used again.
 func (b *Batch) Record(i int, rec *identity.Record) bool { return b.fill(&b.records[i], rec) }
 
-// mostHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
+// maxHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
 // the record, and 48 in the list.
-const mostHeaders = 1 << 12
+const maxHeaders = 1 << 12
 
 func (b *Batch) fill(r *record, rec *identity.Record) bool {
 	// The producer's time stays here if the log sets its own, which is in the batch's header.
@@ -56,11 +56,11 @@ func (b *Batch) fill(r *record, rec *identity.Record) bool {
 	rec.Value, _ = fieldAt(r.content, at)
 	rec.Headers = rec.Headers[:0]
 	ok := r.eachHeader(func(h header) {
-		if len(rec.Headers) <= mostHeaders {
+		if len(rec.Headers) <= maxHeaders {
 			rec.Headers = append(rec.Headers, identity.Header{Name: h.name, Value: h.value})
 		}
 	})
-	if !ok || len(rec.Headers) > mostHeaders {
+	if !ok || len(rec.Headers) > maxHeaders {
 		*rec = identity.Record{Headers: rec.Headers[:0]}
 		return false
 	}

@@ -1,6 +1,6 @@
 // Package records decodes record batches. It computes digests of their records, and
 // makes new batches from some of their records. Oncegate needs this for producers without a
-// producer id, for topics with keys, and for Kafka without idempotence.
+// producer id, for topics with a rule, and for Kafka without idempotence.
 package records
 
 import (
@@ -31,9 +31,9 @@ type Batch struct {
 type record struct {
 	attributes     byte
 	tombstone      bool  // its value is null; an empty value is a value
-	headers        int32 // where they begin in content; −1 if key or value can't be read
+	headers        int32 // where they begin in content; −1 if record key or value can't be read
 	timestampDelta int64
-	content        []byte // key, value and headers, as they are encoded
+	content        []byte // record key, value and headers, as they are encoded
 }
 
 // MaxRecords limits the number of records in one batch. A few kilobytes can decompress
@@ -55,7 +55,7 @@ func Decode(b []byte) (*Batch, error) {
 	return readRecords(h, b)
 }
 
-// DecodeStored is Decode for a batch from a log. whole is false if compaction has removed some
+// DecodeStored decodes a batch from a log. whole is false if compaction has removed some
 // of its records. Then the index of a record does not tell its offset.
 func DecodeStored(b []byte) (batch *Batch, whole bool, err error) {
 	switch h, problem := wire.PeekBatch(b); {
@@ -113,12 +113,12 @@ func offsetDelta(record []byte) int64 {
 
 var released = sync.Pool{New: func() any { return new(Batch) }}
 
-// mostReleased is the largest number of records whose memory is used again.
-const mostReleased = 1 << 13
+// maxReleased is the largest number of records whose memory is used again.
+const maxReleased = 1 << 13
 
 // Release lets another batch have the memory of b, which may be nil. Calling it is optional.
 func (b *Batch) Release() {
-	if b != nil && cap(b.records) <= mostReleased {
+	if b != nil && cap(b.records) <= maxReleased {
 		clear(b.records)
 		b.records = b.records[:0]
 		released.Put(b)
@@ -146,7 +146,7 @@ func (r *record) parse(b []byte) bool {
 // setContent sets the content, and finds its headers.
 func (r *record) setContent(content []byte) {
 	r.content, r.headers = content, -1
-	_, at := fieldAt(content, 0) // the key
+	_, at := fieldAt(content, 0) // the record key
 	if value, end := fieldAt(content, at); end >= 0 {
 		r.tombstone, r.headers = value == nil, int32(end)
 	}
@@ -207,8 +207,8 @@ func (b *Batch) Oldest() int64 {
 	return b.header.BaseTimestamp + delta
 }
 
-// Same reports whether two batches hold the same records. It ignores timestamps: a log may set its
-// own, and some clients set new ones for each attempt. known is false if a batch can't be decoded, as
+// Same reports whether two batches hold the same records. It ignores timestamps: a broker may replace
+// them, and some clients set new ones for each attempt. known is false if a batch can't be decoded, as
 // after compaction.
 func Same(a, b []byte) (same, known bool) {
 	one, err := Decode(a)
@@ -222,7 +222,7 @@ func Same(a, b []byte) (same, known bool) {
 	return slices.EqualFunc(one.records, other.records, func(x, y record) bool { return bytes.Equal(x.content, y.content) }), true
 }
 
-// key returns the record's key, or nil if it has none.
+// key returns the record key, or nil if it has none.
 func (r *record) key() []byte {
 	length, n := binary.Varint(r.content)
 	if n <= 0 || length < 0 || length > int64(len(r.content)-n) {

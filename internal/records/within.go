@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Within reports whether a batch from the log has the records of a client's batch, from an index on. Their
-// timestamps count, unless the log has set its own. It reports false if a batch can't be decoded, as after compaction.
+// Within reports whether the batch logged holds the records of part, from the index at on. Their
+// timestamps must be equal too, unless the broker has set them. It reports false if a batch can't be
+// decoded, as after compaction.
 func Within(logged, part []byte, at int) bool {
 	all, err := Decode(logged)
 	if err != nil {

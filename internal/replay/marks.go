@@ -2,9 +2,9 @@ package replay
 
 import "github.com/oncegate/oncegate/internal/recent"
 
-// marks holds a limited number of marks. It keeps them in two generations, and forgets the older one when the newer
-// one is full. A forgotten mark was made for a record that lies before all that was written in the next generation.
-// So one offset for each partition says which repeats it can concern.
+// marks holds a limited number of marks, in two generations. When the newer generation is full, the older
+// one is forgotten. The record of a forgotten mark lies before all records of the next generation. So one
+// offset for each partition is enough to say which repeats a forgotten mark can affect.
 type marks[M any] struct {
 	size      int
 	now, old  generation[M]
@@ -21,7 +21,7 @@ type generation[M any] struct {
 // scope holds the marks of one sender in one partition. The sender is 0 for marks that concern all.
 type scope struct{ partition, sender uint64 }
 
-// row is what a mark is made for.
+// row identifies a mark: a digest of topic and record key, and a sender.
 type row struct{ key, sender uint64 }
 
 func newMarks[M any](size int) marks[M] {
@@ -78,7 +78,7 @@ func (g *generation[M]) end(partition uint64) int64 {
 	return NoOffset
 }
 
-// reached records that a batch is stored whose first record had this number, and which lies before an offset.
+// reached records that a batch is stored before the offset end. number is the number of its first record.
 func (m *marks[M]) reached(partition, number uint64, end int64) {
 	g := &m.now
 	if g.ends != nil && number >= g.began && g.end(partition) == NoOffset && len(g.ends) < m.size {

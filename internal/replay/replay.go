@@ -1,7 +1,7 @@
 // Package replay finds the repeats that must be stored again, so that a record key ends with the value that was
 // sent last. It is a pure core.
 //
-// A program that replays its history sends old records in their order. Those that Oncegate recognises are left out.
+// A program that replays its history sends old records in their order. Those that Oncegate recognises are skipped.
 // But if it stores one of them again, it must also store the later ones of that record key. Two kinds of record
 // may be such an unrecognised repeat:
 //
@@ -38,23 +38,23 @@ const NoOffset = -1
 type Record struct {
 	Row     uint64 // a digest of its topic and record key; 0 if the record does not matter
 	ID      ID
-	Deletes bool // it has no id of its own, and deletes or replaces the value of its record key
+	Deletes bool // it has no id, and deletes or replaces the value of its record key
 	State   State
-	From    int64 // unless it is New: its earlier copy does not lie before this offset of the batch's partition
+	From    int64 // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
 }
 
 // Batch is a batch that is about to be stored.
 type Batch struct {
 	Records   []Record
 	Partition uint64 // a digest of its topic and partition
-	By        Stamp  // that of its first record
+	By        Stamp  // the stamp of its first record
 	// Sender is a digest of its producer id or connection, and of its partition. It is 0 unless the topic is compacted.
 	Sender uint64
 	// Forgetful says that Oncegate may have forgotten ids whose window is not over.
 	Forgetful bool
 }
 
-// Stamp is the place of a record in its client's own sequence. ProducerID is −1 if the client has none.
+// Stamp is the producer id, epoch and sequence that the client gave a record. ProducerID is −1 for none.
 type Stamp struct {
 	ProducerID int64
 	Epoch      int16
@@ -67,7 +67,7 @@ func (a Stamp) isBefore(b Stamp) bool {
 	return sameProducer && sequence.After(b.Sequence, a.Sequence)
 }
 
-// isUpTo is isBefore, and also true for the same place.
+// isUpTo reports whether a is before b, or is the same record.
 func (a Stamp) isUpTo(b Stamp) bool { return a.ProducerID >= 0 && a == b || a.isBefore(b) }
 
 // Cause says why a repeat is stored again.
@@ -88,14 +88,14 @@ type Again struct {
 	Tombstone uint64
 }
 
-// Passed is what Pass has found.
+// Passed is the result of Pass.
 type Passed struct {
 	Again []Again
 	// Ends has the number of each tombstone that a new value of the batch replaces, by Record.Row. It is nil for none.
 	Ends map[uint64]uint64
 
 	batch  Batch
-	number uint64 // that of the first record
+	number uint64 // the number of the first record
 }
 
 // Memory holds the marks of all record keys.
@@ -117,8 +117,8 @@ func NewMemory(size int, start uint64) *Memory {
 	}
 }
 
-// Pass is called before a batch is stored. The retry of a stored batch of an idempotent producer must not pass.
-// Stored or Failed has to follow.
+// Pass finds the repeats in a batch that must be stored again. Call it before the batch is stored, and
+// then call Stored or Failed. Don't call it for an idempotent producer's retry of a stored batch.
 func (m *Memory) Pass(b Batch) *Passed {
 	p := &Passed{batch: b, number: m.count + 1}
 	m.count += uint64(len(b.Records))

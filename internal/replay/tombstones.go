@@ -3,18 +3,18 @@ package replay
 import "slices"
 
 // A tombstone never has an id under a rule that reads the value. So it is stored each time that it comes. If a
-// program sends "tombstone, value" again, and the value were left out, the record key would stay deleted.
+// program sends "tombstone, value" again, and the value were skipped, the record key would stay deleted.
 
 // tombstone marks a record key that has had no new value since a record without an id.
 type tombstone struct {
-	number uint64
-	by     Stamp
-	cause  Cause
-	news   []ID // of new values that are on their way; their retries are no repeats
+	number    uint64
+	by        Stamp
+	cause     Cause
+	newValues []ID // ids of new values in flight; their retries don't count as repeats
 }
 
-// maxNews is the number of new values for one record key whose retries are recognised.
-const maxNews = 8
+// maxNewValues is the number of new values for one record key whose retries are recognised.
+const maxNewValues = 8
 
 // IsDeleted reports whether a record key has had no new value since a record without an id.
 func (m *Memory) IsDeleted(key uint64) bool {
@@ -46,10 +46,10 @@ func (m *Memory) passTombstones(p *Passed, i int, inBatch *lookAhead) (_ Again, 
 	}
 	isNew := !inBatch.isKnown(i)
 	if isNew {
-		last.news = append(last.news[max(0, len(last.news)-maxNews+1):], r.ID)
+		last.newValues = append(last.newValues[max(0, len(last.newValues)-maxNewValues+1):], r.ID)
 		m.tombstones.replace(of, last)
 	}
-	if slices.Contains(last.news, r.ID) {
+	if slices.Contains(last.newValues, r.ID) {
 		if p.Ends == nil {
 			p.Ends = make(map[uint64]uint64)
 		}

@@ -2,7 +2,7 @@ package replay
 
 // While Oncegate may have forgotten ids, a value with a new id may be an old one. If a program sends "v1, v2" again,
 // and only v2 is recognised, a compacted topic would end with v1. So v2 is stored again, too, unless it lies after
-// v1 already. A client's retry is no replay: it only completes what its first attempt has begun.
+// v1 already. A client's retry is not a replay: it only completes what its first attempt has begun.
 
 // value marks a record key for which a sender has written a value that may be an old one.
 type value struct {
@@ -62,7 +62,7 @@ func (m *Memory) passValues(p *Passed, i int, isWritten bool, inBatch *lookAhead
 	return cause, true
 }
 
-// storeValues is Stored for the marks of values.
+// storeValues updates the marks of values after a batch is stored.
 func (m *Memory) storeValues(p *Passed, end int64) {
 	b := &p.batch
 	if b.Sender == 0 {

@@ -35,9 +35,9 @@ func KeyNamed(name string) (key int16, ok bool) {
 	return 0, false
 }
 
-// Refusal returns the answer that a broker gives if the client lacks the rights for a
+// Refusal returns the response that a broker gives if the client lacks the rights for a
 // request. body is the request without its header. Refusal returns nil for requests whose
-// answer would have to name other things than topics.
+// response would have to name other things than topics.
 func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 	if !known(key, version) {
 		return nil
@@ -49,9 +49,9 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 	}
 	switch r := req.ResponseKind().(type) {
 	case *kmsg.CreateTopicsResponse:
-		for _, asked := range req.(*kmsg.CreateTopicsRequest).Topics {
+		for _, requested := range req.(*kmsg.CreateTopicsRequest).Topics {
 			topic := kmsg.NewCreateTopicsResponseTopic()
-			topic.Topic, topic.ErrorCode, topic.ErrorMessage = asked.Topic, TopicAuthorizationFailed, &why
+			topic.Topic, topic.ErrorCode, topic.ErrorMessage = requested.Topic, TopicAuthorizationFailed, &why
 			r.Topics = append(r.Topics, topic)
 		}
 		return r
@@ -64,8 +64,8 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 		for _, name := range req.(*kmsg.DeleteTopicsRequest).TopicNames {
 			refuse(&name, [16]byte{})
 		}
-		for _, asked := range req.(*kmsg.DeleteTopicsRequest).Topics {
-			refuse(asked.Topic, asked.TopicID)
+		for _, requested := range req.(*kmsg.DeleteTopicsRequest).Topics {
+			refuse(requested.Topic, requested.TopicID)
 		}
 		return r
 	default:

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// streamedFetch is the newest Fetch version without broker addresses. Its answers may be
+// streamedFetch is the newest Fetch version without broker addresses. Its responses may be
 // tens of megabytes long, and can be passed on without holding them in memory. Version 16
 // only adds the new leader's address to an error (KIP-951); without it, consumers ask for
 // metadata.
@@ -63,8 +63,8 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 	return AppendResponse(make([]byte, 0, len(frame)), correlationID, r), nil
 }
 
-// unsupportedApiVersions returns the answer to an unknown version of ApiVersions. Like a
-// broker's answer, it lists only the versions of this one API.
+// unsupportedApiVersions returns the response to an unknown version of ApiVersions. Like a
+// broker's response, it lists only the versions of this one API.
 func unsupportedApiVersions() *kmsg.ApiVersionsResponse {
 	r := kmsg.NewPtrApiVersionsResponse()
 	r.ErrorCode = UnsupportedVersion

@@ -12,7 +12,7 @@ func TestNoAllocations(t *testing.T) {
 	for version := int16(MinProduce); version <= MaxProduce; version++ {
 		for _, n := range []int{1, 3, 60} {
 			req := sampleRequest(version, n, n)
-			frame, answer := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
+			frame, resp := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
 			var p Produce
 			var r ProduceResponse
 			var h RequestHeader
@@ -30,10 +30,10 @@ func TestNoAllocations(t *testing.T) {
 			}{
 				{"ParseRequestHeader", func() { h, err = ParseRequestHeader(frame); must() }},
 				{"Produce.Peek", func() { err = p.Peek(frame); must() }},
-				{"ProduceResponse.Peek", func() { err = r.Peek(version, answer); must() }},
+				{"ProduceResponse.Peek", func() { err = r.Peek(version, resp); must() }},
 				{"Produce.SetAcks", func() { p.SetAcks(frame, -1) }},
 				{"Produce.AppendSplit", func() { p.AppendSplit(buffer, frame, func(i int) bool { return i > 0 }) }},
-				{"Produce.AppendMerged", func() { p.AppendMerged(buffer, &r, answer, none) }},
+				{"Produce.AppendMerged", func() { p.AppendMerged(buffer, &r, resp, none) }},
 				{"StampBatch", func() { StampBatch(frame[p.Partitions[0].Start:p.Partitions[0].End], 1, 2, 3) }},
 			} {
 				if got := testing.AllocsPerRun(20, c.run); got != 0 {
@@ -65,11 +65,11 @@ func BenchmarkPeek(b *testing.B) {
 func BenchmarkPeekResponse(b *testing.B) {
 	for _, n := range []int{1, 10, 100} {
 		b.Run(fmt.Sprintf("v9/%d", n), func(b *testing.B) {
-			answer := AppendResponse(nil, 1, sampleResponse(sampleRequest(9, 1, n)))
+			resp := AppendResponse(nil, 1, sampleResponse(sampleRequest(9, 1, n)))
 			var r ProduceResponse
 			b.ReportAllocs()
 			for b.Loop() {
-				if err := r.Peek(9, answer); err != nil {
+				if err := r.Peek(9, resp); err != nil {
 					b.Fatal(err)
 				}
 			}

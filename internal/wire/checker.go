@@ -7,8 +7,8 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // reached Kafka.
 const Checker = "oncegate-check"
 
-// ownKey is an api key that no broker has: "og".
-const ownKey = 'o'<<8 | 'g'
+// oncegateKey is an api key that no broker has: "og".
+const oncegateKey = 'o'<<8 | 'g'
 
 // AsksWhoWeAre reports whether a request is the one that Oncegate answers with [WeAreOncegate].
 func AsksWhoWeAre(h *RequestHeader) bool {
@@ -19,12 +19,12 @@ func AsksWhoWeAre(h *RequestHeader) bool {
 func WeAreOncegate() kmsg.Response {
 	r := kmsg.NewPtrApiVersionsResponse()
 	own := kmsg.NewApiVersionsResponseApiKey()
-	own.ApiKey = ownKey
+	own.ApiKey = oncegateKey
 	r.ApiKeys = append(r.ApiKeys, own)
 	return r
 }
 
 // IsOncegate reports whether an ApiVersions response is [WeAreOncegate].
 func IsOncegate(r *kmsg.ApiVersionsResponse) bool {
-	return len(r.ApiKeys) == 1 && r.ApiKeys[0].ApiKey == ownKey
+	return len(r.ApiKeys) == 1 && r.ApiKeys[0].ApiKey == oncegateKey
 }

@@ -1,6 +1,6 @@
 package wire
 
-// Kafka's error codes, under Kafka's names: those that code outside the cores gives or reads.
+// Kafka's error codes, under Kafka's names. Only those are listed that Oncegate sends or reads.
 const (
 	None                         = 0
 	OffsetOutOfRange             = 1

@@ -126,13 +126,13 @@ func drawAnswer(t *rapid.T, req *kmsg.ProduceRequest, sent []bool) (r *kmsg.Prod
 		return topics[name]
 	}
 	i := 0
-	for _, asked := range req.Topics {
-		for _, part := range asked.Partitions {
+	for _, requested := range req.Topics {
+		for _, part := range requested.Partitions {
 			if sent[i] && rapid.IntRange(0, 9).Draw(t, "left out") > 0 {
-				answer := drawPartitionAnswer(t, req.Version, part.Partition)
-				answers[i] = &answer
-				topic := topicOf(asked.Topic)
-				topic.Partitions = append(topic.Partitions, answer)
+				resp := drawPartitionAnswer(t, req.Version, part.Partition)
+				answers[i] = &resp
+				topic := topicOf(requested.Topic)
+				topic.Partitions = append(topic.Partitions, resp)
 			}
 			i++
 		}
@@ -156,27 +156,27 @@ func drawAnswer(t *rapid.T, req *kmsg.ProduceRequest, sent []bool) (r *kmsg.Prod
 }
 
 func drawPartitionAnswer(t *rapid.T, version int16, partition int32) kmsg.ProduceResponseTopicPartition {
-	answer := kmsg.NewProduceResponseTopicPartition()
-	answer.Partition = partition
-	answer.ErrorCode = rapid.SampledFrom([]int16{0, 6, 45}).Draw(t, "code")
-	answer.BaseOffset = rapid.Int64().Draw(t, "base offset")
-	answer.LogAppendTime = rapid.Int64().Draw(t, "append time")
-	answer.LogStartOffset = rapid.Int64().Draw(t, "start offset")
-	if version >= 8 && answer.ErrorCode != 0 {
+	resp := kmsg.NewProduceResponseTopicPartition()
+	resp.Partition = partition
+	resp.ErrorCode = rapid.SampledFrom([]int16{0, 6, 45}).Draw(t, "code")
+	resp.BaseOffset = rapid.Int64().Draw(t, "base offset")
+	resp.LogAppendTime = rapid.Int64().Draw(t, "append time")
+	resp.LogStartOffset = rapid.Int64().Draw(t, "start offset")
+	if version >= 8 && resp.ErrorCode != 0 {
 		text := rapid.StringN(0, 10, -1).Draw(t, "message")
-		answer.ErrorMessage = &text
+		resp.ErrorMessage = &text
 		for range rapid.IntRange(0, 2).Draw(t, "record errors") {
 			e := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 			e.RelativeOffset, e.ErrorMessage = 3, &text
 			drawTags(t, version, &e.UnknownTags)
-			answer.ErrorRecords = append(answer.ErrorRecords, e)
+			resp.ErrorRecords = append(resp.ErrorRecords, e)
 		}
 	}
-	if version >= 10 && answer.ErrorCode == 6 {
-		answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = 2, 9
+	if version >= 10 && resp.ErrorCode == 6 {
+		resp.CurrentLeader.LeaderID, resp.CurrentLeader.LeaderEpoch = 2, 9
 	}
-	drawTags(t, version, &answer.UnknownTags)
-	return answer
+	drawTags(t, version, &resp.UnknownTags)
+	return resp
 }
 
 // soundBatch returns a batch as a client would send it. It doesn't use the code under
@@ -222,9 +222,9 @@ func sampleResponse(req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 		out := kmsg.NewProduceResponseTopic()
 		out.Topic, out.TopicID = topic.Topic, topic.TopicID
 		for _, part := range topic.Partitions {
-			answer := kmsg.NewProduceResponseTopicPartition()
-			answer.Partition = part.Partition
-			out.Partitions = append(out.Partitions, answer)
+			resp := kmsg.NewProduceResponseTopicPartition()
+			resp.Partition = part.Partition
+			out.Partitions = append(out.Partitions, resp)
 		}
 		r.Topics = append(r.Topics, out)
 	}

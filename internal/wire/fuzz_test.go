@@ -47,13 +47,13 @@ func FuzzProduce(f *testing.F) {
 		if half := p.AppendSplit(nil, frame, func(i int) bool { return i%2 == 0 }); again.Peek(half) != nil || len(again.Partitions) != (len(p.Partitions)+1)/2 {
 			t.Fatalf("a split of half: %x", half)
 		}
-		answer := p.AppendResponse(nil, func(int) PartitionAnswer { return unanswered })
-		if err := r.Peek(p.Header.Version, answer); err != nil || len(r.Partitions) != len(p.Partitions) {
+		resp := p.AppendResponse(nil, func(int) PartitionAnswer { return unanswered })
+		if err := r.Peek(p.Header.Version, resp); err != nil || len(r.Partitions) != len(p.Partitions) {
 			t.Fatalf("the answer to it: %v", err)
 		}
-		merged := p.AppendMerged(nil, &r, answer, func(int) (PartitionAnswer, bool) { return PartitionAnswer{}, false })
-		if !bytes.Equal(merged, answer) {
-			t.Fatalf("merged to\n%x\nwant\n%x", merged, answer)
+		merged := p.AppendMerged(nil, &r, resp, func(int) (PartitionAnswer, bool) { return PartitionAnswer{}, false })
+		if !bytes.Equal(merged, resp) {
+			t.Fatalf("merged to\n%x\nwant\n%x", merged, resp)
 		}
 	})
 }

@@ -22,7 +22,7 @@ func WaitsForOthers(key int16) bool {
 	return false
 }
 
-// IsAskedAgain reports whether a client loses nothing if a request gets no answer.
+// IsAskedAgain reports whether a client loses nothing if a request gets no response.
 func IsAskedAgain(key int16) bool {
 	switch kmsg.Key(key) {
 	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.OffsetFetch:

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// asKafkaReads returns a topic's name as a broker reads it, and repeats it in its answer. Java
+// asKafkaReads returns a topic's name as a broker reads it, and repeats it in its response. Java
 // replaces each malformed UTF-8 sequence by U+FFFD. ok is false if there was one.
 func asKafkaReads(name []byte) (read []byte, ok bool) {
 	if utf8.Valid(name) {
@@ -18,7 +18,7 @@ func asKafkaReads(name []byte) (read []byte, ok bool) {
 		}
 		read, rest = utf8.AppendRune(read, r), rest[size:]
 	}
-	if len(read) > math.MaxInt16 { // no answer can hold it
+	if len(read) > math.MaxInt16 { // no response can hold it
 		return name, false
 	}
 	return read, false

@@ -66,18 +66,18 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 		dst = p.appendTopicHead(dst, topic)
 		var tags []byte
 		for i := topic.first; i < topic.first+topic.n; i++ {
-			var answer *ProduceResponsePartition
-			if j := p.answered[i]; j >= 0 {
-				answer = &r.Partitions[j]
-				tags = r.topics[answer.TopicIndex].tags
+			var resp *ProduceResponsePartition
+			if j := p.responseIndex[i]; j >= 0 {
+				resp = &r.Partitions[j]
+				tags = r.topics[resp.TopicIndex].tags
 			}
 			a, ok := own(i)
 			switch {
 			case ok:
 				dst = p.appendAnswer(dst, i, a)
 				details = a.collect(details, i)
-			case answer != nil:
-				dst = append(dst, frame[answer.start:answer.end]...)
+			case resp != nil:
+				dst = append(dst, frame[resp.start:resp.end]...)
 			default:
 				dst = p.appendAnswer(dst, i, unanswered)
 			}
@@ -94,14 +94,14 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 // match sets answered. For each partition of the request, it holds the index of the answer
 // in r, or −1.
 func (p *Produce) match(r *ProduceResponse) {
-	p.answered = p.answered[:0]
+	p.responseIndex = p.responseIndex[:0]
 	for range p.Partitions {
-		p.answered = append(p.answered, -1)
+		p.responseIndex = append(p.responseIndex, -1)
 	}
 	for j := range r.Partitions {
-		answer := &r.Partitions[j]
-		if i := p.Find(answer.Topic, answer.TopicID, answer.Index); i >= 0 && p.answered[i] < 0 {
-			p.answered[i] = int32(j)
+		resp := &r.Partitions[j]
+		if i := p.Find(resp.Topic, resp.TopicID, resp.Index); i >= 0 && p.responseIndex[i] < 0 {
+			p.responseIndex[i] = int32(j)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Details holds the parts of a broker's answer that most answers lack.
+// Details holds the parts of a partition's response that are usually empty.
 type Details struct {
 	// Partition has the record errors, the message, the current leader and other tagged fields. It
 	// may be nil.
@@ -17,39 +17,40 @@ type Details struct {
 	ThrottleMillis int32
 }
 
-// Refused returns a broker's refusal of some records as the answer to the client's whole batch.
+// Refused returns a broker's refusal of some records as the response to the client's whole batch.
 // written has the index in that batch of each record that the broker got.
-func Refused(told kmsg.ProduceResponseTopicPartition, written []int) PartitionAnswer {
-	told.ErrorRecords = slices.Clone(told.ErrorRecords)
-	for i := range told.ErrorRecords {
-		e := &told.ErrorRecords[i]
+func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionAnswer {
+	resp.ErrorRecords = slices.Clone(resp.ErrorRecords)
+	for i := range resp.ErrorRecords {
+		e := &resp.ErrorRecords[i]
 		if at := int(e.RelativeOffset); at >= 0 && at < len(written) {
 			e.RelativeOffset = int32(written[at])
 		}
 		e.ErrorMessage = renumber(e.ErrorMessage, written)
 	}
-	told.ErrorMessage = renumber(told.ErrorMessage, written)
+	resp.ErrorMessage = renumber(resp.ErrorMessage, written)
 	return PartitionAnswer{
-		ErrorCode: told.ErrorCode, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: told.LogStartOffset,
-		Details: &Details{Partition: &told},
+		ErrorCode: resp.ErrorCode, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: resp.LogStartOffset,
+		Details: &Details{Partition: &resp},
 	}
 }
 
-// ForRecords returns a refusal that blames records as the answer to a batch of only count of them, from first on.
+// ForRecords narrows a refusal with record errors to a part of its batch. The part has count records, and
+// begins at the index first.
 func (a PartitionAnswer) ForRecords(first, count int32) PartitionAnswer {
-	told := *a.Details.Partition
-	all := told.ErrorRecords
-	told.ErrorRecords = slices.DeleteFunc(slices.Clone(all), func(e kmsg.ProduceResponseTopicPartitionErrorRecord) bool {
+	resp := *a.Details.Partition
+	all := resp.ErrorRecords
+	resp.ErrorRecords = slices.DeleteFunc(slices.Clone(all), func(e kmsg.ProduceResponseTopicPartitionErrorRecord) bool {
 		return e.RelativeOffset < first || e.RelativeOffset >= first+count
 	})
-	if len(told.ErrorRecords) < len(all) {
-		told.ErrorMessage = nil // it lists the other records, too
+	if len(resp.ErrorRecords) < len(all) {
+		resp.ErrorMessage = nil // it lists the other records, too
 	}
 	indexes := make([]int, first+count)
 	for n := range int(count) {
 		indexes[int(first)+n] = n
 	}
-	part := Refused(told, indexes)
+	part := Refused(resp, indexes)
 	part.Details.ThrottleMillis = a.Details.ThrottleMillis
 	return part
 }
@@ -71,8 +72,9 @@ func renumber(message *string, written []int) *string {
 	return &text
 }
 
-// Decode returns all fields of the answer. frame is the one that was peeked. The result has its own memory.
-func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (told kmsg.ProduceResponseTopicPartition, err error) {
+// Decode returns all fields of the partition's response. frame is the one that was peeked. The result
+// does not alias it.
+func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (resp kmsg.ProduceResponseTopicPartition, err error) {
 	// A response with nothing but this partition.
 	flexible := version >= produceFlexible
 	alone := appendCount(nil, 1, flexible)
@@ -87,12 +89,12 @@ func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (told 
 	alone = appendNoTags(alone, flexible)
 	r := kmsg.ProduceResponse{Version: version}
 	if err := r.ReadFrom(alone); err != nil {
-		return told, err
+		return resp, err
 	}
 	return r.Topics[0].Partitions[0], nil
 }
 
-// collect adds the details of the answer for partition i to all, which may be nil.
+// collect adds the details of the response for partition i to all, which may be nil.
 func (a *PartitionAnswer) collect(all map[int]*Details, i int) map[int]*Details {
 	if a.Details != nil {
 		if all == nil {
@@ -126,9 +128,9 @@ func (p *Produce) addDetails(dst []byte, start int, of map[int]*Details) []byte 
 }
 
 func (d *Details) addTo(r *kmsg.ProduceResponse, part *kmsg.ProduceResponseTopicPartition) {
-	if told := d.Partition; told != nil {
-		part.ErrorRecords, part.ErrorMessage = told.ErrorRecords, told.ErrorMessage
-		part.CurrentLeader, part.UnknownTags = told.CurrentLeader, told.UnknownTags
+	if resp := d.Partition; resp != nil {
+		part.ErrorRecords, part.ErrorMessage = resp.ErrorRecords, resp.ErrorMessage
+		part.CurrentLeader, part.UnknownTags = resp.CurrentLeader, resp.UnknownTags
 	}
 	for _, b := range d.Brokers {
 		if !slices.ContainsFunc(r.Brokers, func(one kmsg.ProduceResponseBroker) bool { return one.NodeID == b.NodeID }) {

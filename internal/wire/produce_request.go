@@ -33,7 +33,7 @@ type Produce struct {
 	topics   []produceTopic
 
 	byTopic, byPartition []int32 // sorted, for Find
-	answered             []int32 // see match
+	responseIndex        []int32 // see match
 }
 
 type produceTopic struct {
@@ -67,12 +67,12 @@ var (
 )
 
 // An empty partition has six bytes in a request, but takes far more memory in a view. So
-// the number of partitions is limited: to fewPartitions, plus one for every leastPartition
+// the number of partitions is limited: to fewPartitions, plus one forevery minPartitionBytes
 // bytes of the request. The same limit holds for topics. Only hostile requests exceed it,
 // since a partition with records has at least a batch header.
 const (
-	leastPartition = 64
-	fewPartitions  = 1024
+	minPartitionBytes = 64
+	fewPartitions     = 1024
 	// keptPartitions limits the memory that a view keeps for the next request. A view
 	// with more partitions is thrown away.
 	keptPartitions = 4096
@@ -138,7 +138,7 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 		t.name, named = asKafkaReads(r.name(flexible))
 	}
 	t.partitionsAt = r.at
-	most := fewPartitions + len(r.b)/leastPartition
+	maxEntries := fewPartitions + len(r.b)/minPartitionBytes
 	for n := r.array(flexible); n > 0 && r.fault == nil; n-- {
 		part := ProducePartition{Topic: t.name, TopicID: t.id, TopicIndex: len(p.topics), start: r.at}
 		part.Index = r.int32()
@@ -155,7 +155,7 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 			r.tags(noTag)
 		}
 		part.end = r.at
-		if len(p.Partitions) >= most {
+		if len(p.Partitions) >= maxEntries {
 			r.fail(ErrTooManyPartitions)
 			return
 		}
@@ -166,7 +166,7 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 		r.tags(noTag)
 	}
 	t.end = r.at
-	if len(p.topics) >= most {
+	if len(p.topics) >= maxEntries {
 		r.fail(ErrTooManyPartitions)
 		return
 	}

@@ -21,7 +21,7 @@ type produceResponseTopic struct {
 	tags []byte // its section of tagged fields; nil before version 9
 }
 
-// ProduceResponsePartition is the answer for one partition.
+// ProduceResponsePartition is the broker's response for one partition.
 type ProduceResponsePartition struct {
 	Topic          []byte   // up to version 12
 	TopicID        [16]byte // from version 13

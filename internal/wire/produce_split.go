@@ -24,15 +24,15 @@ func (p *Produce) AppendSplit(dst, frame []byte, keep func(i int) bool) []byte {
 		}
 		dst = append(dst, frame[t.start:t.partitionsAt]...)
 		dst = appendCount(dst, n, flexible)
-		behind := t.end
+		tagsAt := t.end
 		for j := t.first; j < t.first+t.n; j++ {
 			part := &p.Partitions[j]
 			if keep(j) {
 				dst = append(dst, frame[part.start:part.end]...)
 			}
-			behind = part.end
+			tagsAt = part.end
 		}
-		dst = append(dst, frame[behind:t.end]...)
+		dst = append(dst, frame[tagsAt:t.end]...)
 	}
 	return append(dst, frame[p.end:]...)
 }

@@ -80,7 +80,7 @@ func TestSetAcks(t *testing.T) {
 func TestTruncatedProduce(t *testing.T) {
 	for version := int16(MinProduce); version <= MaxProduce; version++ {
 		req := sampleRequest(version, 2, 2)
-		frame, answer := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
+		frame, resp := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
 		var p Produce
 		var r ProduceResponse
 		for n := range frame {
@@ -88,12 +88,12 @@ func TestTruncatedProduce(t *testing.T) {
 				t.Errorf("v%d: a request of %d bytes is read from %d", version, len(frame), n)
 			}
 		}
-		for n := range answer {
-			if r.Peek(version, answer[:n:n]) == nil {
-				t.Errorf("v%d: a response of %d bytes is read from %d", version, len(answer), n)
+		for n := range resp {
+			if r.Peek(version, resp[:n:n]) == nil {
+				t.Errorf("v%d: a response of %d bytes is read from %d", version, len(resp), n)
 			}
 		}
-		if p.Peek(append(frame, 0)) == nil || r.Peek(version, append(answer, 0)) == nil {
+		if p.Peek(append(frame, 0)) == nil || r.Peek(version, append(resp, 0)) == nil {
 			t.Errorf("v%d: a byte too many is not noticed", version)
 		}
 	}
@@ -154,8 +154,8 @@ func TestNegativeLengths(t *testing.T) {
 	if err := p.Peek(overlay(request, len(request)-4, []byte{0xff, 0xff, 0xff, 0xfe})); err != ErrTruncated {
 		t.Errorf("a request of −2 topics: %v", err)
 	}
-	answer := AppendResponse(nil, 1, sampleResponse(sampleRequest(3, 0, 0)))
-	if err := r.Peek(3, overlay(answer, 4, []byte{0xff, 0xff, 0xff, 0xfe})); err != ErrTruncated {
+	resp := AppendResponse(nil, 1, sampleResponse(sampleRequest(3, 0, 0)))
+	if err := r.Peek(3, overlay(resp, 4, []byte{0xff, 0xff, 0xff, 0xfe})); err != ErrTruncated {
 		t.Errorf("a response of −2 topics: %v", err)
 	}
 }
@@ -187,7 +187,7 @@ func TestFalseLengths(t *testing.T) {
 	huge := []byte{0xff, 0xff, 0xff, 0xff, 0x0f} // 2³² − 1
 	for version := int16(MinProduce); version <= MaxProduce; version++ {
 		req := sampleRequest(version, 1, 1)
-		frame, answer := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
+		frame, resp := encodeRequest(req), AppendResponse(nil, 1, sampleResponse(req))
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for at := range frame {
@@ -195,9 +195,9 @@ func TestFalseLengths(t *testing.T) {
 				var p Produce
 				p.Peek(overlay(frame, at, lie))
 				ParseRequestHeader(overlay(frame, at, lie))
-				if at < len(answer) {
+				if at < len(resp) {
 					var r ProduceResponse
-					r.Peek(version, overlay(answer, at, lie))
+					r.Peek(version, overlay(resp, at, lie))
 				}
 			}
 		}

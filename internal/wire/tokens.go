@@ -54,7 +54,7 @@ func (t *Tokens) Take(token []byte) (answered bool) {
 	case t.mechanism == mechanismGSSAPI:
 		// The client sends its ticket. If the broker has to prove itself too, the client then
 		// sends an empty token. Last, it chooses one of the security layers that the broker
-		// offers. Only this last token is wrapped, and it gets no answer (RFC 4752).
+		// offers. Only this last token is wrapped, and it gets no response (RFC 4752).
 		t.done = IsWrapped(token)
 		return !t.done
 	default: // SCRAM: the client's first message and its final one

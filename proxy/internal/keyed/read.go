@@ -11,31 +11,31 @@ import (
 var (
 	// ErrUnreadable says that a batch is too large or damaged. That never changes.
 	ErrUnreadable = errors.New("the batch can't be read")
-	// ErrNoSchema says that the Schema Registry gave no answer. Nothing is known of the batch's keys then.
+	// ErrNoSchema says that the Schema Registry did not answer. Nothing is known of the batch's ids then.
 	ErrNoSchema = errors.New("the ids of a batch can't be read yet")
 )
 
-// Identity returns what makes the records of the topic with this id unique.
+// Identity returns the rule's identity for a topic id, with the Schema Registry.
 func (k *Keys) Identity(rule *Rule, topic [16]byte) records.Identity {
 	id := rule.Identity(topic)
 	id.Registry = k.Registry
 	return id
 }
 
-// Reading is a batch with its keys.
+// Reading is a batch with its ids.
 type Reading struct {
 	records.Keyed
 	Batch *records.Batch
 	Whole bool // compaction has removed none of its records
 }
 
-// Read returns the keys of a client's batch. If it has to wait for the Schema Registry, it calls
+// Read returns the ids of a client's batch. If it has to wait for the Schema Registry, it calls
 // beforeWait first. Its error is ErrUnreadable or ErrNoSchema.
 func (k *Keys) Read(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
 	return k.read(ctx, raw, false, rule, id, beforeWait)
 }
 
-// ReadStored is Read for a batch from the log.
+// ReadStored returns the ids of a batch from the log. Otherwise it is like Read.
 func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
 	return k.read(ctx, raw, true, rule, id, beforeWait)
 }
@@ -44,8 +44,8 @@ func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *recor
 // budget has no room for those. Others wait for their turn without them.
 const maxSchemaWaits = 2
 
-// NoWait is a context that has ended. With it, only schemas are used that are known already. The
-// registry is asked for the others all the same.
+// NoWait is a context that has ended. A read with it uses only the schemas that are known already. It
+// still asks the registry for the others, but does not wait.
 var NoWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -77,7 +77,7 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 	if err != nil {
 		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	if !got.Whole { // the records don't lie at their sequences
+	if !got.Whole { // a record's index no longer gives its sequence
 		without := *id
 		without.Sequences = false
 		id = &without

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// reader collects the keys of stored records.
+// reader collects the ids of stored records.
 type reader struct {
 	k       *Keys
 	ctx     context.Context
@@ -23,13 +23,13 @@ type reader struct {
 	idOf    func(topic string) [16]byte
 	log     *zap.Logger
 
-	began   time.Time
-	read    int64 // records
-	told    time.Time
-	whole   int64           // since when no key is missing
-	lacking map[*Rule]bool  // the rules with a topic that may not be read
-	rules   *Rules          // as they were at the beginning
-	warned  map[string]bool // the topics that could not be read at first
+	began      time.Time
+	read       int64 // records
+	lastLogged time.Time
+	whole      int64           // since when no id is missing
+	lacking    map[*Rule]bool  // the rules with a topic that may not be read
+	rules      *Rules          // as they were at the beginning
+	warned     map[string]bool // the topics that could not be read at first
 }
 
 // unreadTopic is a topic whose log is not read to its end.
@@ -47,7 +47,7 @@ type unreadPartition struct {
 	at    int64 // when the record before it was stored
 }
 
-// RebuildFromTopics reads the keys of each rule's window from their topics, if they were lost.
+// RebuildFromTopics reads the ids of each rule's window from their topics, if they were lost.
 // Until then, clients get a retriable error for these topics. A topic that can't be read does not
 // delay the others.
 func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster, idOf func(topic string) [16]byte, log *zap.Logger) {
@@ -57,11 +57,11 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 	now := time.Now()
 	r := &reader{
 		k: k, ctx: ctx, cluster: cluster, idOf: idOf, log: log,
-		began:   now,
-		told:    now,
-		warned:  make(map[string]bool),
-		lacking: make(map[*Rule]bool),
-		rules:   k.Rules(),
+		began:      now,
+		lastLogged: now,
+		warned:     make(map[string]bool),
+		lacking:    make(map[*Rule]bool),
+		rules:      k.Rules(),
 	}
 	r.whole = now.Add(-k.Window).UnixMilli()
 	var since time.Time // for the longest window
@@ -72,29 +72,29 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 	}
 	log.Info("reading the ids of stored messages from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", since))
 	var left []*unreadTopic
-	listed := r.insist(func() bool {
+	listed := r.retry(func() bool {
 		all, err := cluster.Topics()
-		left = r.withKeys(all)
-		return cluster.Guarded() || r.isOver("all topics", nil, err)
+		left = r.enforcedTopics(all)
+		return cluster.Guarded() || r.isFinished("all topics", nil, err)
 	})
-	if cluster.Guarded() { // without a login, no topic can be read; package ownlogin says so
+	if cluster.Guarded() { // Oncegate has no login, so it can't read any topic; that is logged elsewhere
 		k.rebuilding.Store(false)
 		return
 	}
-	if len(left) == 0 { // a rule that is enforced later knows no earlier keys
+	if len(left) == 0 { // a rule that is enforced later knows no earlier ids
 		r.whole = now.UnixMilli()
 	}
 	if !listed {
 		return
 	}
-	done := r.insist(func() bool {
+	done := r.retry(func() bool {
 		before := len(left)
 		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
 			err := r.readTopic(t)
-			return r.isDeleted(t, err) || r.isOver(t.name, t.rule, err)
+			return r.isDeleted(t, err) || r.isFinished(t.name, t.rule, err)
 		})
 		if len(left) == 0 || len(left) < before {
-			r.use(left)
+			r.publish(left)
 		}
 		return len(left) == 0
 	})
@@ -113,11 +113,11 @@ func (k *Keys) IsRebuilding(topic string) bool {
 	return k.unread == nil || k.unread[topic]
 }
 
-// since returns from when on the records of a rule are read.
+// since returns the time of the oldest records that are read for a rule.
 func (r *reader) since(rule *Rule) time.Time { return r.began.Add(-r.k.WindowOf(rule)) }
 
-// insist calls f once a second until it has succeeded. It returns false if ctx ends.
-func (r *reader) insist(f func() bool) bool {
+// retry calls f once a second until it has succeeded. It returns false if ctx ends.
+func (r *reader) retry(f func() bool) bool {
 	for !f() {
 		select {
 		case <-time.After(time.Second):
@@ -128,8 +128,8 @@ func (r *reader) insist(f func() bool) bool {
 	return true
 }
 
-// withKeys returns the topics whose records have keys.
-func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
+// enforcedTopics returns the topics that have an enforced rule.
+func (r *reader) enforcedTopics(all map[string][]int32) (unread []*unreadTopic) {
 	for name, partitions := range all {
 		rule := r.rules.Of(name)
 		if !rule.Enforced() {
@@ -146,9 +146,9 @@ func (r *reader) withKeys(all map[string][]int32) (unread []*unreadTopic) {
 	return unread
 }
 
-// use makes the keys count that were read so far. Only the producers of the topics in left still
-// have to wait.
-func (r *reader) use(left []*unreadTopic) {
+// publish puts the ids that were read so far into use. Only the producers of the topics in left still have
+// to wait.
+func (r *reader) publish(left []*unreadTopic) {
 	k := r.k
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -180,7 +180,7 @@ func (r *reader) use(left []*unreadTopic) {
 func (r *reader) readTopic(t *unreadTopic) error {
 	if t.identity.SkipsCompacted() && t.rule.By != records.ByContent {
 		if compacted, err := r.cluster.Compacts(t.name); compacted || err != nil {
-			return err // the keys of a compacted topic are not used
+			return err // the ids of a compacted topic are not used
 		}
 	}
 	for ; len(t.partitions) > 0; t.partitions = t.partitions[1:] {
@@ -191,7 +191,7 @@ func (r *reader) readTopic(t *unreadTopic) error {
 	return nil
 }
 
-// readPartition reads a partition's log to its end. It stops at a batch whose keys can't be read yet.
+// readPartition reads a partition's log to its end. It stops at a batch whose ids can't be read yet.
 func (r *reader) readPartition(t *unreadTopic, p *unreadPartition) error {
 	ctx, stop := context.WithCancel(r.ctx)
 	defer stop()
@@ -202,7 +202,7 @@ func (r *reader) readPartition(t *unreadTopic, p *unreadPartition) error {
 		}
 		at := time.Now().UnixMilli()
 		if h.MaxTimestamp <= at { // a time in the future says nothing of later batches
-			p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever it says
+			p.at = max(p.at, h.MaxTimestamp) // a later batch was not stored earlier, whatever its timestamp is
 			at = p.at
 		}
 		failed = r.add(h, batch, t, p.index, at)
@@ -232,9 +232,9 @@ func (r *reader) isDeleted(t *unreadTopic, err error) bool {
 	return all[t.name] == nil || string(id[:]) != t.identity.Scope
 }
 
-// isOver reports whether nothing more is to be read from a topic. If Oncegate may not read, it
-// goes on without these keys. rule is nil if the error is about all topics.
-func (r *reader) isOver(topic string, rule *Rule, err error) bool {
+// isFinished reports whether nothing more is to be read from a topic. If Oncegate may not read, it
+// goes on without these ids. rule is nil if the error is about all topics.
+func (r *reader) isFinished(topic string, rule *Rule, err error) bool {
 	switch {
 	case err == nil:
 		return true
@@ -250,7 +250,7 @@ func (r *reader) isOver(topic string, rule *Rule, err error) bool {
 	return false
 }
 
-// add adds the keys of one batch. A transaction may have been aborted, so its records don't count.
+// add adds the ids of one batch. A transaction may have been aborted, so its records don't count.
 func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index int32, at int64) error {
 	if h.Control() || h.Transactional() {
 		return nil
@@ -258,7 +258,7 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index in
 	k := r.k
 	got, err := k.ReadStored(r.ctx, batch, t.rule, &t.identity, func() {})
 	if errors.Is(err, ErrUnreadable) {
-		return nil // its keys were not used before, either
+		return nil // its ids were not used before, either
 	}
 	if err != nil {
 		return err
@@ -277,8 +277,8 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index in
 	}
 	k.mu.Unlock()
 	r.read += int64(len(got.Records))
-	if time.Since(r.told) > 10*time.Second {
-		r.told = time.Now()
+	if time.Since(r.lastLogged) > 10*time.Second {
+		r.lastLogged = time.Now()
 		r.log.Info("still reading ids from their topics", zap.Int64("records", r.read), zap.Time("reached", time.UnixMilli(at)))
 	}
 	return nil

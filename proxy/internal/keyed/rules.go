@@ -20,7 +20,7 @@ type Rule struct {
 	Topics string
 	By     records.By
 	Header string // for records.ByHeader: its exact name
-	// Observe only counts the records that would be left out.
+	// Observe only counts the records that would be skipped.
 	Observe bool
 	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
@@ -29,16 +29,16 @@ type Rule struct {
 	// By, it ends with " compacted=enforce" if the rule has that option, and after that with
 	// " dead-letter=TOPIC" if it has that one.
 	Parts string
-	// Window is how long the rule's keys count. 0 stands for Config.Window.
+	// Window is how long the rule's ids are remembered. 0 stands for Config.Window.
 	Window time.Duration
 	// RejectConflicts refuses a record whose id is known with another record key or value. Otherwise
-	// it is left out.
+	// it is skipped.
 	RejectConflicts bool
 	// RejectMissing refuses a record without an id. Otherwise it is stored.
 	RejectMissing bool
 }
 
-// Identity returns what makes the records of the topic with this id unique. Keys.Identity adds the
+// Identity returns the rule's identity for a topic id. Keys.Identity adds the
 // Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
@@ -63,13 +63,13 @@ func (r *Rule) Name() stats.RuleName {
 	return name
 }
 
-// Enforced reports whether records are left out.
+// Enforced reports whether records are skipped.
 func (r *Rule) Enforced() bool { return r != nil && !r.Observe }
 
-// Rules are the rules that hold at a time. They never change.
+// Rules is a set of rules. It never changes; SetRules replaces it.
 type Rules struct {
 	all      []Rule
-	observes bool   // one of them does
+	observes bool   // one of the rules only observes
 	sum      uint32 // equal rules with equal windows have equal sums
 
 	mu    sync.RWMutex
@@ -84,8 +84,8 @@ func newRules(all []Rule, window time.Duration) *Rules {
 	return r
 }
 
-// sum returns a number made from the rules. Oncegates of different releases are compared by it, so
-// a field that an earlier release does not have adds nothing while it is zero.
+// sum returns a checksum of the rules. Oncegates of different releases compare their checksums. So a field
+// that an earlier release does not have must add nothing while it is zero.
 func sum(all []Rule, window time.Duration) uint32 {
 	texts := make([]string, len(all))
 	for i, r := range all {
@@ -139,7 +139,7 @@ func (r *Rules) OfName(name []byte) *Rule {
 // maxRemembered limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
 const maxRemembered = 10_000
 
-// SetRules replaces the rules that hold. No key is lost by that.
+// SetRules replaces the current rules. No id is lost.
 func (k *Keys) SetRules(all []Rule) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -148,7 +148,7 @@ func (k *Keys) SetRules(all []Rule) {
 	k.reshare(time.Now().UnixMilli())
 }
 
-// Rules returns the rules that hold now.
+// Rules returns the current rules.
 func (k *Keys) Rules() *Rules { return k.rules.Load() }
 
 // RulesChanged reports whether SetRules was ever called.

@@ -11,9 +11,9 @@ import (
 	"github.com/oncegate/oncegate/test/tier"
 )
 
-// loanCase describes a world with one idempotent producer. Its Oncegate keeps keys only in memory,
+// reuseCase describes a world with one idempotent producer. Its Oncegate keeps keys only in memory,
 // and is killed. Each letter is a record; capitals have no key.
-type loanCase struct {
+type reuseCase struct {
 	batches []string
 	others  string // keys that somebody else stores, at any time
 	meddler string // keys that somebody else sends while they are pending, one by one
@@ -38,8 +38,8 @@ const (
 	notMet                  // it is overlooked that an earlier process has filled the producer's first slot
 )
 
-type loanWorld struct {
-	loanCase
+type reuseWorld struct {
+	reuseCase
 	partition world // only its log and what was sent
 	processes []*process
 	told      int // batches for which the producer has its success
@@ -58,19 +58,21 @@ type process struct {
 
 const lent = 1 // the producer's id
 
-func (c loanCase) start() *loanWorld {
-	return &loanWorld{loanCase: c, processes: []*process{{table: NewTable(NewWindow(16, 0))}}, ids: lent}
+func (c reuseCase) start() *reuseWorld {
+	return &reuseWorld{reuseCase: c, processes: []*process{{table: NewTable(NewWindow(16, 0))}}, ids: lent}
 }
 
-func (w *loanWorld) own(p *process) Slot {
+func (w *reuseWorld) own(p *process) Slot {
 	return Slot{ProducerID: lent, From: p.from, First: int32(len(strings.Join(w.batches[:p.batch], "")))}
 }
 
-func (w *loanWorld) words(p *process) string { return strings.Join(w.batches[p.batch:][:1+p.more], "") }
+func (w *reuseWorld) words(p *process) string {
+	return strings.Join(w.batches[p.batch:][:1+p.more], "")
+}
 
-func (w *loanWorld) records(p *process) []Record { return stamped(w.words(p), w.own(p).First) }
+func (w *reuseWorld) records(p *process) []Record { return stamped(w.words(p), w.own(p).First) }
 
-func (w *loanWorld) actions() (all []model.Action) {
+func (w *reuseWorld) actions() (all []model.Action) {
 	add := func(help bool, a model.Action, do func()) {
 		a.Harmful, a.Do = !help, do
 		all = append(all, a)
@@ -112,7 +114,7 @@ func (w *loanWorld) actions() (all []model.Action) {
 }
 
 // storeForOther stores a record of another client, unless its key is known.
-func (w *loanWorld) storeForOther(p *process) {
+func (w *reuseWorld) storeForOther(p *process) {
 	record := stamped(w.others[:1], 0)
 	if p.table.freshIn(record, false) > 0 {
 		v := p.table.Submit(record, Slot{})
@@ -123,7 +125,7 @@ func (w *loanWorld) storeForOther(p *process) {
 }
 
 // meddle writes a record of another client into the slot in which its key is pending.
-func (w *loanWorld) meddle(p *process) {
+func (w *reuseWorld) meddle(p *process) {
 	words := w.meddler[:1]
 	v := p.table.Submit(stamped(words, 0), Slot{})
 	if other, write := v.Joined(stamped(words, 0)); other != nil && w.bug != joinedInPieces {
@@ -134,7 +136,7 @@ func (w *loanWorld) meddle(p *process) {
 }
 
 // state returns what the log has of the producer.
-func (w *loanWorld) state() (state ProducerState) {
+func (w *reuseWorld) state() (state ProducerState) {
 	for _, e := range w.partition.log {
 		if e.slot.ProducerID == lent {
 			state.Known, state.Next = true, e.last()+1
@@ -145,7 +147,7 @@ func (w *loanWorld) state() (state ProducerState) {
 }
 
 // step does what the proxy does between two waits for the broker.
-func (w *loanWorld) step(p *process) {
+func (w *reuseWorld) step(p *process) {
 	switch {
 	case p.asked != nil:
 		state := *p.asked
@@ -153,10 +155,10 @@ func (w *loanWorld) step(p *process) {
 			state.Batches = w.state().Batches
 		}
 		p.table.Told(w.own(p), state)
-		if l := p.table.loanOf(w.own(p)); w.bug == staleNext && state.Known {
+		if l := p.table.reusedProducerOf(w.own(p)); w.bug == staleNext && state.Known {
 			l.next = state.Next
 		} else if w.bug == noDoubt {
-			l.doubt = 0
+			l.contested = 0
 		}
 		p.asked = nil
 	case p.verdict != nil:
@@ -166,7 +168,7 @@ func (w *loanWorld) step(p *process) {
 	}
 }
 
-func (w *loanWorld) decide(p *process) {
+func (w *reuseWorld) decide(p *process) {
 	v, lacks := Verdict{}, LacksSlot
 	if w.bug != ownProducer {
 		v, lacks = p.table.Borrow(w.records(p), w.own(p), 0, 0)
@@ -204,7 +206,7 @@ func attemptFor(v *Verdict, words string) attempt {
 	return attempt{Slot{ProducerID: v.Claim.Slot.ProducerID, First: v.Claim.Slot.First}, words}
 }
 
-func (w *loanWorld) answer(p *process) {
+func (w *reuseWorld) answer(p *process) {
 	v := p.verdict
 	p.verdict = nil
 	at := w.partition.arrive(attemptFor(v, written(w.words(p), v)))
@@ -227,7 +229,7 @@ func (w *loanWorld) answer(p *process) {
 
 // fault compares the log with what Kafka alone would have of the producer. mayRepeat are the letters
 // for which less is promised.
-func (w *loanWorld) fault(mayRepeat string) string {
+func (w *reuseWorld) fault(mayRepeat string) string {
 	all, own := "", ""
 	for _, e := range w.partition.log {
 		if all += e.words; e.slot.ProducerID != 0 {
@@ -250,7 +252,7 @@ func (w *loanWorld) fault(mayRepeat string) string {
 	return ""
 }
 
-func (w *loanWorld) key() string {
+func (w *reuseWorld) key() string {
 	var underWay []string
 	for _, a := range w.partition.sent {
 		underWay = append(underWay, fmt.Sprint(a.slot.ProducerID, a.slot.First, a.words))
@@ -264,7 +266,7 @@ func (w *loanWorld) key() string {
 		known := make(map[Key]bool)
 		p.table.stored.Each(0, func(key Key, _ Place) { known[key] = true })
 		text = fmt.Append(text, "|", p.batch, p.more, p.from, known)
-		for l := range maps.Values(p.table.loans) { // there is only one
+		for l := range maps.Values(p.table.reused) { // there is only one
 			text = fmt.Append(text, *l)
 		}
 		if p.asked != nil {
@@ -277,11 +279,11 @@ func (w *loanWorld) key() string {
 	return string(text)
 }
 
-func (c loanCase) check(mayRepeat string) model.Result {
-	return model.Check[*loanWorld]{
-		Start: c.start, Actions: (*loanWorld).actions, Key: (*loanWorld).key, Most: 200_000,
-		Fault: func(w *loanWorld) string { return w.fault(mayRepeat) },
-		Done:  func(w *loanWorld) bool { return w.told == len(w.batches) },
+func (c reuseCase) check(mayRepeat string) model.Result {
+	return model.Check[*reuseWorld]{
+		Start: c.start, Actions: (*reuseWorld).actions, Key: (*reuseWorld).key, Most: 200_000,
+		Fault: func(w *reuseWorld) string { return w.fault(mayRepeat) },
+		Done:  func(w *reuseWorld) bool { return w.told == len(w.batches) },
 	}.Run()
 }
 
@@ -293,25 +295,25 @@ func TestModelCheckOfLoans(t *testing.T) {
 	tier.Exhaustive(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
-		loanCase
+		reuseCase
 		mayRepeat string
 	}{
-		"nothing is left out":                    {loanCase{batches: []string{"aX", "X", "X"}, kills: 2}, ""},
-		"the producer repeats a key":             {loanCase{batches: []string{"a", "ab", "c"}, kills: 2}, ""},
-		"somebody else has a key":                {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1}, ""},
-		"equal records behind one that is known": {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 1}, "X"},
-		"somebody else has a key, two kills":     {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2}, "b"},
-		"equal records behind it, two kills":     {loanCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 2}, "bX"},
-		"joined: nothing is left out":            {loanCase{batches: []string{"a", "b", "c", "X"}, kills: 2, joins: true}, ""},
-		"joined: the producer repeats a key":     {loanCase{batches: []string{"a", "ab", "c"}, kills: 2, joins: true}, ""},
-		"joined: somebody else has a key":        {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true}, ""},
-		"joined: two kills":                      {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2, joins: true}, "b"},
-		"joined: two processes write":            {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true, joins: true}, "abc"},
-		"a whole batch is left out":              {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1}, ""},
-		"somebody else fills a slot":             {loanCase{batches: []string{"abc", "d"}, meddler: "b", kills: 2}, ""},
-		"joined: somebody else fills a slot":     {loanCase{batches: []string{"a", "b", "c"}, meddler: "a", others: "b", kills: 1, joins: true}, ""},
-		"joined: a slot gets its second key":     {loanCase{batches: []string{"ab", "c"}, meddler: "b", kills: 2, joins: true}, ""},
-		"two processes write":                    {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true}, "abc"},
+		"nothing is left out":                    {reuseCase{batches: []string{"aX", "X", "X"}, kills: 2}, ""},
+		"the producer repeats a key":             {reuseCase{batches: []string{"a", "ab", "c"}, kills: 2}, ""},
+		"somebody else has a key":                {reuseCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1}, ""},
+		"equal records behind one that is known": {reuseCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 1}, "X"},
+		"somebody else has a key, two kills":     {reuseCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2}, "b"},
+		"equal records behind it, two kills":     {reuseCase{batches: []string{"a", "bX", "X"}, others: "b", kills: 2}, "bX"},
+		"joined: nothing is left out":            {reuseCase{batches: []string{"a", "b", "c", "X"}, kills: 2, joins: true}, ""},
+		"joined: the producer repeats a key":     {reuseCase{batches: []string{"a", "ab", "c"}, kills: 2, joins: true}, ""},
+		"joined: somebody else has a key":        {reuseCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true}, ""},
+		"joined: two kills":                      {reuseCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 2, joins: true}, "b"},
+		"joined: two processes write":            {reuseCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true, joins: true}, "abc"},
+		"a whole batch is left out":              {reuseCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1}, ""},
+		"somebody else fills a slot":             {reuseCase{batches: []string{"abc", "d"}, meddler: "b", kills: 2}, ""},
+		"joined: somebody else fills a slot":     {reuseCase{batches: []string{"a", "b", "c"}, meddler: "a", others: "b", kills: 1, joins: true}, ""},
+		"joined: a slot gets its second key":     {reuseCase{batches: []string{"ab", "c"}, meddler: "b", kills: 2, joins: true}, ""},
+		"two processes write":                    {reuseCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, lives: true}, "abc"},
 	} {
 		if large := c.joins && c.others != "" && (c.kills > 1 || c.lives || c.meddler != ""); large && !*full {
 			continue
@@ -327,18 +329,18 @@ func TestModelCheckOfLoansFindsPlantedBugs(t *testing.T) {
 	tier.Exhaustive(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
-		loanCase
+		reuseCase
 		mayRepeat string
 	}{
-		"a producer id of Oncegate's":                      {loanCase{batches: []string{"a"}, kills: 1, bug: ownProducer}, ""},
-		"the last batches are not read":                    {loanCase{batches: []string{"a", "ab"}, kills: 1, bug: notRecalled}, ""},
-		"the other parts of a joined batch are not learnt": {loanCase{batches: []string{"a", "b", "c"}, kills: 1, joins: true, bug: onlyClaimed}, ""},
-		"a joined batch leaves the producer's id":          {loanCase{batches: []string{"a", "b", "c"}, others: "a", kills: 2, joins: true, bug: joinedAstray}, "a"},
-		"a joined batch leaves the step":                   {loanCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true, bug: joinedOutOfStep}, "b"},
-		"a later part fills a joined batch's slot":         {loanCase{batches: []string{"a", "b"}, meddler: "b", kills: 1, joins: true, bug: joinedInPieces}, "ab"},
-		"an earlier process is overlooked":                 {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: notMet}, "b"},
-		"a late batch is overlooked":                       {loanCase{batches: []string{"a", "X", "X"}, kills: 1, bug: staleNext}, "X"},
-		"a success out of step is enough":                  {loanCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: noDoubt}, "abc"},
+		"a producer id of Oncegate's":                      {reuseCase{batches: []string{"a"}, kills: 1, bug: ownProducer}, ""},
+		"the last batches are not read":                    {reuseCase{batches: []string{"a", "ab"}, kills: 1, bug: notRecalled}, ""},
+		"the other parts of a joined batch are not learnt": {reuseCase{batches: []string{"a", "b", "c"}, kills: 1, joins: true, bug: onlyClaimed}, ""},
+		"a joined batch leaves the producer's id":          {reuseCase{batches: []string{"a", "b", "c"}, others: "a", kills: 2, joins: true, bug: joinedAstray}, "a"},
+		"a joined batch leaves the step":                   {reuseCase{batches: []string{"a", "bc", "d"}, others: "b", kills: 1, joins: true, bug: joinedOutOfStep}, "b"},
+		"a later part fills a joined batch's slot":         {reuseCase{batches: []string{"a", "b"}, meddler: "b", kills: 1, joins: true, bug: joinedInPieces}, "ab"},
+		"an earlier process is overlooked":                 {reuseCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: notMet}, "b"},
+		"a late batch is overlooked":                       {reuseCase{batches: []string{"a", "X", "X"}, kills: 1, bug: staleNext}, "X"},
+		"a success out of step is enough":                  {reuseCase{batches: []string{"a", "b", "c"}, others: "b", kills: 1, bug: noDoubt}, "abc"},
 	} {
 		r := c.check(c.mayRepeat)
 		if t.Logf("%s: %v", name, r); r.Fault == "" {

@@ -1,0 +1,187 @@
+package keystore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// update tells the store the outcome of a claim's ids. Another Oncegate may have told it already.
+type update struct {
+	claim  string // the value of the ids that are still pending in the slot
+	names  []string
+	values []string  // the new values; empty for ids that are free again
+	until  time.Time // the end of their window
+	exact  bool      // their values may also be those of pendingAs
+	// Before this time, the new values are set without a look at the old ones (see Settle).
+	fresh time.Time
+}
+
+// maxPendingUpdates is how many updates may wait to be sent. If there are more, the store is down. Further
+// updates are dropped, and their ids stay pending. If such a record comes again, Oncegate finds out
+// whether it is stored.
+const maxPendingUpdates = 10_000
+
+// Settle records the outcome of a claim's ids. mine says that this process has claimed them, and that a
+// broker has acknowledged them. window is as in Batch.
+//
+// A script changes only the ids that are still pending in the slot. But it costs the store twice as much
+// as a plain SET. So the owner of a recent claim uses SET. No other process can have freed its ids, since
+// they are stored. An id may have a newer claim if the store has lost it, or if another process could not
+// read the slot. Replacing that claim is safe: the record is stored, and its window has only begun.
+func (s *backend) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
+	window = s.window(window)
+	size, now, claimed := len(c.Records()), time.Now(), time.UnixMilli(c.At)
+	n := update{
+		claim: pending(c.Slot, c.At), names: make([]string, 0, size), values: make([]string, 0, size),
+		until: now.Add(window), exact: hasExact(c.Records()),
+	}
+	var text texts
+	text.Grow(size * (nameLen + storedLen))
+	all := make([]keys.Stored, 0, size)
+	t.Settled(c, func(key keys.Key, at keys.Place, is bool) {
+		value := ""
+		if is {
+			value = text.stored(at)
+			all = append(all, keys.Stored{Key: key, Place: at})
+		}
+		n.names = append(n.names, text.name(key))
+		n.values = append(n.values, value)
+	})
+	if mine {
+		s.near.add(all, claimed.Add(window).UnixMilli())
+	}
+	if mine && !n.exact && len(all) == size {
+		n.fresh = now.Add(min(defaultTimeout, window/2-now.Sub(claimed)))
+	}
+	s.addUpdate(n)
+}
+
+// Free sets the ids free that are pending in the slot of a batch. The slot must be closed, and empty.
+func (s *backend) Free(b *Batch) {
+	n := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
+	for _, r := range b.Records {
+		if r.Key != (keys.Key{}) {
+			n.names = append(n.names, nameOf(r.Key))
+			n.values = append(n.values, "")
+		}
+	}
+	s.addUpdate(n)
+}
+
+func hasExact(all []keys.Record) bool {
+	return slices.ContainsFunc(all, func(r keys.Record) bool { return r.IsExact() })
+}
+
+func (s *backend) addUpdate(all update) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// An update is sent in one piece, so it must be short enough to be sent in time.
+	for i := 0; i < len(all.names) && len(s.pendingUpdates) < maxPendingUpdates; i += maxCommands {
+		some, end := all, min(i+maxCommands, len(all.names))
+		some.names, some.values = all.names[i:end], all.values[i:end]
+		s.pendingUpdates = append(s.pendingUpdates, &some)
+	}
+}
+
+// Each script uses one Redis key. A cluster refuses a script with Redis keys in several hash slots, and so
+// do proxies that look like a single server.
+
+// settle changes an id that is still pending in the same slot. If the store has lost the id, it
+// learns again that the id is stored.
+const settle = `local was = redis.call('GET', KEYS[1])
+if ARGV[3] == '' then
+if was == ARGV[1] then redis.call('DEL', KEYS[1]) end
+elseif was == ARGV[1] or not was then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end
+return 0`
+
+// settleExact is like settle, for an id that may be pending with its content.
+const settleExact = `local was = redis.call('GET', KEYS[1])
+local pending = was == ARGV[1] or was and string.sub(was, 1, -9) == 'Q' .. string.sub(ARGV[1], 2)
+if ARGV[3] == '' then
+if pending then redis.call('DEL', KEYS[1]) end
+elseif pending or not was then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]) end
+return 0`
+
+// appendUpdate adds the commands of an update to a pipeline.
+func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *setList, n *update) {
+	var left any = milliseconds(time.Until(n.until))
+	if time.Now().Before(n.fresh) {
+		n.fresh = time.Time{} // if it is sent again, the store may be another one
+		for i, name := range n.names {
+			pipe.Process(ctx, sets.set(ctx, name, &n.values[i], "px", left))
+		}
+		return
+	}
+	script := settle
+	if n.exact {
+		script = settleExact
+	}
+	for i := range n.names {
+		pipe.Eval(ctx, script, n.names[i:i+1], n.claim, left, n.values[i])
+	}
+}
+
+// Updates that are sent before a claim delay it. With fewUpdates ids, the delay is about as long as a
+// separate round trip. With more than manyUpdates ids, the store is falling behind, and claims have to
+// wait.
+const fewUpdates, manyUpdates = 128, 32 << 10
+
+// updatesCanWait reports whether the updates should be sent after a claim, while its batches are on their
+// way to the broker. The claim doesn't need the updates for ids that the near cache has.
+func (s *backend) updatesCanWait() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := 0
+	for _, n := range s.pendingUpdates {
+		size += len(n.names)
+		if n.fresh.IsZero() || size > min(manyUpdates, len(s.near.until)/2) {
+			return false
+		}
+	}
+	return size >= fewUpdates
+}
+
+// flushSoon makes run call flushUpdates.
+func (s *backend) flushSoon() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// takeUpdates removes and returns the oldest pending updates, until they hold enough ids.
+func (s *backend) takeUpdates(enough int) (some []*update) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := 0
+	for ; n < len(s.pendingUpdates) && enough > 0; n++ {
+		enough -= len(s.pendingUpdates[n].names)
+	}
+	some = s.pendingUpdates[:n:n]
+	s.pendingUpdates = append([]*update(nil), s.pendingUpdates[n:]...)
+	return some
+}
+
+// flushUpdates sends the pending updates in small groups. Sending all at once might time out at every
+// attempt.
+func (s *backend) flushUpdates(ctx context.Context) error {
+	s.mu.Lock()
+	left := len(s.pendingUpdates) // later updates can wait
+	s.mu.Unlock()
+	for left > 0 {
+		some := s.takeUpdates(maxCommands)
+		if len(some) == 0 { // they went with a claim
+			break
+		}
+		if err := s.send(ctx, some, func(redis.Pipeliner) {}); err != nil {
+			return err
+		}
+		left -= len(some)
+	}
+	return nil
+}
