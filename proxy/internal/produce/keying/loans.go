@@ -13,7 +13,7 @@ import (
 )
 
 // If keys are only in memory, an idempotent producer's records are written with its own producer id.
-// dedup/keys/loans.go has the rules.
+// dedup/keys/reuse.go has the rules.
 
 var (
 	keysOutOfStep = notices.Notice{
