@@ -54,13 +54,15 @@ var allowed = map[string]string{
 	"internal/identity":                   "",
 	"internal/input":                      "",
 	"internal/journal":                    "frame keys stamp",
+	"internal/kafkaerr":                   "",
 	"internal/keystore":                   "certs keys",
-	"internal/logs":                       "emulate resolver",
+	"internal/logs":                       "emulate pool resolver",
 	"internal/match":                      "",
 	"internal/meaning":                    "",
 	"internal/numbering":                  "",
 	"internal/oauth":                      "certs secrets",
 	"internal/peer":                       "",
+	"internal/pool":                       "",
 	"internal/ports":                      "",
 	"internal/properties":                 "",
 	"internal/records":                    "identity keys match replay stamp",
@@ -106,12 +108,11 @@ var allowed = map[string]string{
 	"proxy/writers":                       "dedup topics",
 	"upstream":                            "backoff certs dial logs pool resolver sasl standin",
 	"upstream/internal/dial":              "certs sasl",
-	"upstream/internal/pool":              "",
 	"upstream/internal/sasl":              "oauth secrets",
 	"upstream/internal/standin":           "emulate logs records",
 }
 
-const everywhere = "input meaning recent sequence wire"
+const everywhere = "input kafkaerr meaning recent sequence wire"
 
 var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/acks0", "internal/sequence", "internal/grouping", "internal/meaning", "internal/numbering", "internal/recent", "internal/replay", "internal/resolver"}
 

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -23,6 +24,8 @@ type Broker struct {
 
 // Cluster knows the brokers of the Kafka cluster, and asks them questions.
 type Cluster struct {
+	clusterAccess
+
 	cfg       Config
 	dialer    *Dialer
 	reach     *dial.Reach
@@ -59,7 +62,7 @@ var (
 func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 	cfg = cfg.withDefaults()
 	life, end := context.WithCancel(context.Background())
-	return &Cluster{
+	c := &Cluster{
 		life: life, end: end,
 		cfg: cfg, dialer: dialer, err: errNotReady, silent: time.Now(),
 		reach:   dial.NewReach(cfg.Log),
@@ -69,6 +72,8 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		links:   links{room: make(map[string]chan struct{})},
 		watch:   watchlist{topics: make(map[string]*watched)},
 	}
+	c.clusterAccess = logs.NewClusterAccess(leaderBrokers{c})
+	return c
 }
 
 // Subscribe sets a function that gets the list of brokers, by ascending id, whenever a broker

@@ -88,6 +88,9 @@ func (d *Dialer) Greet(ctx context.Context, addr string) (*kmsg.ApiVersionsRespo
 	return versions, nil
 }
 
+// Ask sends a request to a broker and returns the answer.
+type Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
+
 // Ask sends a request on a connection from Dial, and returns the answer. Nothing else may be
 // in flight on conn.
 func (d *Dialer) Ask(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {

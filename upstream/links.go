@@ -14,8 +14,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/pool"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/pool"
 )
 
 // link is one of Oncegate's own connections to a broker. Only one goroutine has it at a time,

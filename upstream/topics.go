@@ -10,6 +10,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
@@ -151,4 +152,31 @@ func (c *Cluster) tell(name string, id [16]byte, leaders map[int32]int32) {
 	if c.onTopic != nil {
 		c.onTopic(name, id)
 	}
+}
+
+// metadata asks all brokers about topics, and returns the first answer.
+func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataResponse, error) {
+	answer, err := c.askAny(AboutTopics(version, names))
+	if err != nil {
+		return nil, err
+	}
+	return answer.(*kmsg.MetadataResponse), nil
+}
+
+// HasTopic reports whether a topic is the one with this id. It asks the leader of a partition: another
+// broker may not know yet that the topic was deleted and created again.
+func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [16]byte) (bool, error) {
+	var answer kmsg.Response
+	err := c.logOf(topic, index).Run(ctx, func(r *logs.Reader) (err error) {
+		answer, err = r.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	topics := answer.(*kmsg.MetadataResponse).Topics
+	if len(topics) != 1 {
+		return false, sarama.ErrIncompleteResponse
+	}
+	return topics[0].TopicID == id, kafkaerr.FranzError(topics[0].ErrorCode)
 }

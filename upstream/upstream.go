@@ -1,12 +1,3 @@
-// Package upstream is the broker side of Oncegate: connecting and logging in to brokers, the
-// list of brokers and topics, and the questions that only a broker can answer.
-//
-// Dialer opens the connections that the data path uses. Cluster knows the brokers' addresses,
-// and asks questions over connections of its own (links.go), which Dialer opens too. The logs of
-// partitions are read and written over the connections in errands.go.
-//
-// The parts are in internal: dial connects, sasl has the credentials, pool keeps idle connections,
-// and standin checks sequences for brokers that don't.
 package upstream
 
 import (

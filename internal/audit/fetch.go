@@ -8,10 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafkaerr"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // fetchBytes is the size of one Fetch response. Up to three of them are in memory. A broker sends
@@ -111,7 +114,7 @@ func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 		// which transactions were aborted.
 		belowLSO := at < r.stable
 		p, err := t.fetch(ctx, r, at, belowLSO)
-		if errors.Is(err, kerr.OffsetOutOfRange) {
+		if kafkaerr.Is(err, sarama.ErrOffsetOutOfRange) {
 			at, err = t.skipRemoved(ctx, r, at)
 			if err == nil {
 				continue
@@ -166,7 +169,7 @@ func (t *Topic) fetch(ctx context.Context, r Range, at int64, committed bool) (*
 	deadline := time.Now().Add(t.retryTimeout)
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		p, err := t.tryFetch(ctx, r, at, committed)
-		if err == nil || errors.Is(err, kerr.OffsetOutOfRange) || !isRetriable(err) || time.Now().After(deadline) {
+		if err == nil || kafkaerr.Is(err, sarama.ErrOffsetOutOfRange) || !isRetriable(err) || time.Now().After(deadline) {
 			return p, err
 		}
 		select {
@@ -186,8 +189,8 @@ func isRetriable(err error) bool {
 	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) || errors.Is(err, errPermanent) {
 		return false
 	}
-	var code *kerr.Error
-	return !errors.As(err, &code) || code.Retriable
+	code, hasCode := kafkaerr.Code(err)
+	return !hasCode || kafkaerr.IsRetriable(code)
 }
 
 func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
@@ -207,21 +210,21 @@ func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool)
 	}
 	leader := t.leaders[r.Partition]
 	if leader < 0 {
-		return nil, kerr.LeaderNotAvailable
+		return nil, kafkaerr.FromCode(wire.LeaderNotAvailable)
 	}
 	raw, err := t.client.Broker(int(leader)).Request(ctx, req)
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
 	resp := raw.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+	if err := kafkaerr.FromCode(resp.ErrorCode); err != nil {
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, fmt.Errorf("broker %d answered for other partitions than asked", leader)
 	}
 	got := &resp.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
+	if err := kafkaerr.FromCode(got.ErrorCode); err != nil {
 		return nil, fmt.Errorf("broker %d: %w", leader, err)
 	}
 	switch {

@@ -9,10 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 )
 
 // Selection says which part of a topic is read. The zero value selects everything
@@ -118,8 +120,8 @@ func (t *Topic) fetchMetadata(ctx context.Context) error {
 		return fmt.Errorf("metadata of topic %q: the broker returned %d topics", t.Name, len(resp.Topics))
 	}
 	got := resp.Topics[0]
-	switch err := kerr.ErrorForCode(got.ErrorCode); {
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
+	switch err := kafkaerr.FromCode(got.ErrorCode); {
+	case kafkaerr.Is(err, sarama.ErrUnknownTopicOrPartition):
 		return fmt.Errorf("topic %q doesn't exist in this cluster (or its Describe permission is missing)", t.Name)
 	case err != nil:
 		return fmt.Errorf("topic %q: %w", t.Name, explain(err))
@@ -161,8 +163,8 @@ const electionTimeout = 15 * time.Second
 func (t *Topic) setBounds(ctx context.Context, s Selection) error {
 	for until := time.Now().Add(electionTimeout); ; {
 		err := t.trySetBounds(ctx, s)
-		var code *kerr.Error
-		if err == nil || !errors.As(err, &code) || !code.Retriable || time.Now().After(until) {
+		code, hasCode := kafkaerr.Code(err)
+		if err == nil || !hasCode || !kafkaerr.IsRetriable(code) || time.Now().After(until) {
 			return err
 		}
 		select {
@@ -262,9 +264,9 @@ func cleanupPolicy(ctx context.Context, client *kgo.Client, topic string) string
 func explain(err error) error {
 	var what string
 	switch {
-	case errors.Is(err, kerr.TopicAuthorizationFailed):
+	case kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed):
 		what = "grant Read and Describe on the topic"
-	case errors.Is(err, kerr.LeaderNotAvailable):
+	case kafkaerr.Is(err, sarama.ErrLeaderNotAvailable):
 		what = "the partition has no leader; are its brokers up?"
 	default:
 		return err

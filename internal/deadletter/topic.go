@@ -8,8 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafkaerr"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Dialer connects to brokers with Oncegate's own TLS and login. An *upstream.Dialer is one.
@@ -134,17 +136,17 @@ func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) 
 	if len(resp.Topics) != 1 || len(resp.Brokers) == 0 {
 		return t, fmt.Errorf("broker %s does not describe the topic %s", addr, topic)
 	}
-	switch err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err {
-	case nil:
-	case kerr.TopicAuthorizationFailed:
+	switch code := resp.Topics[0].ErrorCode; code {
+	case wire.None:
+	case wire.TopicAuthorizationFailed:
 		t.forbidden = true
 		return t, nil
-	case kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable:
+	case wire.UnknownTopicOrPartition, wire.LeaderNotAvailable:
 		t.missing = true
 		t.creates = k.autoCreates(ctx, resp.Brokers[0])
 		return t, nil
 	default:
-		return t, fmt.Errorf("topic %s: %w", topic, err)
+		return t, fmt.Errorf("topic %s: %w", topic, kafkaerr.FromCode(code))
 	}
 	t.partitions = len(resp.Topics[0].Partitions)
 	t.forbidden = lacksWrite(resp.Topics[0].AuthorizedOperations)

@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 )
 
 // ErrNotCommitted means that a batch can't be read yet.
@@ -29,7 +30,7 @@ func IsTemporary(err error) bool {
 // IsFinal reports whether a broker has refused a question in a way that asking again won't change.
 func IsFinal(err error) bool {
 	var code sarama.KError
-	return errors.As(err, &code) && !kerr.IsRetriable(kerr.ErrorForCode(int16(code)))
+	return errors.As(err, &code) && !kafkaerr.IsRetriable(int16(code))
 }
 
 // IsElsewhere reports whether a broker has refused a request because it does not serve the partition.

@@ -73,7 +73,7 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 		if !code.IsValid() {
 			return nil
 		}
-		code.SetInt(ClusterAuthorizationFailed)
+		code.SetInt(int64(ClusterAuthorizationFailed))
 		return r
 	}
 }

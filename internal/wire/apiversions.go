@@ -47,7 +47,7 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 		return nil, ErrTruncated
 	}
 	correlationID := int32(binary.BigEndian.Uint32(frame))
-	if binary.BigEndian.Uint16(frame[4:]) == UnsupportedVersion {
+	if int16(binary.BigEndian.Uint16(frame[4:])) == UnsupportedVersion {
 		version = 0
 	} else if !known(int16(kmsg.ApiVersions), version) {
 		return AppendResponse(nil, correlationID, unsupportedApiVersions()), nil

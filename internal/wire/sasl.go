@@ -29,7 +29,7 @@ func changeOffer(version int16, frame []byte, change func(*kmsg.ApiVersionsRespo
 		return nil, ErrTruncated
 	}
 	correlationID, _ := ResponseCorrelationID(frame)
-	if int(frame[4])<<8|int(frame[5]) == UnsupportedVersion {
+	if int16(frame[4])<<8|int16(frame[5]) == UnsupportedVersion {
 		return frame, nil // it lists only ApiVersions
 	}
 	decoded, err := DecodeResponse(int16(kmsg.ApiVersions), version, frame)

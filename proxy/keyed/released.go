@@ -37,6 +37,7 @@ var (
 // Deprecated: the proxy makes its own from proxy.Config.
 type Keys struct {
 	Config
+	//lint:ignore SA1019 the field was released with this type
 	Errands upstream.Errands
 
 	inner   *keyed.Keys

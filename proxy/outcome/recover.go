@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/logs"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -83,7 +83,7 @@ func (r *Receipts) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 // their clients never come back. It calls stored for each one that a broker acknowledges. If ctx
 // ends first, the rest is left to the next process.
 func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
-	var leaders upstream.Errands
+	var leaders logs.LeaderClient
 	defer leaders.Close()
 	sending := make(chan struct{}, mostSending)
 	var places sync.WaitGroup
@@ -91,7 +91,7 @@ func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, lef
 		places.Go(func() {
 			for _, u := range all {
 				if u.note.Sends() {
-					log := formerLog{PartitionLog: logs.Log(leaders.To(cluster, u.topic.Name, at.Partition)), cluster: cluster, of: u, sending: sending}
+					log := formerLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, of: u, sending: sending}
 					offset, err := log.send(ctx, r.cfg.GiveUp)
 					switch {
 					case err == nil:
@@ -145,7 +145,7 @@ func (l formerLog) send(ctx context.Context, giveUp time.Duration) (offset int64
 	if res.Outcome == resolver.Stored || res.Err != nil {
 		return res.Offset, res.Err
 	}
-	return 0, kerr.ErrorForCode(res.Appended.Answer().ErrorCode)
+	return 0, kafkaerr.FromCode(res.Appended.Answer().ErrorCode)
 }
 
 func (l formerLog) Append(ctx context.Context, batch []byte) (logs.Appended, error) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/upstream"
@@ -30,7 +30,7 @@ func (c *checker) checkBrokers(all []*visit) {
 		reached++
 		versions = append(versions, v.version())
 		switch {
-		case errors.Is(v.noID, kerr.ClusterAuthorizationFailed) && c.idempotence != upstream.ByOncegate:
+		case errors.Is(v.noID, sarama.ErrClusterAuthorizationFailed) && c.idempotence != upstream.ByOncegate:
 			c.Cluster.ProducerIDs = No
 		case v.noID != nil:
 			lacking = append(lacking, v)

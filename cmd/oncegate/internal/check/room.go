@@ -7,10 +7,11 @@ import (
 	"net"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/sizing"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Room says where ids are kept.
@@ -102,7 +103,7 @@ func (n *tailReader) inWindow(ctx context.Context, t *topic, window time.Duratio
 		byLeader[p.leader] = append(byLeader[p.leader], p.index)
 	}
 	if len(byLeader[""]) > 0 {
-		return 0, kerr.LeaderNotAvailable
+		return 0, kafkaerr.FromCode(wire.LeaderNotAvailable)
 	}
 	began, hasOlder := now, false
 	for leader, partitions := range byLeader {
@@ -160,14 +161,14 @@ func (n *tailReader) offsets(ctx context.Context, leader, topic string, partitio
 	all := make(map[int32]kmsg.ListOffsetsResponseTopicPartition)
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+			if err := kafkaerr.FromCode(p.ErrorCode); err != nil {
 				return nil, err
 			}
 			all[p.Partition] = p
 		}
 	}
 	if len(all) < len(partitions) {
-		return nil, kerr.UnknownTopicOrPartition
+		return nil, kafkaerr.FromCode(wire.UnknownTopicOrPartition)
 	}
 	return all, nil
 }

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -128,7 +128,7 @@ func (c *checker) describeTopicConfigs(ctx context.Context, conn net.Conn, all [
 			continue
 		}
 		t := &all[i]
-		t.refused = r.ErrorCode == kerr.TopicAuthorizationFailed.Code
+		t.refused = r.ErrorCode == wire.TopicAuthorizationFailed
 		if r.ErrorCode != 0 {
 			continue
 		}

@@ -10,10 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -97,19 +98,19 @@ func (c *checker) initProducerID(ctx context.Context, conn net.Conn, v *visit) (
 	for wait := 10 * time.Millisecond; ; wait *= 2 {
 		resp, err := c.dialer.Ask(ctx, conn, kmsg.NewPtrInitProducerIDRequest())
 		if err == nil {
-			err = kerr.ErrorForCode(resp.(*kmsg.InitProducerIDResponse).ErrorCode)
+			err = kafkaerr.FromCode(resp.(*kmsg.InitProducerIDResponse).ErrorCode)
 		}
-		var code *kerr.Error
+		code, hasCode := kafkaerr.Code(err)
 		switch {
 		case err == nil:
 			return nil, nil
-		case errors.Is(err, kerr.UnsupportedVersion):
+		case errors.Is(err, sarama.ErrUnsupportedVersion):
 			return errNoIdempotence, nil
 		case errors.Is(err, io.EOF): // brokers close the connection at an unknown request
 			return errClosedAtInit, nil
-		case kerr.IsRetriable(err) && wait <= 2*time.Second:
+		case hasCode && kafkaerr.IsRetriable(code) && wait <= 2*time.Second:
 			time.Sleep(wait) // the broker waits for the controller, mostly after a start
-		case errors.As(err, &code) && !code.Retriable, c.idempotence == upstream.ByOncegate:
+		case hasCode && !kafkaerr.IsRetriable(code), c.idempotence == upstream.ByOncegate:
 			return err, nil
 		default:
 			return nil, fmt.Errorf("it gives no producer id now: %w", err)

@@ -4,11 +4,11 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -377,9 +377,9 @@ func retriesAnswered(s *stats.Counters) uint64 {
 func byName(codes map[int16]uint64) map[string]uint64 {
 	names := make(map[string]uint64)
 	for code, n := range codes {
-		name := "other"
-		if e := kerr.TypedErrorForCode(code); e != nil && e.Code == code {
-			name = e.Message
+		name, ok := kafkaerr.Name(code)
+		if !ok {
+			name = "other"
 		}
 		names[name] += n
 	}

@@ -185,7 +185,7 @@ func (b *Broker) Log(topic string, index int32) logs.Log {
 	if b.client.OwnLogin.Load() {
 		return b.logs.Log(topic, index)
 	}
-	return logs.Log(b.cfg.Leaders.To(b.cfg.Cluster, topic, index))
+	return b.cfg.Leaders.Log(b.cfg.Cluster, topic, index)
 }
 
 // LogOf is Log for the partition of batch i. The client may know its leader better than Oncegate does.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -75,10 +75,10 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 			return 0, 0, err
 		}
 		r := resp.(*kmsg.InitProducerIDResponse)
-		switch err := kerr.ErrorForCode(r.ErrorCode); {
+		switch err := kafkaerr.FromCode(r.ErrorCode); {
 		case err == nil:
 			return r.ProducerID, r.ProducerEpoch, nil
-		case !kerr.IsRetriable(err):
+		case !kafkaerr.IsRetriable(r.ErrorCode):
 			b.StopStamping(fmt.Sprintf("they answer %v to the client's user, who needs WRITE on a topic", err))
 			return 0, 0, ErrUnstampable
 		case !pauses.Wait(b.client.Ctx, deadline):

@@ -27,7 +27,7 @@ import (
 type Common struct {
 	Dialer   *upstream.Dialer
 	Cluster  *upstream.Cluster
-	Leaders  upstream.Errands // the connections over which logs are read and written beside the requests
+	Leaders  logs.LeaderClient // the connections over which logs are read and written beside the requests
 	Kafka    *endpoint.Kafka
 	GiveUp   time.Duration // see proxy.Config
 	Clock    *clock.Clock
@@ -177,5 +177,5 @@ func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
 // LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
 // connections. Any goroutine may call it.
 func (c *Client) LeaderLog(topic string, index int32) logs.Log {
-	return logs.Log(c.Common.Leaders.To(c.Common.Cluster, topic, index)).Believing(c.Endpoint.Node)
+	return c.Common.Leaders.Log(c.Common.Cluster, topic, index).Believing(c.Endpoint.Node)
 }

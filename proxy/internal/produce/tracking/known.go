@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -94,7 +94,7 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 			})
 			if known {
 				answer(i, dedup.Yes)
-			} else if told.ErrorCode == wire.None || kerr.IsRetriable(kerr.ErrorForCode(told.ErrorCode)) {
+			} else if told.ErrorCode == wire.None || kafkaerr.IsRetriable(told.ErrorCode) {
 				answer(i, dedup.No)
 			}
 		}

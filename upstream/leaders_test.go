@@ -34,12 +34,12 @@ func TestKnownLeadersAreUsed(t *testing.T) {
 			asked.Add(int32(len(req.(*kmsg.MetadataRequest).Topics)))
 			return nil, nil, false
 		})
-		errands := new(Errands)
-		defer errands.Close()
+		leaders := new(logs.LeaderClient)
+		defer leaders.Close()
 		writeAll := func(when string, believed int32, wantAsked, wantResent int32) {
 			resent := int32(0)
 			for index := range int32(partitions) {
-				log := logs.Log(errands.To(c, "orders", index)).Believing(believed)
+				log := leaders.Log(c, "orders", index).Believing(believed)
 				a, err := log.Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
 				if err != nil || a.Answer().ErrorCode != 0 || a.Lost {
 					t.Fatalf("%s: %+v, %v", when, a, err)

@@ -1,0 +1,31 @@
+package upstream
+
+import (
+	"errors"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+)
+
+// ErrNotCommitted means that a batch can't be read yet.
+var ErrNotCommitted = logs.ErrNotCommitted
+
+// IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
+// restart. Such a search says nothing, however often it fails.
+func IsTemporary(err error) bool {
+	var failed *dial.Error
+	if errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) {
+		return true
+	}
+	return logs.IsTemporary(err)
+}
+
+// IsFinal reports whether a broker has refused a question in a way that asking again won't change.
+func IsFinal(err error) bool { return logs.IsFinal(err) }
+
+// MayPass reports whether reading a log has failed for a reason that may be gone at the next attempt.
+func MayPass(err error) bool {
+	return IsTemporary(err) || dial.Closed(err) || errors.Is(err, sarama.ErrOffsetOutOfRange)
+}

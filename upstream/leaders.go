@@ -1,0 +1,121 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/upstream/internal/dial"
+)
+
+// NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
+func (c *Cluster) NoteLeaders(topic string, t *kmsg.MetadataResponseTopic) {
+	c.watch.setLeaders(topic, leadersOf(t))
+}
+
+func leadersOf(t *kmsg.MetadataResponseTopic) map[int32]int32 {
+	leaders := make(map[int32]int32, len(t.Partitions))
+	for _, p := range t.Partitions {
+		leaders[p.Partition] = p.Leader
+	}
+	return leaders
+}
+
+// leaderAddr asks the brokers for the address of a partition's leader. The question often comes
+// after a fault, so it goes to another broker each time. The answer renews all known leaders of the topic.
+func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error) {
+	r, err := askSoon(c, another, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))
+		if err == nil && len(r.Brokers) == 0 {
+			err = errNoBrokers
+		}
+		return r, err
+	})
+	if err == nil && len(r.Topics) == 1 && r.Topics[0].ErrorCode == 0 {
+		c.NoteLeaders(topic, &r.Topics[0])
+	}
+	if err == nil {
+		addr, err = leaderIn(r, index)
+	}
+	if err != nil {
+		return "", fmt.Errorf("can't find out the leader of %s/%d: %w", topic, index, err)
+	}
+	return addr, nil
+}
+
+// leaderIn returns the address of a partition's leader from an answer about one topic.
+func leaderIn(r *kmsg.MetadataResponse, index int32) (string, error) {
+	if len(r.Topics) != 1 {
+		return "", sarama.ErrIncompleteResponse
+	}
+	t := &r.Topics[0]
+	leader, ok := leadersOf(t)[index]
+	if !ok {
+		return "", cmp.Or(sarama.KError(t.ErrorCode), sarama.ErrUnknownTopicOrPartition)
+	}
+	for _, b := range r.Brokers {
+		if b.NodeID == leader {
+			return addrOf(&b), nil
+		}
+	}
+	return "", sarama.ErrLeaderNotAvailable
+}
+
+// logOf returns a log that asks for the leader and opens a new connection each time. It is for rare work.
+func (c *Cluster) logOf(topic string, index int32) logs.Log { return logs.Uncached(c, topic, index) }
+
+// clusterAccess lets a logs.LeaderClient use a Cluster. The alias keeps the embedded field unexported.
+type clusterAccess = logs.ClusterAccess
+
+// leaderBrokers implements logs.Brokers.
+type leaderBrokers struct{ c *Cluster }
+
+func (b leaderBrokers) KnownLeader(topic string, index int32) (id int32, addr string, ok bool) {
+	if b.c.Guarded() || b.c.watch.isStale(topic) {
+		return 0, "", false
+	}
+	id, ok = b.c.Leader(topic, index)
+	if !ok {
+		return 0, "", false
+	}
+	for _, broker := range b.c.Brokers() {
+		if broker.ID == id {
+			return id, broker.Addr, true
+		}
+	}
+	return 0, "", false
+}
+
+func (b leaderBrokers) FindLeader(topic string, index int32) (string, error) {
+	return b.c.leaderAddr(topic, index)
+}
+
+func (b leaderBrokers) MarkStale(topic string) { b.c.watch.markStale(topic) }
+
+func (b leaderBrokers) Timeout() time.Duration { return 2 * b.c.cfg.DialTimeout }
+
+func (b leaderBrokers) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return b.c.dialer.Dial(ctx, addr)
+}
+
+func (b leaderBrokers) RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := dial.RoundTrip(ctx, conn, b.c.cfg.ClientID, req)
+	if err != nil {
+		return nil, dial.Reason(err)
+	}
+	return resp, nil
+}
+
+func (leaderBrokers) IsDialError(err error) bool {
+	var failed *dial.Error
+	return errors.As(err, &failed)
+}
+
+func (leaderBrokers) IsClosed(err error) bool { return dial.Closed(err) }
