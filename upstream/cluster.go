@@ -22,7 +22,7 @@ type Broker struct {
 	Addr string // host:port, as the broker advertises it
 }
 
-// Cluster knows the brokers of the Kafka cluster, and asks them questions.
+// Cluster knows the brokers of the Kafka cluster, and sends them Oncegate's own requests.
 type Cluster struct {
 	clusterAccess
 
@@ -37,20 +37,20 @@ type Cluster struct {
 	life context.Context
 	end  context.CancelFunc
 
-	started time.Time
-	links   links
-	watch   watchlist
-	guarded atomic.Bool // see Guarded
-	doubted atomic.Bool // Refresh was called since the last refresh
+	started       time.Time
+	links         links
+	watch         watchlist
+	guarded       atomic.Bool // see Guarded
+	staleMetadata atomic.Bool // Refresh was called since the last refresh
 
-	mu       sync.Mutex
-	err      error
-	silent   time.Time // since when there is an error
-	brokers  []Broker
-	onChange func([]Broker)
-	onTopic  func(name string, id [16]byte)
-	onDial   func(net.Conn) (forget func())
-	id       string // the cluster to ask; "" for any
+	mu           sync.Mutex
+	err          error
+	failingSince time.Time // when the attempts began to fail
+	brokers      []Broker
+	onChange     func([]Broker)
+	onTopic      func(name string, id [16]byte)
+	onDial       func(net.Conn) (forget func())
+	id           string // the cluster to ask; "" for any
 }
 
 var (
@@ -64,7 +64,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 	life, end := context.WithCancel(context.Background())
 	c := &Cluster{
 		life: life, end: end,
-		cfg: cfg, dialer: dialer, err: errNotReady, silent: time.Now(),
+		cfg: cfg, dialer: dialer, err: errNotReady, failingSince: time.Now(),
 		reach:   dial.NewReach(cfg.Log),
 		refresh: make(chan struct{}, 1),
 		ready:   make(chan struct{}),
@@ -91,7 +91,7 @@ func (c *Cluster) OnTopics(f func(name string, id [16]byte)) { c.onTopic = f }
 // called before Run.
 func (c *Cluster) OnConnect(f func(net.Conn) (forget func())) { c.onDial = f }
 
-// Move makes c ask the cluster with this id from now on. The bootstrap addresses must lead
+// Move makes c use the Kafka cluster with this id from now on. The bootstrap addresses must lead
 // there.
 func (c *Cluster) Move(id string) {
 	c.mu.Lock()
@@ -101,8 +101,8 @@ func (c *Cluster) Move(id string) {
 	c.refreshSoon()
 }
 
-// wanted returns the id of the cluster to ask, "" for any.
-func (c *Cluster) wanted() string {
+// wantedID returns the id of the cluster to ask, "" for any.
+func (c *Cluster) wantedID() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.id
@@ -127,7 +127,7 @@ func (c *Cluster) Silent() (time.Duration, error) {
 	if c.err == nil {
 		return 0, nil
 	}
-	return time.Since(c.silent), c.err
+	return time.Since(c.failingSince), c.err
 }
 
 // Brokers returns the brokers by ascending id.
@@ -140,11 +140,11 @@ func (c *Cluster) Brokers() []Broker {
 // Refresh makes c ask for the brokers and topics again soon. Several calls in a short time
 // lead to one refresh.
 func (c *Cluster) Refresh() {
-	c.doubted.Store(true)
+	c.staleMetadata.Store(true)
 	c.refreshSoon()
 }
 
-// refreshSoon is Refresh without a reason to doubt the broker that has answered last.
+// refreshSoon asks for a refresh. Unlike Refresh, it lets the same broker answer as last time.
 func (c *Cluster) refreshSoon() {
 	select {
 	case c.refresh <- struct{}{}:
@@ -155,12 +155,12 @@ func (c *Cluster) refreshSoon() {
 // How long Run waits between two attempts.
 const (
 	firstBackoff = 200 * time.Millisecond
-	lastBackoff  = 5 * time.Second
-	// soon is how long a refresh is delayed, since many connections notice a broker's death at
+	maxBackoff   = 5 * time.Second
+	// minGap is how long a refresh is delayed, since many connections notice a broker's death at
 	// the same time.
-	soon = 50 * time.Millisecond
-	// lastGap is the time between refreshes while they are asked for again and again.
-	lastGap = time.Second
+	minGap = 50 * time.Millisecond
+	// maxGap is the time between refreshes while they are asked for again and again.
+	maxGap = time.Second
 )
 
 // Run keeps the lists of brokers and topics up to date until ctx ends. Then it closes
@@ -169,38 +169,38 @@ const (
 func (c *Cluster) Run(ctx context.Context) {
 	defer c.close()
 	defer context.AfterFunc(ctx, c.end)()
-	backoff, gap, periodic := firstBackoff, soon, false
+	backoff, gap, periodic := firstBackoff, minGap, false
 	for ctx.Err() == nil {
-		err := c.learn()
+		err := c.refreshMetadata()
 		if ctx.Err() != nil {
-			return // learn may have failed only because ctx has ended
+			return // refreshMetadata may have failed only because ctx has ended
 		}
-		c.note(err)
+		c.recordResult(err)
 		if err != nil {
 			// A Refresh does not shorten this wait, since every failure asks for one.
 			sleep(ctx, backoff/2+c.cfg.Jitter(backoff/2))
-			backoff = min(2*backoff, lastBackoff)
+			backoff = min(2*backoff, maxBackoff)
 			continue
 		}
 		if periodic {
 			c.links.trim(1)
 		}
 		backoff = firstBackoff
-		learnt := time.Now()
+		refreshed := time.Now()
 		// The time is random, so that sidecars that were started together don't always ask
 		// together.
 		timer := time.NewTimer(c.cfg.RefreshInterval*9/10 + c.cfg.Jitter(c.cfg.RefreshInterval/5+1))
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
-			gap, periodic = soon, true
+			gap, periodic = minGap, true
 		case <-c.refresh:
-			quiet := time.Since(learnt)
-			if quiet > lastGap {
-				gap = soon
+			quiet := time.Since(refreshed)
+			if quiet > maxGap {
+				gap = minGap
 			}
-			sleep(ctx, max(soon, gap-quiet))
-			gap, periodic = min(2*gap, lastGap), false
+			sleep(ctx, max(minGap, gap-quiet))
+			gap, periodic = min(2*gap, maxGap), false
 		}
 		timer.Stop()
 		select {
@@ -219,13 +219,13 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// note records the outcome of learn.
-func (c *Cluster) note(err error) {
+// recordResult records and logs the result of refreshMetadata.
+func (c *Cluster) recordResult(err error) {
 	c.mu.Lock()
 	before := c.err
 	c.err = err
 	if before == nil {
-		c.silent = time.Now()
+		c.failingSince = time.Now()
 	}
 	c.mu.Unlock()
 	switch {
@@ -240,32 +240,32 @@ func (c *Cluster) note(err error) {
 	}
 }
 
-// learn asks any broker for the list of brokers and for the watched topics.
-func (c *Cluster) learn() error {
+// refreshMetadata asks any broker for the list of brokers and for the watched topics.
+func (c *Cluster) refreshMetadata() error {
 	if c.Guarded() {
-		return c.knock()
+		return c.probeAny()
 	}
-	begin := usual
-	if c.doubted.Swap(false) {
-		begin = another
+	begin := lastBroker
+	if c.staleMetadata.Swap(false) {
+		begin = nextBroker
 	}
 	names := c.watch.due(int64(time.Since(c.started) / c.cfg.RefreshInterval))
-	told, err := askSome(c.life, c, c.wanted(), begin, func(ctx context.Context, l *link) (overview, error) { return l.overview(ctx, names) })
+	meta, err := askSome(c.life, c, c.wantedID(), begin, func(ctx context.Context, l *link) (overview, error) { return l.overview(ctx, names) })
 	if errors.Is(err, errReachable) && c.becomeGuarded() {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	c.learnTopics(told.topics)
-	if c.take(told.brokers) && c.onChange != nil {
-		c.onChange(slices.Clone(told.brokers))
+	c.learnTopics(meta.topics)
+	if c.setBrokers(meta.brokers) && c.onChange != nil {
+		c.onChange(slices.Clone(meta.brokers))
 	}
 	return nil
 }
 
-// take sorts brokers and remembers them. It reports whether the list has changed.
-func (c *Cluster) take(brokers []Broker) (changed bool) {
+// setBrokers sorts brokers and remembers them. It reports whether the list has changed.
+func (c *Cluster) setBrokers(brokers []Broker) (changed bool) {
 	slices.SortFunc(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	c.mu.Lock()
 	changed = !slices.Equal(brokers, c.brokers)

@@ -157,8 +157,8 @@ func TestProbeNamesTheFault(t *testing.T) {
 	for _, c := range []struct{ name, addr, says string }{
 		{"TLS", tlsAddr, "UPSTREAM_TLS=on"},
 		{"closes", fake.Serve(t, "", false), "may not be Kafka's"},
-		{"HTTP", fake.Serve(t, "HTTP/1.1 400 Bad Request\r\n\r\n", true), "the answer is HTTP, so this is not a Kafka port"},
-		{"another protocol", fake.Serve(t, "220 mail.example ESMTP\r\n", true), "no Kafka answer"},
+		{"HTTP", fake.Serve(t, "HTTP/1.1 400 Bad Request\r\n\r\n", true), "the response is HTTP, so this is not a Kafka port"},
+		{"another protocol", fake.Serve(t, "220 mail.example ESMTP\r\n", true), "no Kafka response"},
 	} {
 		cfg, _ := configFor(t, c.addr)
 		err := NewCluster(cfg, NewDialer(cfg)).probe(c.addr)

@@ -17,10 +17,10 @@ import (
 // Dialer opens connections to brokers, ready for requests.
 type Dialer struct {
 	cfg    Config
-	direct *dial.Dialer // its connections have no stand-in
+	direct *dial.Dialer // its connections bypass the emulator
 
 	emulator *standin.Emulator
-	answered atomic.Pointer[Idempotence] // who has to check sequences, by the brokers' answer; nil before
+	answered atomic.Pointer[Idempotence] // who has to check sequences; nil until a broker was asked
 }
 
 // NewDialer returns a dialer. Config.Check reports whether its settings can work.
@@ -30,7 +30,8 @@ func NewDialer(cfg Config) *Dialer {
 	return &Dialer{cfg: cfg, direct: dial.New(cfg.dial()), emulator: emulator}
 }
 
-// Avoid makes Dial refuse connections that lead to this process itself.
+// Avoid makes Dial refuse connections that lead to this process itself. own reports whether this
+// process listens on an address.
 func (d *Dialer) Avoid(own func(net.Addr) bool) { d.direct.Avoid(own) }
 
 // Authenticates reports whether Dial logs in to the brokers by SASL.
@@ -77,21 +78,21 @@ func (d *Dialer) Greet(ctx context.Context, addr string) (*kmsg.ApiVersionsRespo
 		return nil, err
 	}
 	defer conn.Close()
-	answer, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, kmsg.NewPtrApiVersionsRequest())
+	resp, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, kmsg.NewPtrApiVersionsRequest())
 	if err != nil {
 		return nil, d.direct.ExplainRequest(addr, err)
 	}
-	versions := answer.(*kmsg.ApiVersionsResponse)
+	versions := resp.(*kmsg.ApiVersionsResponse)
 	if wire.IsOncegate(versions) {
 		return nil, dial.LeadsToOncegate(addr)
 	}
 	return versions, nil
 }
 
-// Ask sends a request to a broker and returns the answer.
+// Ask sends a request to a broker and returns the response.
 type Ask func(context.Context, kmsg.Request) (kmsg.Response, error)
 
-// Ask sends a request on a connection from Dial, and returns the answer. Nothing else may be
+// Ask sends a request on a connection from Dial, and returns the response. Nothing else may be
 // in flight on conn.
 func (d *Dialer) Ask(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)

@@ -13,7 +13,7 @@ import (
 var ErrNotCommitted = logs.ErrNotCommitted
 
 // IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
-// restart. Such a search says nothing, however often it fails.
+// restart. Such a search proves nothing, however often it fails.
 func IsTemporary(err error) bool {
 	var failed *dial.Error
 	if errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) {
@@ -22,7 +22,7 @@ func IsTemporary(err error) bool {
 	return logs.IsTemporary(err)
 }
 
-// IsFinal reports whether a broker has refused a question in a way that asking again won't change.
+// IsFinal reports whether a broker has refused a request in a way that asking again won't change.
 func IsFinal(err error) bool { return logs.IsFinal(err) }
 
 // MayPass reports whether reading a log has failed for a reason that may be gone at the next attempt.

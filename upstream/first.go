@@ -19,9 +19,9 @@ func First(ctx context.Context, all []string, from int, reach func(context.Conte
 	return conn, n, errors.Join(errs...)
 }
 
-// dialOurs connects to a broker of the cluster that c asks.
-func (c *Cluster) dialOurs(ctx context.Context, addr string) (net.Conn, error) {
-	wanted := c.wanted()
+// dialInCluster connects to a broker, and checks that it belongs to the wanted cluster.
+func (c *Cluster) dialInCluster(ctx context.Context, addr string) (net.Conn, error) {
+	wanted := c.wantedID()
 	conn, err := c.dialer.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func otherCluster(addr, id, wanted string) error {
 	return fmt.Errorf("%w: %s leads to cluster %s, but clients use cluster %s", ErrOtherCluster, addr, id, wanted)
 }
 
-// askAny asks all brokers, and returns the first answer. It is for rare questions, and opens a
+// askAny asks all brokers, and returns the first response. It is for rare requests, and opens a
 // connection for each: an older broker closes it if it doesn't know the request's version.
 func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) {
 	if c.Guarded() {
@@ -53,23 +53,23 @@ func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
 	defer cancel()
 	all := c.addresses()
-	answers := make(chan kmsg.Response, len(all))
+	responses := make(chan kmsg.Response, len(all))
 	conn, _, err := First(ctx, all, 0, func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := c.dialOurs(ctx, addr)
+		conn, err := c.dialInCluster(ctx, addr)
 		if err != nil {
 			return nil, err
 		}
-		answer, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
+		resp, err := dial.RoundTrip(ctx, conn, c.cfg.ClientID, req)
 		if err != nil {
 			conn.Close()
 			return nil, err
 		}
-		answers <- answer
+		responses <- resp
 		return conn, nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	conn.Close()
-	return <-answers, nil
+	return <-responses, nil
 }

@@ -14,25 +14,26 @@ import (
 // Idempotence says who checks the sequences of producers.
 type Idempotence uint8
 
-// The answers to that.
+// The values of Idempotence.
 const (
 	ByBrokers  Idempotence = iota // the brokers do
 	ByOncegate                    // they don't, so Oncegate does
 	AskBrokers                    // the brokers are asked whether they do
 )
 
-// emulates reports whether Oncegate checks the sequences itself. If the settings leave that to the
-// brokers' answer, the first connection finds out. err means that the broker can't be asked.
+// emulates reports whether Oncegate checks the sequences itself. If the settings say AskBrokers,
+// the first connection finds out. err means that the broker can't be asked.
 func (d *Dialer) emulates(ctx context.Context, addr string) (yes bool, err error) {
 	if d.cfg.Idempotence != AskBrokers {
 		return d.cfg.Idempotence == ByOncegate, nil
 	}
 	if d.answered.Load() == nil {
-		by, err := d.askIdempotence(ctx, addr) // not one after the other, since a broker may hang
+		by, err := d.askIdempotence(ctx, addr) // without a lock, since a broker may hang
 		if err != nil {
 			return false, err
 		}
-		if d.answered.CompareAndSwap(nil, &by) && by == ByOncegate {
+		isFirst := d.answered.CompareAndSwap(nil, &by)
+		if isFirst && by == ByOncegate {
 			d.cfg.Log.Info("the brokers have no idempotence, so Oncegate checks sequences itself (UPSTREAM_IDEMPOTENCE=auto)", zap.String("broker", addr))
 		}
 	}
@@ -46,22 +47,23 @@ func (d *Dialer) Emulates() bool {
 }
 
 // askIdempotence asks the broker at addr who has to check sequences. If clients log in by themselves,
-// only its greeting can tell.
+// only its ApiVersions response can tell.
 func (d *Dialer) askIdempotence(ctx context.Context, addr string) (Idempotence, error) {
-	greeting, err := d.Greet(ctx, addr)
+	versions, err := d.Greet(ctx, addr)
 	if err != nil {
 		return 0, err
 	}
 	offers := func(key kmsg.Key) bool {
-		return slices.ContainsFunc(greeting.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(key) })
+		return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(key) })
 	}
 	switch {
 	case !offers(kmsg.Produce):
-		return 0, &DialError{Addr: addr, Step: StepRequest, Err: errors.New("it takes no messages; perhaps it is a controller: name only brokers in UPSTREAM_BROKERS")}
+		return 0, &DialError{Addr: addr, Step: StepRequest, Err: errors.New("this address is not a broker; perhaps it is a controller: name only brokers in UPSTREAM_BROKERS")}
 	case !offers(kmsg.InitProducerID):
 		return ByOncegate, nil
 	}
-	switch code, err := d.tryInitProducerID(ctx, addr); {
+	code, err := d.tryInitProducerID(ctx, addr)
+	switch {
 	case err != nil && !d.Authenticates() && d.Mechanisms(ctx, addr) != nil: // it answers nothing before a login
 		return ByBrokers, nil
 	case err != nil:
@@ -83,11 +85,11 @@ func (d *Dialer) tryInitProducerID(ctx context.Context, addr string) (code int16
 	if _, err := d.ClusterID(ctx, conn); err != nil {
 		return 0, err
 	}
-	answer, err := d.Ask(ctx, conn, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := d.Ask(ctx, conn, kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		return 0, nil
 	}
-	return answer.(*kmsg.InitProducerIDResponse).ErrorCode, nil
+	return resp.(*kmsg.InitProducerIDResponse).ErrorCode, nil
 }
 
 // Left records that an earlier process may have stored a batch of this producer with this timestamp.

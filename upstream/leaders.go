@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
-// NoteLeaders records the leaders of a watched topic, as a broker has told them to somebody else.
+// NoteLeaders records the leaders of a watched topic, from a Metadata response that the caller has received.
 func (c *Cluster) NoteLeaders(topic string, t *kmsg.MetadataResponseTopic) {
 	c.watch.setLeaders(topic, leadersOf(t))
 }
@@ -28,10 +28,10 @@ func leadersOf(t *kmsg.MetadataResponseTopic) map[int32]int32 {
 	return leaders
 }
 
-// leaderAddr asks the brokers for the address of a partition's leader. The question often comes
-// after a fault, so it goes to another broker each time. The answer renews all known leaders of the topic.
+// leaderAddr asks the brokers for the address of a partition's leader. The request often comes
+// after a fault, so it goes to another broker each time. The response renews all known leaders of the topic.
 func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error) {
-	r, err := askSoon(c, another, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+	r, err := askSoon(c, nextBroker, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
 		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))
 		if err == nil && len(r.Brokers) == 0 {
 			err = errNoBrokers
@@ -50,7 +50,7 @@ func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error)
 	return addr, nil
 }
 
-// leaderIn returns the address of a partition's leader from an answer about one topic.
+// leaderIn returns the address of a partition's leader from a response about one topic.
 func leaderIn(r *kmsg.MetadataResponse, index int32) (string, error) {
 	if len(r.Topics) != 1 {
 		return "", sarama.ErrIncompleteResponse

@@ -61,7 +61,7 @@ func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*saram
 func (c *Cluster) initProducerID(clusterID string) (*sarama.InitProducerIDResponse, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
 	defer cancel()
-	return askSome(ctx, c, cmp.Or(clusterID, c.wanted()), usual, func(_ context.Context, l *link) (*sarama.InitProducerIDResponse, error) {
+	return askSome(ctx, c, cmp.Or(clusterID, c.wantedID()), lastBroker, func(_ context.Context, l *link) (*sarama.InitProducerIDResponse, error) {
 		broker, err := l.sarama()
 		if err != nil {
 			return nil, err

@@ -25,7 +25,7 @@ type link struct {
 	addr    string
 	cfg     *Config
 	until   time.Time      // when its login is about to end; zero for never
-	cluster *string        // the id of the broker's cluster; nil before the first answer
+	cluster *string        // the id of the broker's cluster; nil before the first response
 	broker  *sarama.Broker // nil before the first use
 	forget  func()         // see Cluster.OnConnect
 }
@@ -47,35 +47,37 @@ func (l *link) sarama() (*sarama.Broker, error) {
 // Dial implements proxy.Dialer, through which sarama gets the connection.
 func (l *link) Dial(string, string) (net.Conn, error) { return linkConn{l.conn, l}, nil }
 
-// linkConn is a link's connection as sarama sees it.
+// linkConn is the connection that sarama gets from a link.
 type linkConn struct {
 	net.Conn
 	link *link
 }
 
 func (c linkConn) Close() error {
-	c.link.cut()
+	c.link.closeConn()
 	return nil
 }
 
-// cut closes the connection. Any goroutine may call it.
-func (l *link) cut() {
+// closeConn closes the connection. Any goroutine may call it.
+func (l *link) closeConn() {
 	l.forget()
 	l.conn.Close()
 }
 
 // Close closes the connection, and waits for sarama.
 func (l *link) Close() error {
-	l.cut()
+	l.closeConn()
 	if l.broker != nil {
 		l.broker.Close()
 	}
 	return nil
 }
 
-// loginEnds notes when the broker will end the link's login, zero for never.
+// loginEnds records when the broker will end the link's login, zero for never. The link logs in
+// again after three quarters of that time.
 func (l *link) loginEnds(at time.Time) {
-	if l.until = at; !at.IsZero() {
+	l.until = at
+	if !at.IsZero() {
 		l.until = at.Add(-time.Until(at) / 4)
 	}
 }
@@ -92,16 +94,16 @@ func (l *link) stayLoggedIn(ctx context.Context, d *Dialer) error {
 
 // metadata sends a Metadata request of version 4 or later.
 func (l *link) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
-	answer, err := dial.RoundTrip(ctx, l.conn, l.cfg.ClientID, req)
+	resp, err := dial.RoundTrip(ctx, l.conn, l.cfg.ClientID, req)
 	if err != nil {
 		return nil, err
 	}
-	r := answer.(*kmsg.MetadataResponse)
+	r := resp.(*kmsg.MetadataResponse)
 	l.cluster = r.ClusterID
 	return r, nil
 }
 
-// belongsTo returns an error unless the broker is of the cluster with this id, "" for any.
+// belongsTo returns an error unless the broker belongs to the cluster with this id. "" matches any.
 func (l *link) belongsTo(ctx context.Context, wanted string) error {
 	if wanted == "" {
 		return nil
@@ -120,39 +122,39 @@ func (l *link) belongsTo(ctx context.Context, wanted string) error {
 	return nil
 }
 
-// mostLinks is how many links lead to one address at the same time. Further questions wait.
-const mostLinks = 4
+// maxLinks is how many links lead to one address at the same time. Further requests wait.
+const maxLinks = 4
 
 // links holds the links that nobody uses just now, and counts the others.
 type links struct {
 	idle pool.Idle[*link]
 
-	mu   sync.Mutex
-	room map[string]chan struct{} // by address; has an element for each link in use
-	home string                   // the address that has answered last
+	mu       sync.Mutex
+	inUse    map[string]chan struct{} // by address; has an element for each link in use
+	lastAddr string                   // the address that has answered last
 }
 
-// enter waits until a question may go to addr. The caller must call leave.
+// enter waits until a request may go to addr. The caller must call leave.
 func (ls *links) enter(ctx context.Context, addr string) (leave func(), err error) {
 	ls.mu.Lock()
-	room := ls.room[addr]
-	if room == nil {
-		room = make(chan struct{}, mostLinks)
-		ls.room[addr] = room
+	inUse := ls.inUse[addr]
+	if inUse == nil {
+		inUse = make(chan struct{}, maxLinks)
+		ls.inUse[addr] = inUse
 	}
 	ls.mu.Unlock()
 	select {
-	case room <- struct{}{}:
-		return func() { <-room }, nil
+	case inUse <- struct{}{}:
+		return func() { <-inUse }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// trim closes the idle links, but for the keep that were used last.
+// trim closes the idle links, except the most recently used ones. keep says how many stay.
 func (ls *links) trim(keep int) {
 	ls.mu.Lock()
-	maps.DeleteFunc(ls.room, func(_ string, room chan struct{}) bool { return len(room) == 0 })
+	maps.DeleteFunc(ls.inUse, func(_ string, inUse chan struct{}) bool { return len(inUse) == 0 })
 	ls.mu.Unlock()
 	ls.idle.Trim(keep)
 }
@@ -182,22 +184,23 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 	return l, nil
 }
 
-// question asks a broker something. It returns an error if another broker may do better.
-type question[T any] func(context.Context, *link) (T, error)
+// linkCall sends a request over a link. It returns an error if another broker may do better.
+type linkCall[T any] func(context.Context, *link) (T, error)
 
 // askAt asks the broker at addr, over an idle link if there is one. The broker must belong to the
 // cluster with the id wanted, "" for any.
-func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, q question[T]) (answer T, err error) {
+func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, call linkCall[T]) (resp T, err error) {
 	attempt, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 	defer cancel()
 	leave, err := c.links.enter(attempt, addr)
 	if err != nil {
-		return answer, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
+		return resp, fmt.Errorf("broker %s: %w", addr, dial.Reason(err))
 	}
 	defer leave()
 	if l, ok := c.links.idle.Take(addr); ok {
-		if answer, err = askOver(attempt, c, wanted, l, q); err == nil || dial.TimedOut(err) || attempt.Err() != nil {
-			return answer, err
+		resp, err = askOver(attempt, c, wanted, l, call)
+		if err == nil || dial.TimedOut(err) || attempt.Err() != nil {
+			return resp, err
 		}
 		// The broker has ended the idle link, or the address has led elsewhere.
 	}
@@ -206,71 +209,75 @@ func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, q questi
 		c.reach.Connected(addr, err)
 	}
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
-	return askOver(attempt, c, wanted, l, q)
+	return askOver(attempt, c, wanted, l, call)
 }
 
 // askOver asks over l. Afterwards l is idle, or closed if it has failed.
-func askOver[T any](ctx context.Context, c *Cluster, wanted string, l *link, q question[T]) (answer T, err error) {
-	stop := context.AfterFunc(ctx, l.cut) // sarama accepts no context
-	if err = l.stayLoggedIn(ctx, c.dialer); err == nil {
+func askOver[T any](ctx context.Context, c *Cluster, wanted string, l *link, call linkCall[T]) (resp T, err error) {
+	stop := context.AfterFunc(ctx, l.closeConn) // sarama accepts no context
+	err = l.stayLoggedIn(ctx, c.dialer)
+	if err == nil {
 		err = l.belongsTo(ctx, wanted)
 	}
 	if err == nil {
-		answer, err = q(ctx, l)
+		resp, err = call(ctx, l)
 	}
-	if stop() && err == nil {
+	isOpen := stop()
+	if isOpen && err == nil {
 		c.links.idle.Put(l.addr, l)
-		return answer, nil
+		return resp, nil
 	}
 	l.Close()
 	switch {
 	case err == nil || errors.Is(err, ErrOtherCluster):
-		return answer, err
+		return resp, err
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	}
-	return answer, fmt.Errorf("broker %s: %w", l.addr, dial.Reason(err))
+	return resp, fmt.Errorf("broker %s: %w", l.addr, dial.Reason(err))
 }
 
-// whom says which broker is asked first.
-type whom int
+// firstBroker says which broker is asked first.
+type firstBroker int
 
 const (
-	// usual is the broker that has answered last. Asking it needs no new connection.
-	usual whom = iota
-	// another is the one behind it, for questions after a fault. The usual one may have lost contact
-	// with the cluster, and would then give the same old answer for ever.
-	another
+	// lastBroker is the broker that has answered last. Asking it needs no new connection.
+	lastBroker firstBroker = iota
+	// nextBroker is the one after it, for requests after a fault. The last one may have lost contact
+	// with the cluster, and would then return the same stale metadata for ever.
+	nextBroker
 )
 
 // askSome asks a broker of the cluster with the id wanted, "" for any. If that broker fails or
 // is slow, it asks the next one.
-func askSome[T any](ctx context.Context, c *Cluster, wanted string, begin whom, q question[T]) (answer T, err error) {
+func askSome[T any](ctx context.Context, c *Cluster, wanted string, begin firstBroker, call linkCall[T]) (resp T, err error) {
 	if c.Guarded() {
-		return answer, errGuarded
+		return resp, errGuarded
 	}
 	if c.life.Err() != nil {
-		return answer, errClosed
+		return resp, errClosed
 	}
 	all := c.addresses()
 	c.links.mu.Lock()
-	from := max(0, slices.Index(all, c.links.home)) + int(begin)
+	from := max(0, slices.Index(all, c.links.lastAddr)) + int(begin)
 	c.links.mu.Unlock()
-	try := func(ctx context.Context, addr string) (T, error) { return askAt(ctx, c, wanted, addr, q) }
+	try := func(ctx context.Context, addr string) (T, error) { return askAt(ctx, c, wanted, addr, call) }
 	known := len(all)
 	if known == 1 { // it may be only one connection that hangs
-		all, from, try = []string{all[0], all[0]}, 0, untilFailure(try)
+		all = []string{all[0], all[0]}
+		from = 0
+		try = untilFailure(try)
 	}
-	answer, n, errs := dial.First(ctx, all, from, try, func(T) {})
+	resp, n, errs := dial.First(ctx, all, from, try, func(T) {})
 	if errs != nil {
-		return answer, c.unanswered(ctx, errs[:max(1, known)])
+		return resp, c.unanswered(ctx, errs[:max(1, known)])
 	}
 	c.links.mu.Lock()
-	c.links.home = all[n]
+	c.links.lastAddr = all[n]
 	c.links.mu.Unlock()
-	return answer, nil
+	return resp, nil
 }
 
 // untilFailure returns a function that calls try, unless an earlier call has failed.
@@ -280,17 +287,18 @@ func untilFailure[T any](try func(context.Context, string) (T, error)) func(cont
 		if failed := failure.Load(); failed != nil {
 			return value, *failed
 		}
-		if value, err = try(ctx, addr); err != nil {
+		value, err = try(ctx, addr)
+		if err != nil {
 			failure.Store(&err)
 		}
 		return value, err
 	}
 }
 
-// askSoon is askSome for a caller that a client waits for. It asks the cluster that c asks, and
-// takes at most Config.DialTimeout.
-func askSoon[T any](c *Cluster, begin whom, q question[T]) (T, error) {
+// askSoon calls askSome for the current cluster. It takes at most Config.DialTimeout, since a client
+// is waiting.
+func askSoon[T any](c *Cluster, begin firstBroker, call linkCall[T]) (T, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
 	defer cancel()
-	return askSome(ctx, c, c.wanted(), begin, q)
+	return askSome(ctx, c, c.wantedID(), begin, call)
 }

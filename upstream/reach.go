@@ -11,17 +11,17 @@ import (
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
-// Reached records that a client was connected to the broker at addr. It may take long until
-// Oncegate's own connections lead there again.
+// Reached records that a client was connected to the broker at addr. Oncegate's own connections
+// may not try that address again for a long time.
 func (c *Cluster) Reached(addr string) { c.reach.Connected(addr, nil) }
 
 // Failing returns why addresses can't be reached, by address.
 func (c *Cluster) Failing() map[string]string { return c.reach.Failing() }
 
-// noAnswer is the error of a question that no broker has answered.
-type noAnswer struct{ error }
+// noResponse is the error of a request that no broker has answered.
+type noResponse struct{ error }
 
-func (e noAnswer) Unwrap() []error { return []error{e.error, sarama.ErrOutOfBrokers} }
+func (e noResponse) Unwrap() []error { return []error{e.error, sarama.ErrOutOfBrokers} }
 
 // unanswered records why each address has failed, and returns one error for all.
 func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
@@ -41,7 +41,7 @@ func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
 	if reached {
 		err = fmt.Errorf("%w: %w", errReachable, err)
 	}
-	return noAnswer{err}
+	return noResponse{err}
 }
 
 var errReachable = errors.New("the bootstrap addresses answer, but no broker returned the cluster's metadata")

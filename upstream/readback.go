@@ -23,7 +23,7 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 		if t.ErrorCode != 0 || t.Topic == nil || t.IsInternal {
 			continue
 		}
-		c.tell(*t.Topic, t.TopicID, leadersOf(&t))
+		c.recordTopic(*t.Topic, t.TopicID, leadersOf(&t))
 		for _, p := range t.Partitions {
 			all[*t.Topic] = append(all[*t.Topic], p.Partition)
 		}
@@ -34,33 +34,34 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 // ReadBack reads a partition's log from an offset on, and calls each for every batch that all
 // in-sync replicas have. If the offset is negative, it begins with the records of the time since.
 // It ends once it has read everything that the leader had when ReadBack began. It returns the
-// offset behind the last batch, also with an error: then it can go on from there.
-func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-	behind = from
+// offset after the last batch, also with an error: the caller can go on from there.
+func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+	next = from
 	err = c.logOf(topic, index).Run(ctx, func(log *logs.Reader) (err error) {
-		behind, err = readBack(ctx, log, behind, since, each)
+		next, err = readBack(ctx, log, next, since, each)
 		return err
 	})
-	return behind, err
+	return next, err
 }
 
-func readBack(ctx context.Context, log *logs.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
+func readBack(ctx context.Context, log *logs.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
 	end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
 	if err != nil {
 		return from, err
 	}
 	if from < 0 {
-		if from, err = log.OffsetSince(ctx, since); err != nil {
+		from, err = log.OffsetSince(ctx, since)
+		if err != nil {
 			return -1, err
 		}
 	}
 	if from >= end {
 		return from, nil
 	}
-	behind, err = log.Read(ctx, logs.Span{From: from, End: end, Patience: logs.UsualPatience}, each)
+	next, err = log.Read(ctx, logs.Span{From: from, End: end, Patience: logs.UsualPatience}, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records meanwhile
 		return -1, err
 	}
-	return behind, err
+	return next, err
 }

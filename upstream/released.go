@@ -18,7 +18,7 @@ import (
 // The names in this file exist for programs that were written for an earlier release. They are thin
 // wrappers of the internal package logs.
 
-// Temporary reports whether a question about a partition that failed with err may be answered later.
+// Temporary reports whether a request about a partition that failed with err may be answered later.
 // Unlike IsTemporary, it reports true for an error that it doesn't know, and false for an unknown topic.
 //
 // Deprecated: it is a part of the proxy's implementation.
@@ -125,7 +125,7 @@ func (g *Guest) To(topic string, index int32) Errand { return Errand(g.conn.Log(
 // IsElsewhere reports whether a broker has refused a request because it does not serve the partition.
 func IsElsewhere(err error) bool { return logs.IsElsewhere(err) }
 
-// Appended is a broker's answer to a batch.
+// Appended is a broker's response to a batch.
 //
 // Deprecated: it is a part of the proxy's implementation.
 type Appended struct {

@@ -11,28 +11,29 @@ import (
 
 // If the brokers ask for SASL and Oncegate has no credentials, clients log in to the brokers
 // through it. Oncegate can then only ask whether the brokers are there. It learns their
-// addresses from the answers to clients.
+// addresses from the responses to clients.
 
-// errGuarded is the error of every other question then.
+// errGuarded is returned for every other request in that case.
 var errGuarded = errors.New("the brokers ask for SASL, and UPSTREAM_SASL_MECHANISM is not set")
 
 // Guarded reports whether the brokers ask for SASL, and Oncegate has no credentials for them.
 // Err then only tells whether one of them can be reached.
 func (c *Cluster) Guarded() bool { return c.guarded.Load() }
 
-// Observe learns the brokers from an answer to a client, if Oncegate can't ask for them
+// Observe learns the brokers from a response to a client, if Oncegate can't ask for them
 // itself.
 func (c *Cluster) Observe(brokers []Broker) {
 	if !c.Guarded() || len(brokers) == 0 {
 		return
 	}
 	brokers = slices.Clone(brokers)
-	if c.take(brokers) {
-		c.cfg.Log.Info("learnt the brokers from an answer to a client", zap.Any("brokers", brokers))
+	if c.setBrokers(brokers) {
+		c.cfg.Log.Info("learnt the brokers from a response to a client", zap.Any("brokers", brokers))
 	}
 }
 
-// becomeGuarded checks whether learn failed because the brokers ask for SASL.
+// becomeGuarded checks whether a refresh has failed because the brokers ask for SASL. If so, it makes
+// the cluster Guarded and reports true.
 func (c *Cluster) becomeGuarded() bool {
 	if c.cfg.SASL.Mechanism != "" {
 		return false
@@ -68,9 +69,9 @@ func (c *Cluster) offeredMechanisms() (offered []string) {
 	return offered
 }
 
-// knock checks whether any broker can be reached. If none can, the next attempt finds out
+// probeAny checks whether any broker can be reached. If none can, the next attempt finds out
 // again whether the brokers ask for SASL.
-func (c *Cluster) knock() error {
+func (c *Cluster) probeAny() error {
 	var errs []error
 	for _, addr := range c.addresses() {
 		err := c.probe(addr)

@@ -21,7 +21,7 @@ type overview struct {
 	topics  []*sarama.TopicMetadata
 }
 
-// errNoBrokers is the answer of a broker that is starting (KAFKA-7924).
+// errNoBrokers means that a broker lists no brokers, as it does while it starts (KAFKA-7924).
 var errNoBrokers = errors.New("it knows no broker yet")
 
 // overview asks for the brokers and for some topics, in one request.
@@ -68,7 +68,7 @@ func (c *Cluster) learnTopics(topics []*sarama.TopicMetadata) {
 		for _, p := range t.Partitions {
 			leaders[p.ID] = p.Leader
 		}
-		c.tell(t.Name, t.Uuid, leaders)
+		c.recordTopic(t.Name, t.Uuid, leaders)
 	}
 }
 
@@ -106,7 +106,7 @@ func AboutTopics(version int16, names []string, ids ...[16]byte) *kmsg.MetadataR
 // AskName asks for the name of a topic by its id (KIP-516, Kafka 3.1). It passes the name to the
 // function set by OnTopics before it returns. It is no error if there is no such topic.
 func (c *Cluster) AskName(id [16]byte) error {
-	r, err := askSoon(c, usual, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
+	r, err := askSoon(c, lastBroker, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
 		return l.metadata(ctx, AboutTopics(AcceptsIDs, nil, id))
 	})
 	if err != nil {
@@ -125,15 +125,15 @@ func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsReques
 	return logs.AboutSettings(topics, names...)
 }
 
-// Compacts reports whether a topic is compacted: then an older value of a key may replace a
+// Compacts reports whether a topic is compacted: then an older value of a record key may replace a
 // newer one that was left out. It needs DESCRIBE_CONFIGS on the topic.
 func (c *Cluster) Compacts(topic string) (bool, error) {
 	const policy = "cleanup.policy"
-	answer, err := c.askAny(AboutSettings([]string{topic}, policy))
+	resp, err := c.askAny(AboutSettings([]string{topic}, policy))
 	if err != nil {
 		return false, err
 	}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 		if r.ErrorCode != 0 {
 			return false, sarama.KError(r.ErrorCode)
 		}
@@ -146,35 +146,35 @@ func (c *Cluster) Compacts(topic string) (bool, error) {
 	return false, errors.New("the broker does not tell whether the topic is compacted")
 }
 
-// tell records and passes on what a broker has told about a topic.
-func (c *Cluster) tell(name string, id [16]byte, leaders map[int32]int32) {
+// recordTopic records the leaders of a topic, and passes its id to the function set by OnTopics.
+func (c *Cluster) recordTopic(name string, id [16]byte, leaders map[int32]int32) {
 	c.watch.setLeaders(name, leaders)
 	if c.onTopic != nil {
 		c.onTopic(name, id)
 	}
 }
 
-// metadata asks all brokers about topics, and returns the first answer.
+// metadata asks all brokers about topics, and returns the first response.
 func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataResponse, error) {
-	answer, err := c.askAny(AboutTopics(version, names))
+	resp, err := c.askAny(AboutTopics(version, names))
 	if err != nil {
 		return nil, err
 	}
-	return answer.(*kmsg.MetadataResponse), nil
+	return resp.(*kmsg.MetadataResponse), nil
 }
 
-// HasTopic reports whether a topic is the one with this id. It asks the leader of a partition: another
+// HasTopic reports whether the topic with this name has this topic id. It asks the leader of a partition: another
 // broker may not know yet that the topic was deleted and created again.
 func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [16]byte) (bool, error) {
-	var answer kmsg.Response
+	var resp kmsg.Response
 	err := c.logOf(topic, index).Run(ctx, func(r *logs.Reader) (err error) {
-		answer, err = r.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
+		resp, err = r.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
 		return err
 	})
 	if err != nil {
 		return false, err
 	}
-	topics := answer.(*kmsg.MetadataResponse).Topics
+	topics := resp.(*kmsg.MetadataResponse).Topics
 	if len(topics) != 1 {
 		return false, sarama.ErrIncompleteResponse
 	}

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// watchLimit is how many topics a refresh asks for. Usually the producers of a sidecar write
+	// maxWatched is how many topics a refresh asks for. Usually the producers of a sidecar write
 	// to only a few.
-	watchLimit = 1000
-	// watchRounds is for how many refresh intervals an unused topic is still asked for.
+	maxWatched = 1000
+	// watchRounds is the number of refresh intervals during which an unused topic is still asked for.
 	watchRounds = 4
-	// longestName is Kafka's limit for the name of a topic.
-	longestName = 249
+	// maxNameLength is Kafka's limit for the name of a topic.
+	maxNameLength = 249
 )
 
 // watchlist holds the topics that clients write to.
@@ -29,7 +29,7 @@ type watchlist struct {
 type watched struct {
 	used    atomic.Int64    // the round of the last use
 	leaders map[int32]int32 // by partition; guarded by the list's mu
-	doubted bool            // a connection to one of them has failed since; guarded likewise
+	stale   bool            // a connection to one of them has failed since then; guarded by the list's mu
 }
 
 // Watch makes the next refreshes ask for the topic's id and leaders. That ends after four refresh
@@ -37,7 +37,7 @@ type watched struct {
 func (c *Cluster) Watch(name string) {
 	w := &c.watch
 	w.mu.RLock()
-	t, full := w.topics[name], len(w.topics) == watchLimit
+	t, full := w.topics[name], len(w.topics) == maxWatched
 	w.mu.RUnlock()
 	switch {
 	case t != nil:
@@ -50,18 +50,18 @@ func (c *Cluster) Watch(name string) {
 func (w *watchlist) add(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.topics[name] == nil && len(w.topics) < watchLimit && len(name) <= longestName && utf8.ValidString(name) {
+	if w.topics[name] == nil && len(w.topics) < maxWatched && len(name) <= maxNameLength && utf8.ValidString(name) {
 		t := new(watched)
 		t.used.Store(w.round.Load())
 		w.topics[name] = t
 	}
 }
 
-// Written is Watch for a name that lies in a request. It allocates nothing for a known topic.
+// Written works like Watch, but takes the bytes of a name in a request. It allocates nothing for a known topic.
 func (c *Cluster) Written(name []byte) {
 	w := &c.watch
 	w.mu.RLock()
-	t, full := w.topics[string(name)], len(w.topics) == watchLimit
+	t, full := w.topics[string(name)], len(w.topics) == maxWatched
 	w.mu.RUnlock()
 	switch {
 	case t != nil:
@@ -74,7 +74,11 @@ func (c *Cluster) Written(name []byte) {
 // use notes that a topic is needed now. If it was not asked for lately, a refresh follows soon.
 func (c *Cluster) use(t *watched) {
 	now := c.watch.round.Load()
-	if t.used.Load() != now && now-t.used.Swap(now) > watchRounds {
+	if t.used.Load() == now {
+		return
+	}
+	lastUsed := t.used.Swap(now)
+	if now-lastUsed > watchRounds {
 		c.refreshSoon()
 	}
 }
@@ -96,24 +100,24 @@ func (w *watchlist) setLeaders(name string, leaders map[int32]int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if t := w.topics[name]; t != nil {
-		t.leaders, t.doubted = leaders, false
+		t.leaders, t.stale = leaders, false
 	}
 }
 
-// doubt records that the leaders of a topic may be out of date.
-func (w *watchlist) doubt(name string) {
+// markStale records that the leaders of a topic may be out of date.
+func (w *watchlist) markStale(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if t := w.topics[name]; t != nil {
-		t.doubted = true
+		t.stale = true
 	}
 }
 
-func (w *watchlist) isDoubted(name string) bool {
+func (w *watchlist) isStale(name string) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	t := w.topics[name]
-	return t != nil && t.doubted
+	return t != nil && t.stale
 }
 
 // due begins a refresh, and returns the topics that it has to ask for. The others stay on the list
@@ -122,9 +126,10 @@ func (w *watchlist) due(round int64) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A use since the last refresh counts, however long ago that refresh was.
-	oldest := min(w.round.Swap(round), round-watchRounds)
+	previous := w.round.Swap(round)
+	oldest := min(previous, round-watchRounds)
 	unused := func(_ string, t *watched) bool { return t.used.Load() < oldest }
-	if len(w.topics) > watchLimit/2 {
+	if len(w.topics) > maxWatched/2 {
 		maps.DeleteFunc(w.topics, unused)
 	}
 	for name, t := range w.topics {

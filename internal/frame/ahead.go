@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Ahead returns the next n bytes if they have arrived, or do so before a time. Otherwise it returns nil.
+// Ahead returns the next n bytes if they have arrived, or arrive before until. Otherwise it returns nil.
 // It consumes nothing, and leaves the end of the connection for the next read to report.
 func (f *Reader) Ahead(n int, until time.Time) []byte {
 	if f.w-f.r < n {
@@ -26,7 +26,8 @@ func (f *Reader) Ahead(n int, until time.Time) []byte {
 		case err == nil:
 			err = f.received()
 		}
-		if f.failed = err; err != nil {
+		f.failed = err
+		if err != nil {
 			return nil
 		}
 	}
@@ -42,15 +43,19 @@ func (f *Reader) HasUnread() bool { return hasArrived(f.conn) }
 // restOfRecord is how long Ahead waits for the rest of a TLS record that has begun to arrive.
 const restOfRecord = time.Millisecond
 
-// receiveAhead is receive, but waits no longer than until a time.
+// receiveAhead works like receive, but stops waiting at until.
 func (f *Reader) receiveAhead(until time.Time) error {
 	now := time.Now()
 	if f.raw != nil && !until.After(now) {
-		return f.raw.Read(func(fd uintptr) bool { f.readFD(fd); return true })
+		return f.raw.Read(func(fd uintptr) bool {
+			f.readFD(fd)
+			return true
+		})
 	}
 	defer f.setDeadline(time.Time{})
 	if !until.After(now) {
-		if until = past; hasArrived(f.conn) { // TLS returns what it holds in any case
+		until = past
+		if hasArrived(f.conn) { // TLS returns what it holds in any case
 			until = now.Add(restOfRecord)
 		}
 	}

@@ -7,22 +7,22 @@ import (
 	"sync/atomic"
 )
 
-// Chunk is a piece of memory that frames are read into. It may hold several frames. It goes
-// back to where it came from when its reader has released it, and so has the last request that
-// might have to be sent again.
+// Chunk is a piece of memory that frames are read into. It may hold several frames. Its memory is
+// used again once its reader has released it, and so have all requests that might be sent again.
 type Chunk struct {
 	buf  []byte
 	refs atomic.Int32
 
-	back func([]byte) // takes lent memory back; nil for a chunk of this package's own
+	back func([]byte) // returns the memory to its owner; nil if this package has allocated it
 }
 
-var lent sync.Pool
+// wrappers holds unused chunks for Lend.
+var wrappers sync.Pool
 
-// Lend returns a chunk with one reference for memory of somebody else. back takes the memory back
-// after the last Release.
+// Lend returns a chunk with one reference that wraps the caller's memory. After the last Release, it
+// calls back with that memory.
 func Lend(buf []byte, back func([]byte)) *Chunk {
-	c, _ := lent.Get().(*Chunk)
+	c, _ := wrappers.Get().(*Chunk)
 	if c == nil {
 		c = new(Chunk)
 	}
@@ -75,10 +75,11 @@ func (c *Chunk) Retain() { c.refs.Add(1) }
 
 // Release gives up one reference. After the last one the memory is used again.
 func (c *Chunk) Release() {
-	switch n := c.refs.Add(-1); {
+	n := c.refs.Add(-1)
+	switch {
 	case n == 0 && c.back != nil:
 		c.back(c.buf)
-		lent.Put(c)
+		wrappers.Put(c)
 	case n == 0:
 		class, _ := chunkClass(len(c.buf))
 		chunks[class].Put(c)

@@ -8,8 +8,8 @@ import (
 )
 
 // An ordinary system call wakes the runtime's monitor thread, in case the call takes long. At low
-// load that was a fifth of all the work. Sockets don't block here, so short reads and writes do
-// without it. The race detector needs the ordinary calls to see in which order things happen.
+// load that was a fifth of all the work. Sockets don't block here, so short reads and writes use
+// raw system calls. The race detector needs the ordinary calls to see in which order things happen.
 
 func read(fd int, b []byte) (int, error) {
 	if len(b) > quickBytes {

@@ -55,14 +55,14 @@ type Reader struct {
 	readFD func(fd uintptr) bool
 	n      int
 	err    error
-	failed error // what Ahead has met
+	failed error // an error that Ahead has met; the next read returns it
 }
 
-// New returns a reader of conn. most is the size of the largest frame that is accepted.
+// New returns a reader of conn. maxSize is the size of the largest frame that is accepted.
 // timeout limits how long a frame may stay half-sent. before runs before every read that may
 // block.
-func New(conn net.Conn, most int, timeout time.Duration, before func()) *Reader {
-	f := &Reader{conn: conn, max: most, timeout: timeout, before: before, size: MinChunk}
+func New(conn net.Conn, maxSize int, timeout time.Duration, before func()) *Reader {
+	f := &Reader{conn: conn, max: maxSize, timeout: timeout, before: before, size: MinChunk}
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		f.raw, _ = tcp.SyscallConn()
 	}
@@ -95,19 +95,20 @@ type Error struct{ Reason string }
 func (e *Error) Error() string { return e.Reason }
 
 // Head reads the length of the next frame and its first four bytes, if it has so many. These
-// are a request's api key and version, or an answer's correlation id. It returns the length.
+// are a request's api key and version, or a response's correlation id. It returns the length.
 func (f *Reader) Head() (int, error) {
 	if err := f.Need(LengthPrefix); err != nil {
 		return 0, err
 	}
 	size := int(int32(binary.BigEndian.Uint32(f.chunk.buf[f.r:])))
-	if size < 4 && (size < 0 || f.Short == nil || !f.Short()) || size > f.max {
+	tooShort := size < 4 && (size < 0 || f.Short == nil || !f.Short())
+	if tooShort || size > f.max {
 		return 0, &Error{describeBadLength(f.chunk.buf[f.r:f.w], size, f.max)}
 	}
 	return size, f.Need(LengthPrefix + min(size, 4))
 }
 
-// Word returns the next frame's first four bytes (an answer's correlation id), or zero if the
+// Word returns the next frame's first four bytes (a response's correlation id), or zero if the
 // frame is shorter.
 func (f *Reader) Word(size int) int32 {
 	if size < 4 {
@@ -117,7 +118,7 @@ func (f *Reader) Word(size int) int32 {
 }
 
 // Whole returns the next frame with its length prefix. The frame stays valid until the next
-// call, or as long as its chunk is retained. Its capacity covers the frames behind it, so that
+// call, or as long as its chunk is retained. Its capacity covers the frames after it, so that
 // Append can join them. Nothing may be appended to it.
 func (f *Reader) Whole(size int) (frame []byte, c *Chunk, err error) {
 	n := LengthPrefix + size
@@ -180,7 +181,8 @@ func (f *Reader) Need(n int) error {
 			case f.stopped.Load():
 				return ErrStopped
 			case errors.Is(err, os.ErrDeadlineExceeded):
-				if f.putOff() {
+				inTime := f.renewDeadline()
+				if inTime {
 					continue
 				}
 				return &Error{fmt.Sprintf("a frame stayed half-sent for %v: %d of at least %d bytes came", f.timeout, f.w-f.r, n)}
@@ -201,10 +203,10 @@ func (f *Reader) Excuse(d time.Duration) {
 	}
 }
 
-// putOff renews a read deadline that was set for an earlier frame. Setting and clearing it for
+// renewDeadline renews a read deadline that was set for an earlier frame. Setting and clearing it for
 // each frame would cost more than reading. It returns false if a frame has been half-sent for
 // too long.
-func (f *Reader) putOff() bool {
+func (f *Reader) renewDeadline() bool {
 	if f.since.IsZero() {
 		f.setDeadline(time.Time{})
 		return true
@@ -268,19 +270,20 @@ func (f *Reader) read() error {
 	stopped := f.stopped.Load()
 	if !stopped {
 		err := f.receive()
-		if stopped = f.stopped.Load() && errors.Is(err, os.ErrDeadlineExceeded); err != nil && !stopped {
+		stopped = f.stopped.Load() && errors.Is(err, os.ErrDeadlineExceeded)
+		if err != nil && !stopped {
 			return err
 		}
 	}
 	if stopped {
-		if err := f.receiveLate(); err != nil {
+		if err := f.receiveAfterStop(); err != nil {
 			return err
 		}
 	}
 	return f.received()
 }
 
-// received takes note of what receive has read.
+// received adds the bytes that receive has read to the buffer, or returns the error of that read.
 func (f *Reader) received() error {
 	n, err := f.n, f.err
 	switch {
@@ -307,7 +310,8 @@ func (f *Reader) receive() (err error) {
 	if f.chunk == nil {
 		f.chunk = f.newChunk(max(f.size, f.last))
 	}
-	if f.n, err = f.conn.Read(f.chunk.buf[f.w:f.limit()]); f.n > 0 {
+	f.n, err = f.conn.Read(f.chunk.buf[f.w:f.limit()])
+	if f.n > 0 {
 		return nil // TLS can return the last bytes together with the end; the next read repeats it
 	}
 	return err

@@ -19,11 +19,11 @@ func (f *Reader) Stop() {
 // ErrStopped is returned after Stop.
 var ErrStopped = errors.New("reading was stopped")
 
-// restWithin is how long a stopped reader waits for bytes that are known to come.
-const restWithin = time.Second
+// stopTimeout is how long a stopped reader waits for bytes that are known to come.
+const stopTimeout = time.Second
 
-// receiveLate is receive after Stop.
-func (f *Reader) receiveLate() error {
+// receiveAfterStop replaces receive once Stop was called.
+func (f *Reader) receiveAfterStop() error {
 	more, wait := true, false
 	if f.AfterStop != nil {
 		more, wait = f.AfterStop(f.late, f.w > f.r)
@@ -31,9 +31,10 @@ func (f *Reader) receiveLate() error {
 	if !more {
 		return ErrStopped
 	}
-	err := f.receiveUntil(past) // TLS returns what it holds all the same
+	err := f.receiveUntil(past) // TLS returns buffered bytes even after the deadline
 	// A deadline may also be moved by another call of Stop.
-	for until := time.Now().Add(restWithin); errors.Is(err, os.ErrDeadlineExceeded) && (wait || hasArrived(f.conn)) && time.Now().Before(until); {
+	until := time.Now().Add(stopTimeout)
+	for errors.Is(err, os.ErrDeadlineExceeded) && (wait || hasArrived(f.conn)) && time.Now().Before(until) {
 		err = f.receiveUntil(until)
 	}
 	if err == nil {

@@ -32,7 +32,7 @@ const quickBytes = 32 << 10
 type Writer struct {
 	buffers net.Buffers
 
-	tcp     *net.TCPConn // that raw belongs to
+	tcp     *net.TCPConn // the connection that raw belongs to
 	raw     syscall.RawConn
 	writeFD func(fd uintptr) bool // writes as much of rest as the kernel takes at once
 	rest    []byte

@@ -13,9 +13,9 @@ import (
 var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
 
 // ErrWithheld means that a broker has records, and has not sent them in time.
-var ErrWithheld = errors.New("the broker has not sent records that it has; its remote storage may be slow")
+var ErrWithheld = errors.New("the broker is too slow to return old messages; check its remote storage")
 
-// ErrTooMuch means that a batch may lie behind what was read.
+// ErrTooMuch means that the limit of reads was reached. The batch may come later in the log.
 var ErrTooMuch = errors.New("there are too many records to look through")
 
 // IsTemporary reports whether a broker's error ends by itself, as while brokers restart.
@@ -27,7 +27,7 @@ func IsTemporary(err error) bool {
 	}, func(one error) bool { return errors.Is(err, one) })
 }
 
-// IsFinal reports whether a broker has refused a question in a way that asking again won't change.
+// IsFinal reports whether a broker has refused a request in a way that asking again won't change.
 func IsFinal(err error) bool {
 	var code sarama.KError
 	return errors.As(err, &code) && !kafkaerr.IsRetriable(int16(code))

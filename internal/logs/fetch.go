@@ -14,21 +14,21 @@ import (
 // fetchBytes is how much of a log is read at once.
 const fetchBytes = 1 << 20
 
-// Offered asks which versions of requests the broker knows. At another one, it would close the
-// connection.
+// Offered asks which versions of requests the broker knows. It closes the connection if it gets
+// another version.
 func (r *Reader) Offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResponseApiKey, error) {
-	answer, err := r.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
+	resp, err := r.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
 	if err != nil {
 		return nil, err
 	}
 	all := make(map[kmsg.Key]kmsg.ApiVersionsResponseApiKey)
-	for _, k := range answer.(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 		all[kmsg.Key(k.ApiKey)] = k
 	}
 	return all, nil
 }
 
-// request returns a Fetch request for so many bytes. A broker sends the first batch, however large it is.
+// request returns a Fetch request for size bytes. A broker sends the first batch, however large it is.
 func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.FetchRequest, error) {
 	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
 	if r.Versions.fetch == 0 {
@@ -61,11 +61,11 @@ func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]b
 	if wait > 0 {
 		req.MinBytes, req.MaxWaitMillis = 1, int32(wait.Milliseconds())
 	}
-	answer, err := r.withinQuota(ctx, req)
+	resp, err := r.withinQuota(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic != r.Topic || p.Partition != r.Index {
 				continue
@@ -73,7 +73,7 @@ func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]b
 			if p.ErrorCode != wire.None {
 				return nil, sarama.KError(p.ErrorCode)
 			}
-			r.committed = p.HighWatermark
+			r.highWatermark = p.HighWatermark
 			return p.RecordBatches, nil
 		}
 	}
@@ -87,11 +87,11 @@ func (r *Reader) HeaderAt(ctx context.Context, offset int64) (header *wire.Batch
 	if err != nil {
 		return nil, err
 	}
-	answer, err := r.Ask(ctx, req)
+	resp, err := r.Ask(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range answer.(*kmsg.FetchResponse).Topics {
+	for _, t := range resp.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != wire.None && p.ErrorCode != wire.OffsetOutOfRange {
 				return nil, sarama.KError(p.ErrorCode)
@@ -109,35 +109,37 @@ func (r *Reader) HeaderAt(ctx context.Context, offset int64) (header *wire.Batch
 // quotaWindow is a little more than the time over which Kafka measures a quota by default.
 const quotaWindow = 12 * time.Second
 
-// withinQuota sends a Fetch request. A reader that is over its quota gets an answer without topics
+// withinQuota sends a Fetch request. A reader that is over its quota gets a response without topics
 // (KIP-219), so it asks again. The broker itself delays that request.
 func (r *Reader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	for began := time.Now(); ; time.Sleep(searchPause) {
-		answer, err := r.Ask(ctx, req)
+		resp, err := r.Ask(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		if told := answer.(*kmsg.FetchResponse); len(told.Topics) > 0 || told.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
-			return told, nil
+		fetched := resp.(*kmsg.FetchResponse)
+		if len(fetched.Topics) > 0 || fetched.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
+			return fetched, nil
 		}
 	}
 }
 
-// headers calls each for every complete batch, and returns the offset behind the last one.
-func headers(batches []byte, each func(*wire.BatchHeader, []byte)) (behind int64) {
+// headers calls each for every complete batch, and returns the offset after the last one.
+func headers(batches []byte, each func(*wire.BatchHeader, []byte)) (next int64) {
 	const before = 12 // size of the base offset and the length, which the length doesn't include
 	for len(batches) >= before {
 		size := before + int64(int32(binary.BigEndian.Uint32(batches[8:])))
 		if size <= before || size > int64(len(batches)) {
 			break // a broker may cut off the last batch
 		}
-		behind = int64(binary.BigEndian.Uint64(batches)) + 1
+		next = int64(binary.BigEndian.Uint64(batches)) + 1
 		// Compaction removes records, so the count may be too low.
-		if h, problem := wire.PeekBatch(batches[:size]); problem == wire.BatchOK || problem == wire.BatchBadCount && h.LastOffsetDelta >= 0 {
-			behind += int64(h.LastOffsetDelta)
+		h, problem := wire.PeekBatch(batches[:size])
+		if problem == wire.BatchOK || problem == wire.BatchBadCount && h.LastOffsetDelta >= 0 {
+			next += int64(h.LastOffsetDelta)
 			each(&h, batches[:size])
 		}
 		batches = batches[size:]
 	}
-	return behind
+	return next
 }

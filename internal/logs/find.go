@@ -28,8 +28,8 @@ type Search struct {
 	ProducerID int64
 	Epoch      int16
 	First      int32     // the sequence of its first record
-	From       int64     // it does not lie before this offset; negative if that is not known
-	Since      time.Time // then it is not older than this
+	From       int64     // a lower bound for its offset; negative if none is known
+	Since      time.Time // if From is negative, a lower bound for its timestamp
 	Reach      resolver.Reach
 }
 
@@ -39,7 +39,8 @@ type Found struct {
 	Batch  []byte
 }
 
-// matches reports whether a batch has the stamp that is looked for, or its mark.
+// matches reports whether a batch has the stamp that is looked for, or the mark that the
+// emulator writes instead of that stamp.
 func (s *Search) matches(h *wire.BatchHeader) bool {
 	if h.ProducerID == s.ProducerID && h.ProducerEpoch == s.Epoch && h.BaseSequence == s.First {
 		return true
@@ -50,8 +51,8 @@ func (s *Search) matches(h *wire.BatchHeader) bool {
 // fromFollowers is the first version of Fetch that a follower answers (KIP-392, Kafka 2.4).
 const fromFollowers = 11
 
-// Find looks for a batch. It can read only what all in-sync replicas have. If they lag behind the
-// search's reach, the error is ErrNotCommitted.
+// Find looks for a batch. It can read only what all in-sync replicas have. If they don't
+// have all that s.Reach asks for, the error is ErrNotCommitted.
 func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 	if s.From < 0 {
 		s.From, err = r.OffsetSince(ctx, s.Since.Add(-ClockSlack))
@@ -72,9 +73,9 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 	return found, nil
 }
 
-// search is Find from an offset on, at one broker.
+// search looks for a batch at one broker, from the offset s.From on.
 func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
-	end := int64(-1) // of the leader's log; it is asked once
+	end := int64(-1) // the end of the leader's log; it is asked for once
 	if s.Reach == resolver.Written {
 		end, err = r.Offset(ctx, AsReplica, Newest)
 		if err != nil {
@@ -83,7 +84,7 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 	}
 	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
 	for attempt := 0; attempt < searchAttempts; {
-		before := r.committed
+		before := r.highWatermark
 		span.From, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
 			if s.matches(h) {
 				found = Found{h.BaseOffset, raw}
@@ -92,16 +93,16 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
 			return Found{}, nil
 		}
-		if err != nil || found.Batch != nil || s.Reach == resolver.Committed || s.Reach == resolver.Written && r.committed >= end {
+		if err != nil || found.Batch != nil || s.Reach == resolver.Committed || s.Reach == resolver.Written && r.highWatermark >= end {
 			return found, err
 		}
 		if end < 0 {
 			end, err = r.Offset(ctx, AsReplica, Newest)
-			if IsTemporary(err) || ctx.Err() != nil { // not every service tells
+			if IsTemporary(err) || ctx.Err() != nil { // other errors mean that the service does not offer this
 				return Found{}, cmp.Or(err, ctx.Err())
 			}
 		}
-		if catchingUp := before < r.committed && r.committed < end; !catchingUp {
+		if catchingUp := before < r.highWatermark && r.highWatermark < end; !catchingUp {
 			attempt++
 		}
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
@@ -111,13 +112,14 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 			return Found{}, err
 		}
 	}
-	if r.committed < end {
+	if r.highWatermark < end {
 		return Found{}, ErrNotCommitted
 	}
 	return Found{}, nil
 }
 
-// IsMarked reports whether a stored batch has the mark of b.
+// IsMarked reports whether a stored batch has the mark that the emulator gives b. See
+// emulate.Batch.Mark.
 func IsMarked(h *wire.BatchHeader, b emulate.Batch) bool {
 	epoch, sequence := b.Mark()
 	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence

@@ -14,7 +14,7 @@ import (
 // mergedFetchBytes is how much of several logs is read at once.
 const mergedFetchBytes = 8 * fetchBytes
 
-// call is a request of one reader, and what it gets for it.
+// call holds the request of one reader, and the response to it.
 type call struct {
 	index int32
 	req   kmsg.Request

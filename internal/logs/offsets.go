@@ -43,12 +43,12 @@ func AboutOffsets(topic string, replica int32, at int64, indexes ...int32) *kmsg
 // none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
 // replicas have, for a replica all that the leader has.
 func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
-	answer, err := r.Ask(ctx, AboutOffsets(r.Topic, replica, at, r.Index))
+	resp, err := r.Ask(ctx, AboutOffsets(r.Topic, replica, at, r.Index))
 	if err != nil {
 		return 0, err
 	}
 	problem := sarama.ErrIncompleteResponse
-	if topics := answer.(*kmsg.ListOffsetsResponse).Topics; len(topics) == 1 && len(topics[0].Partitions) == 1 {
+	if topics := resp.(*kmsg.ListOffsetsResponse).Topics; len(topics) == 1 && len(topics[0].Partitions) == 1 {
 		p := &topics[0].Partitions[0]
 		if p.ErrorCode == 0 {
 			return p.Offset, nil
@@ -61,7 +61,7 @@ func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, er
 // OffsetSince returns the offset of the first record with a timestamp not before since, or the end
 // of the log if there is none.
 func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error) {
-	// The end comes first: a batch may be stored between the two questions.
+	// The end comes first: a batch may be stored between the two requests.
 	end, err := r.Offset(ctx, AsConsumer, Newest)
 	if err != nil {
 		return 0, err
@@ -73,7 +73,7 @@ func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error
 	return offset, err
 }
 
-// Start returns the offset of the log's first record. Everybody who may write may ask for it.
+// Start returns the offset of the log's first record. The right to write is enough for this.
 func (r *Reader) Start(ctx context.Context) (int64, error) {
 	return r.Offset(ctx, AsConsumer, Oldest)
 }

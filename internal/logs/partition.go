@@ -11,14 +11,14 @@ import (
 	"github.com/oncegate/oncegate/internal/meaning"
 )
 
-// PartitionLog is a partition's log, as far as writing into a slot and reading it back need it.
+// PartitionLog has the operations that write a batch into a slot and read it back.
 type PartitionLog interface {
 	// Append writes a batch with acks=all. The batch must have a producer id, since it may be sent twice,
 	// and may arrive even if Append fails.
 	Append(ctx context.Context, batch []byte) (Appended, error)
 	// Find returns the batch that fills a slot. It is nil if the search has not found one.
 	Find(ctx context.Context, s Search) (Found, error)
-	// End returns an offset that the next batch can't lie before.
+	// End returns a lower bound for the offset of the next batch.
 	End(ctx context.Context) (int64, error)
 }
 
@@ -27,33 +27,30 @@ type Route interface {
 	// Run calls f with a reader of the partition. If f fails, Run may call it once more with another
 	// connection.
 	Run(ctx context.Context, f func(*Reader) error) error
-	// Believing returns the route of a caller that takes a broker for the leader. If the route knows of
-	// another one, it asks again. A negative id names no broker.
+	// Believing returns a route that expects this broker to be the leader. If the known leader is
+	// another one, the route asks for the leader again. A negative id names no broker.
 	Believing(broker int32) Route
 }
 
-// Log is the PartitionLog at the end of a route.
+// Log implements PartitionLog over a Route.
 type Log struct{ route Route }
-
-// Over returns the log at the end of a route.
-func Over(route Route) Log { return Log{route} }
 
 // Run calls f with a reader of the log, as Route.Run does.
 func (l Log) Run(ctx context.Context, f func(*Reader) error) error { return l.route.Run(ctx, f) }
 
-// Believing returns the log for a caller that takes a broker for the leader.
+// Believing returns a log that expects this broker to be the leader. See Route.Believing.
 func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker)} }
 
-// Appended says what became of an Append.
+// Appended is the result of an Append.
 type Appended struct {
-	// Response has one partition. It is nil if the last copy got no answer.
+	// Response has one partition. It is nil if the last copy got no response.
 	Response *kmsg.ProduceResponse
 	Sent     bool // a copy went out, so it may be stored even if Append has failed
-	Resent   bool // so did an earlier one, so an error does not prove that the batch is not stored
-	Lost     bool // a copy got no answer
+	Resent   bool // an earlier copy went out too, so an error does not prove that the batch is not stored
+	Lost     bool // a copy got no response
 }
 
-// Answer returns the broker's answer for the batch.
+// Answer returns the broker's response for the batch.
 func (a Appended) Answer() *kmsg.ProduceResponseTopicPartition {
 	return &a.Response.Topics[0].Partitions[0]
 }
@@ -65,7 +62,8 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		if err != nil {
 			return err
 		}
-		a.Resent, a.Sent = a.Sent, true
+		a.Resent = a.Sent
+		a.Sent = true
 		a.Response, err = r.produce(ctx, version, batch)
 		if err != nil {
 			a.Lost = true
@@ -140,11 +138,11 @@ func (r *Reader) produce(ctx context.Context, version int16, batch []byte) (*kms
 	one := kmsg.NewProduceRequestTopicPartition()
 	one.Partition, one.Records = r.Index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
-	answer, err := r.Ask(ctx, req)
+	resp, err := r.Ask(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.ProduceResponse)
+	resp := resp.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, sarama.ErrIncompleteResponse
 	}

@@ -21,18 +21,18 @@ type Producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 func (r *Reader) Producer(ctx context.Context, id int64) (*Producer, error) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: r.Topic, Partitions: []int32{r.Index}}}
-	answer, err := r.Ask(ctx, req)
+	resp, err := r.Ask(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	told := answer.(*kmsg.DescribeProducersResponse).Topics
-	if len(told) != 1 || len(told[0].Partitions) != 1 {
+	topics := resp.(*kmsg.DescribeProducersResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 		return nil, sarama.ErrIncompleteResponse
 	}
-	if code := told[0].Partitions[0].ErrorCode; code != wire.None {
+	if code := topics[0].Partitions[0].ErrorCode; code != wire.None {
 		return nil, fmt.Errorf("can't ask %s/%d about a producer: %w", r.Topic, r.Index, sarama.KError(code))
 	}
-	for _, p := range told[0].Partitions[0].ActiveProducers {
+	for _, p := range topics[0].Partitions[0].ActiveProducers {
 		if p.ProducerID == id {
 			return &p, nil
 		}
@@ -43,18 +43,19 @@ func (r *Reader) Producer(ctx context.Context, id int64) (*Producer, error) {
 // Limits of LastBatches.
 const (
 	maxLastBatches = 10 // twice as many as a producer has in flight
-	// It reads so many of the partition's last records, and then stepUp times as many each time.
+	// The first step reads the partition's last firstStep records. Each further step reads stepUp
+	// times as many.
 	firstStep = 256
 	stepUp    = 4
 )
 
 // LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader
 // has, until it has enough of them. It stops at the first record with a timestamp not before since,
-// unless that is the zero time, and when the next step would read more than most bytes.
-func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.Time, most int) ([][]byte, error) {
-	batches, brokersTime, err := r.lastBatches(ctx, producerID, since, most)
-	if err == nil && brokersTime && !since.IsZero() { // since may be from another clock
-		batches, _, err = r.lastBatches(ctx, producerID, since.Add(-ClockSlack), most)
+// unless that is the zero time, and when the next step would read more than maxBytes.
+func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.Time, maxBytes int) ([][]byte, error) {
+	batches, logAppendTime, err := r.lastBatches(ctx, producerID, since, maxBytes)
+	if err == nil && logAppendTime && !since.IsZero() { // since may be from another clock
+		batches, _, err = r.lastBatches(ctx, producerID, since.Add(-ClockSlack), maxBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("can't read the last batches of a producer in %s/%d: %w", r.Topic, r.Index, err)
@@ -62,10 +63,11 @@ func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.T
 	return batches, nil
 }
 
-// lastBatches also reports whether a batch that it has read has the broker's timestamp.
-func (r *Reader) lastBatches(ctx context.Context, producerID int64, since time.Time, most int) (batches [][]byte, brokersTime bool, err error) {
+// lastBatches does the work of LastBatches. It also reports whether a batch that it has read has the
+// broker's timestamp (LogAppendTime).
+func (r *Reader) lastBatches(ctx context.Context, producerID int64, since time.Time, maxBytes int) (batches [][]byte, logAppendTime bool, err error) {
 	end, err := r.Offset(ctx, AsReplica, Newest)
-	if err != nil && !IsTemporary(err) { // not every service tells
+	if err != nil && !IsTemporary(err) { // not every service answers a replica's request
 		end, err = r.Offset(ctx, AsConsumer, Newest)
 	}
 	if err != nil {
@@ -85,13 +87,14 @@ func (r *Reader) lastBatches(ctx context.Context, producerID int64, since time.T
 		bytes, hasFirst := 0, false
 		_, err := r.Read(ctx, Span{From: max(from, end-step), End: end, Patience: UsualPatience}, func(h *wire.BatchHeader, raw []byte) {
 			bytes += len(raw)
-			if brokersTime = brokersTime || h.LogAppendTime(); h.ProducerID == producerID && !h.Transactional() {
+			logAppendTime = logAppendTime || h.LogAppendTime()
+			if h.ProducerID == producerID && !h.Transactional() {
 				batches = append(batches[max(0, len(batches)+1-maxLastBatches):], slices.Clone(raw))
 				hasFirst = hasFirst || h.BaseSequence == 0 && h.ProducerEpoch == 0
 			}
 		})
-		if err != nil || end-step <= from || hasFirst || len(batches) == maxLastBatches || bytes*stepUp > most {
-			return batches, brokersTime, err
+		if err != nil || end-step <= from || hasFirst || len(batches) == maxLastBatches || bytes*stepUp > maxBytes {
+			return batches, logAppendTime, err
 		}
 	}
 }

@@ -31,13 +31,13 @@ func AboutPolicy(topic string) *kmsg.DescribeConfigsRequest {
 }
 
 // Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
-// topic). told is false if the broker does not say.
-func (r *Reader) Compacts(ctx context.Context) (compacts, told bool, err error) {
-	answer, err := r.Ask(ctx, AboutPolicy(r.Topic))
+// topic). known is false if the broker does not say.
+func (r *Reader) Compacts(ctx context.Context) (compacts, known bool, err error) {
+	resp, err := r.Ask(ctx, AboutPolicy(r.Topic))
 	if err != nil {
 		return false, false, err
 	}
-	for _, resource := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, resource := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 		if err := sarama.KError(resource.ErrorCode); resource.ErrorCode != 0 && !IsFinal(err) {
 			return false, false, fmt.Errorf("can't get the settings of %s: %w", r.Topic, err)
 		}

@@ -11,8 +11,8 @@ import (
 // HalfCloser is a connection that can end what it sends, and still receive.
 type HalfCloser interface{ CloseWrite() error }
 
-// EndRequests tells a broker that no more requests come. It closes the connection once it has handled
-// them all, also those that get no answer. EndRequests returns false if up can't do that.
+// EndRequests tells a broker that no more requests come. The broker closes the connection once it has
+// handled them all, also those that get no response. EndRequests returns false if up can't do that.
 func EndRequests(up net.Conn) bool {
 	half, ok := up.(HalfCloser)
 	if !ok {

@@ -23,8 +23,8 @@ type diagRequest struct {
 	Socket                 diagSocket
 }
 
-// diagAnswer is a netlink message with the beginning of a struct inet_diag_msg.
-type diagAnswer struct {
+// diagResponse is a netlink message with the beginning of a struct inet_diag_msg.
+type diagResponse struct {
 	Header          unix.NlMsghdr
 	_, State, _, _  uint8
 	Socket          diagSocket
@@ -38,46 +38,46 @@ func Neighbour(conn net.Conn) (end End, ok bool) {
 	if !ok {
 		return end, false
 	}
-	told, ok := askAbout(tcp.RemoteAddr().(*net.TCPAddr), tcp.LocalAddr().(*net.TCPAddr))
+	resp, ok := lookUpSocket(tcp.RemoteAddr().(*net.TCPAddr), tcp.LocalAddr().(*net.TCPAddr))
 	switch {
-	case !ok || told.State == unix.BPF_TCP_LISTEN: // the kernel falls back on a listener with that port
+	case !ok || resp.State == unix.BPF_TCP_LISTEN: // the kernel falls back on a listener with that port
 		return end, false
-	case told.State == unix.BPF_TCP_ESTABLISHED:
-		return End{Unread: int(told.ReceiveQueue)}, true
-	case told.State == unix.BPF_TCP_CLOSE_WAIT: // the end of the stream counts as a byte until it is read
-		return End{Unread: max(0, int(told.ReceiveQueue)-1)}, true
+	case resp.State == unix.BPF_TCP_ESTABLISHED:
+		return End{Unread: int(resp.ReceiveQueue)}, true
+	case resp.State == unix.BPF_TCP_CLOSE_WAIT: // the end of the stream counts as a byte until it is read
+		return End{Unread: max(0, int(resp.ReceiveQueue)-1)}, true
 	}
 	return End{Closed: true}, true
 }
 
-// askAbout looks up the socket at one address that is connected to another.
-func askAbout(at, to *net.TCPAddr) (told diagAnswer, ok bool) {
+// lookUpSocket looks up the socket at one address that is connected to another.
+func lookUpSocket(at, to *net.TCPAddr) (resp diagResponse, ok bool) {
 	const all = ^uint32(0)
-	q := diagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, Socket: diagSocket{Cookie: [2]uint32{all, all}}}
-	q.Header = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
+	req := diagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, Socket: diagSocket{Cookie: [2]uint32{all, all}}}
+	req.Header = unix.NlMsghdr{Len: uint32(binary.Size(req)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
 	address, other := at.IP, to.IP
 	if address.To4() != nil {
-		q.Family, address, other = unix.AF_INET, address.To4(), other.To4()
+		req.Family, address, other = unix.AF_INET, address.To4(), other.To4()
 	}
-	copy(q.Socket.Address[:], address)
-	copy(q.Socket.OtherAddress[:], other)
-	binary.BigEndian.PutUint16(q.Socket.Port[:], uint16(at.Port))
-	binary.BigEndian.PutUint16(q.Socket.OtherPort[:], uint16(to.Port))
-	request, _ := binary.Append(nil, binary.NativeEndian, &q)
+	copy(req.Socket.Address[:], address)
+	copy(req.Socket.OtherAddress[:], other)
+	binary.BigEndian.PutUint16(req.Socket.Port[:], uint16(at.Port))
+	binary.BigEndian.PutUint16(req.Socket.OtherPort[:], uint16(to.Port))
+	request, _ := binary.Append(nil, binary.NativeEndian, &req)
 
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return told, false
+		return resp, false
 	}
 	defer unix.Close(fd)
 	if _, err := unix.Write(fd, request); err != nil { // the kernel answers within this call
-		return told, false
+		return resp, false
 	}
-	var answer [256]byte
-	n, err := unix.Read(fd, answer[:])
+	var buf [256]byte
+	n, err := unix.Read(fd, buf[:])
 	if err != nil {
-		return told, false
+		return resp, false
 	}
-	_, err = binary.Decode(answer[:n], binary.NativeEndian, &told)
-	return told, err == nil && told.Header.Type == unix.SOCK_DIAG_BY_FAMILY
+	_, err = binary.Decode(buf[:n], binary.NativeEndian, &resp)
+	return resp, err == nil && resp.Header.Type == unix.SOCK_DIAG_BY_FAMILY
 }

@@ -15,8 +15,8 @@ func inner(conn net.Conn) net.Conn {
 	return conn
 }
 
-// Cut closes a connection without the last message of TLS. If the other side refused that message,
-// Last would take its bytes for those of an answer.
+// Cut closes a connection without TLS's close_notify. If the other side refused that message,
+// Last would take its bytes for those of a response.
 func Cut(conn net.Conn) { inner(conn).Close() }
 
 // Reset closes a connection so that the other side's next read or write fails. What was written
@@ -34,8 +34,8 @@ type End struct {
 	Unread int  // bytes that have arrived, and that its program has not read; 0 if Closed
 }
 
-// simulated is a connection in a simulated network. It answers these questions itself,
-// instead of the kernel.
+// simulated is a connection in a simulated network. This package asks it instead of the
+// kernel.
 type simulated interface {
 	Unacknowledged() int
 	PeerClosed() bool

@@ -46,8 +46,8 @@ func queued(fd int) int {
 	return int(n)
 }
 
-// payload returns how many written bytes are in the bytes that wait in the kernel. With
-// TLS it is a low estimate: up to three quarters of a short answer are overhead.
+// payload converts the bytes that wait in the kernel into bytes that the caller has written. With
+// TLS it is a low estimate: up to three quarters of a short response are overhead.
 func payload(conn net.Conn, waiting int) int64 {
 	if inner(conn) != conn {
 		return int64(waiting / 4)
@@ -67,11 +67,11 @@ func Last(conn net.Conn, written int64) int64 {
 		return written - int64(s.Unacknowledged())
 	}
 	received := written
-	for since := time.Now(); time.Since(since) < lastWithin; time.Sleep(time.Millisecond) {
+	for since := time.Now(); time.Since(since) < lastTimeout; time.Sleep(time.Millisecond) {
 		settled := true
 		_ = control(inner(conn), func(fd int) error {
 			info, unknown := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-			left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // after the state, so that it is final if that is
+			left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // read after the state, so it is final if the state is
 			switch {
 			case err != nil || unknown != nil:
 			case info.State != tcpClose:
@@ -91,9 +91,9 @@ func Last(conn net.Conn, written int64) int64 {
 	return received
 }
 
-// lastWithin is how long Last waits until the other side has accepted or refused the data
+// lastTimeout is how long Last waits until the other side has accepted or refused the data
 // on its way. After that time, the data counts as received.
-const lastWithin = 5 * time.Second
+const lastTimeout = 5 * time.Second
 
 const tcpClose = 7 // the state TCP_CLOSE
 
@@ -117,6 +117,7 @@ func endedInOrder(fd int) bool {
 
 var errNoTCP = errors.New("not a TCP connection")
 
+// control calls do with the file descriptor of a TCP connection.
 func control(conn net.Conn, do func(fd int) error) error {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -144,10 +145,10 @@ type Watch struct {
 
 	running sync.Once
 
-	mu    sync.Mutex
-	next  int32
-	over  bool // Close was called: nothing is added any more
-	close map[int32]func()
+	mu       sync.Mutex
+	next     int32
+	isClosed bool // Close was called: nothing is added any more
+	close    map[int32]func()
 	// simulated holds the watched connections that the kernel doesn't know. Look asks
 	// them.
 	simulated map[int32]simulated
@@ -173,7 +174,7 @@ func NewWatch() (*Watch, error) {
 func (w *Watch) Add(conn net.Conn, closed func()) (forget func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over {
+	if w.isClosed {
 		return func() {}
 	}
 	w.next++
@@ -258,10 +259,10 @@ func (w *Watch) closedInSimulation() (ids []int32) {
 // Close ends the watch. Further calls do nothing.
 func (w *Watch) Close() {
 	w.mu.Lock()
-	was := w.over
-	w.over = true
+	wasClosed := w.isClosed
+	w.isClosed = true
 	w.mu.Unlock()
-	if was {
+	if wasClosed {
 		return
 	}
 	w.running.Do(func() { close(w.done) })

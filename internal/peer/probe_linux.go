@@ -9,7 +9,7 @@ import (
 
 // Probe returns an error if the kernel does not tell what the other side of a connection has
 // received. Then all written bytes count as received. It tries that once, over loopback, since a
-// sandbox such as gVisor accepts the question and always answers 0. If there is no loopback, Probe
+// sandbox such as gVisor accepts the ioctl and always returns 0. If there is no loopback, Probe
 // can't tell, and returns nil.
 func Probe() error { return probed() }
 
@@ -44,7 +44,8 @@ func unreadConnection() (fd int, done func(), err error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	if fd, err = smallSocket(); err != nil {
+	fd, err = smallSocket()
+	if err != nil {
 		unix.Close(listener)
 		return 0, nil, err
 	}
@@ -53,7 +54,8 @@ func unreadConnection() (fd int, done func(), err error) {
 		unix.Close(fd)
 	}
 	var addr unix.Sockaddr
-	if err = errors.Join(unix.Bind(listener, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(listener, 1)); err == nil {
+	err = errors.Join(unix.Bind(listener, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(listener, 1))
+	if err == nil {
 		addr, err = unix.Getsockname(listener)
 	}
 	if err == nil {

@@ -34,12 +34,12 @@ func Widen(conn net.Conn) {
 	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0) })
 }
 
-// mostUnsent is how many bytes may wait in the kernel until the other side has room for them.
-const mostUnsent = 128 << 10
+// maxUnsent is how many bytes may wait in the kernel until the other side has room for them.
+const maxUnsent = 128 << 10
 
 // LimitUnsent makes writes wait as soon as the other side doesn't keep up. Otherwise the kernel
 // takes megabytes. Bytes that are on their way don't count, so distance costs no throughput.
-func LimitUnsent(conn net.Conn) { limitUnsent(conn, mostUnsent) }
+func LimitUnsent(conn net.Conn) { limitUnsent(conn, maxUnsent) }
 
 // TakeAll undoes LimitUnsent, also for a write that is waiting. What the kernel has taken is sent even
 // after the process has ended.

@@ -12,7 +12,7 @@ import (
 // it holds its lock.
 type Idle[C io.Closer] struct {
 	mu     sync.Mutex
-	all    []entry[C] // the one that was used last is the last
+	all    []entry[C] // the most recently used one comes last
 	closed bool
 }
 
@@ -58,7 +58,7 @@ func (p *Idle[C]) Expire(before time.Time) {
 	p.drop(func(e entry[C], _ int) bool { return e.since.Before(before) })
 }
 
-// Trim closes the connections, but for the keep that were used last.
+// Trim closes all connections except the most recently used ones. keep says how many stay.
 func (p *Idle[C]) Trim(keep int) {
 	p.drop(func(_ entry[C], newer int) bool { return newer >= keep })
 }
@@ -71,7 +71,7 @@ func (p *Idle[C]) Close() {
 	p.Trim(0)
 }
 
-// drop closes the connections that match. newer is how many were used after one.
+// drop closes the connections that match. newer is the number of connections that were used later.
 func (p *Idle[C]) drop(matches func(e entry[C], newer int) bool) {
 	var dropped []C
 	p.mu.Lock()

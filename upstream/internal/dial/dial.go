@@ -33,8 +33,8 @@ type Dialer struct {
 	auth  *sasl.Authenticator
 	// normalise says in which form SCRAM's password has worked last.
 	normalise atomic.Bool
-	// own reports whether this process itself listens on an address; nil before Avoid.
-	own atomic.Pointer[func(net.Addr) bool]
+	// isOwnAddr reports whether this process itself listens on an address; nil before Avoid.
+	isOwnAddr atomic.Pointer[func(net.Addr) bool]
 }
 
 // New returns a dialer. It reads no file yet.
@@ -57,7 +57,7 @@ func CheckTLS(files *certs.Files) error {
 }
 
 // Avoid makes Dial refuse connections that lead to this process itself.
-func (d *Dialer) Avoid(own func(net.Addr) bool) { d.own.Store(&own) }
+func (d *Dialer) Avoid(own func(net.Addr) bool) { d.isOwnAddr.Store(&own) }
 
 // Session is a connection with an authentication that ends at a certain time (KIP-368). The
 // broker closes it at the first request after that.
@@ -112,7 +112,7 @@ func (d *Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, d.explainConnect(addr, err)
 	}
-	if own := d.own.Load(); own != nil && (*own)(conn.RemoteAddr()) {
+	if own := d.isOwnAddr.Load(); own != nil && (*own)(conn.RemoteAddr()) {
 		conn.Close()
 		return nil, LeadsToOncegate(addr)
 	}

@@ -52,7 +52,8 @@ func (d *Dialer) explainTLS(addr string, err error) error {
 		e.Advice = "connect by a name that is in the certificate, or set UPSTREAM_TLS_SERVER_NAME to one"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		// The text doesn't contain the current time, so that it is the same each time.
-		if e.Err = errors.New("the certificate has expired or is not valid yet"); invalid.Cert != nil {
+		e.Err = errors.New("the certificate has expired or is not valid yet")
+		if invalid.Cert != nil {
 			e.Err = fmt.Errorf("the certificate has expired or is not valid yet: it is valid from %s to %s", invalid.Cert.NotBefore.UTC().Format(time.RFC3339), invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
 		}
 		e.Advice = "renew the broker's certificate, or correct this machine's clock"

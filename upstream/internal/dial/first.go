@@ -42,7 +42,8 @@ func First[T any](ctx context.Context, all []string, from int, try func(context.
 		}
 	}()
 	errs = make([]error, len(all))
-	for begin(); ; {
+	begin()
+	for {
 		timer := time.NewTimer(nextAddress)
 		select {
 		case r := <-results:

@@ -36,8 +36,8 @@ func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sar
 	if err != nil {
 		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
 	}
-	lent := &lentConn{Conn: conn}
-	cfg.Net.Proxy.Dialer = lent
+	recorder := &handshakeConn{Conn: conn}
+	cfg.Net.Proxy.Dialer = recorder
 	broker := sarama.NewBroker(addr)
 	if err := broker.Open(cfg); err != nil {
 		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: err}
@@ -47,7 +47,7 @@ func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sar
 	done := make(chan error, 1)
 	go func() {
 		_, err := broker.Connected()
-		lent.takeBack(err == nil)
+		recorder.takeBack(err == nil)
 		broker.Close()
 		done <- err
 	}()
@@ -58,17 +58,17 @@ func (d *Dialer) logIn(ctx context.Context, conn net.Conn, addr string, cfg *sar
 		err = ctx.Err()
 	}
 	if err != nil {
-		return time.Time{}, d.explainSASL(addr, err, lent.story(), secrets)
+		return time.Time{}, d.explainSASL(addr, err, recorder.info(), secrets)
 	}
 	// sarama sets deadlines and doesn't clear them.
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return time.Time{}, &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: Reason(err)}
 	}
-	return lent.story().ends, nil
+	return recorder.info().ends, nil
 }
 
 // explainSASL turns the error of a SASL handshake into an Error.
-func (d *Dialer) explainSASL(addr string, err error, s story, secrets []string) error {
+func (d *Dialer) explainSASL(addr string, err error, s handshakeInfo, secrets []string) error {
 	e := &Error{Addr: addr, Step: StepSASL, Mechanism: d.cfg.SASL.Mechanism, Err: sasl.Scrubbed(Reason(err), secrets...)}
 	switch {
 	case errors.Is(err, sarama.ErrUnsupportedSASLMechanism):
@@ -101,10 +101,10 @@ func (d *Dialer) explainSASL(addr string, err error, s story, secrets []string) 
 	return e
 }
 
-// lentConn lends an open connection to sarama. It records what is sent and received, since
+// handshakeConn gives sarama an open connection for the handshake. It records what is sent and received, since
 // sarama doesn't tell how long the session lasts, or which mechanisms the broker offers. After
 // takeBack, sarama's Close leaves the connection open.
-type lentConn struct {
+type handshakeConn struct {
 	net.Conn
 	mu             sync.Mutex
 	taken          bool
@@ -112,41 +112,42 @@ type lentConn struct {
 	last           time.Time // when something was last received
 }
 
-// storyLimit limits what is recorded of a handshake. Usually that is a few kilobytes, Kerberos
+// maxRecorded limits what is recorded of a handshake. Usually that is a few kilobytes, Kerberos
 // tickets included.
-const storyLimit = 1 << 20
+const maxRecorded = 1 << 20
 
 // Dial implements proxy.Dialer, through which sarama gets its connection.
-func (c *lentConn) Dial(string, string) (net.Conn, error) { return c, nil }
+func (c *handshakeConn) Dial(string, string) (net.Conn, error) { return c, nil }
 
-func (c *lentConn) Read(p []byte) (int, error) {
+func (c *handshakeConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.received)+n <= storyLimit {
+	if len(c.received)+n <= maxRecorded {
 		c.received = append(c.received, p[:n]...)
 	}
 	c.last = time.Now()
 	return n, err
 }
 
-func (c *lentConn) Write(p []byte) (int, error) {
+func (c *handshakeConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.sent)+n <= storyLimit {
+	if len(c.sent)+n <= maxRecorded {
 		c.sent = append(c.sent, p[:n]...)
 	}
 	return n, err
 }
 
-func (c *lentConn) takeBack(taken bool) {
+// takeBack sets whether Close leaves the connection open.
+func (c *handshakeConn) takeBack(taken bool) {
 	c.mu.Lock()
 	c.taken = taken
 	c.mu.Unlock()
 }
 
-func (c *lentConn) Close() error {
+func (c *handshakeConn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.taken {
@@ -155,7 +156,7 @@ func (c *lentConn) Close() error {
 	return c.Conn.Close()
 }
 
-// story is what the record of a handshake tells.
+// handshakeInfo holds what was found in the recorded frames of a handshake.
 type story struct {
 	offered        []string  // the broker's mechanisms, if it refuses the requested one
 	authenticating bool      // SaslAuthenticate was sent
@@ -163,9 +164,9 @@ type story struct {
 	ends           time.Time // of the session; zero for never
 }
 
-// story reads the recorded frames. It ignores frames that it can't read: after SaslHandshake
+// info reads the recorded frames. It ignores frames that it can't read: after SaslHandshake
 // v0, tokens follow that are no Kafka messages.
-func (c *lentConn) story() (s story) {
+func (c *handshakeConn) info() (s handshakeInfo) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	requests, responses := frames(c.sent), frames(c.received)
@@ -182,12 +183,14 @@ func (c *lentConn) story() (s story) {
 		switch kmsg.Key(key) {
 		case kmsg.SASLHandshake:
 			m := kmsg.NewPtrSASLHandshakeResponse()
-			if m.SetVersion(version); m.ReadFrom(body) == nil && m.ErrorCode != 0 {
+			m.SetVersion(version)
+			if m.ReadFrom(body) == nil && m.ErrorCode != 0 {
 				s.offered = m.SupportedMechanisms
 			}
 		case kmsg.SASLAuthenticate:
 			m := kmsg.NewPtrSASLAuthenticateResponse()
-			if m.SetVersion(version); m.IsFlexible() && len(body) > 0 {
+			m.SetVersion(version)
+			if m.IsFlexible() && len(body) > 0 {
 				body = body[1:] // the response header's tags: none
 			}
 			if m.ReadFrom(body) != nil {

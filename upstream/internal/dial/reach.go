@@ -40,7 +40,7 @@ func (r *Reach) Connected(addr string, err error) {
 // Probed records whether the broker at addr answers requests.
 func (r *Reach) Probed(addr string, err error) { r.note(addr, err, IsAfterConnecting(err)) }
 
-// IsAfterConnecting reports whether a dial has failed at a step behind TLS.
+// IsAfterConnecting reports whether a dial has failed at a step after TLS.
 func IsAfterConnecting(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && (e.Step == StepSASL || e.Step == StepRequest)

@@ -12,16 +12,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errTLSAlert means that the answer is not a frame but an alert from a TLS server.
-var errTLSAlert = errors.New("the answer is TLS")
+// errTLSAlert means that the response is not a frame but an alert from a TLS server.
+var errTLSAlert = errors.New("the response is TLS")
 
-// errHTTP means that the answer is from a web server.
-var errHTTP = errors.New("the answer is HTTP, so this is not a Kafka port; check UPSTREAM_BROKERS")
+// errHTTP means that the response is from a web server.
+var errHTTP = errors.New("the response is HTTP, so this is not a Kafka port; check UPSTREAM_BROKERS")
 
-// answerLimit limits the answers to Oncegate's own questions, in bytes.
-const answerLimit = 64 << 20
+// maxResponseBytes limits the responses to Oncegate's own requests, in bytes.
+const maxResponseBytes = 64 << 20
 
-// RoundTrip sends one request and reads its answer.
+// RoundTrip sends one request and reads its response.
 func RoundTrip(ctx context.Context, conn net.Conn, clientID string, req kmsg.Request) (kmsg.Response, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		conn.SetDeadline(deadline)
@@ -47,11 +47,11 @@ func RoundTrip(ctx context.Context, conn net.Conn, clientID string, req kmsg.Req
 		return nil, err
 	}
 	size := int(binary.BigEndian.Uint32(head[:]))
-	if size < 4 || size > answerLimit {
-		return nil, fmt.Errorf("the answer of %d bytes is no Kafka answer", size)
+	if size < 4 || size > maxResponseBytes {
+		return nil, fmt.Errorf("the response of %d bytes is no Kafka response", size)
 	}
 	if got := binary.BigEndian.Uint32(head[4:]); got != correlation {
-		return nil, fmt.Errorf("the answer is to request %d, not to %d", got, correlation)
+		return nil, fmt.Errorf("the response is to request %d, not to %d", got, correlation)
 	}
 	body := make([]byte, size-4)
 	if _, err := io.ReadFull(conn, body); err != nil {
@@ -61,7 +61,7 @@ func RoundTrip(ctx context.Context, conn net.Conn, clientID string, req kmsg.Req
 	// The header of ApiVersions' response has no tags in any version (KIP-511).
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		if len(body) == 0 || body[0] != 0 {
-			return nil, errors.New("the answer's header has unknown tags")
+			return nil, errors.New("the response's header has unknown tags")
 		}
 		body = body[1:]
 	}

@@ -108,7 +108,7 @@ func Check(s *Config) (errs []error) {
 	return errs
 }
 
-// Authenticator turns a Config into settings for sarama, for each connection anew.
+// Authenticator turns a Config into settings for sarama, once for each connection.
 type Authenticator struct {
 	cfg    Config
 	tokens *tokenCache // of OAUTHBEARER and AWS_MSK_IAM
@@ -141,7 +141,8 @@ func (a *Authenticator) Configure(ctx context.Context, cfg *sarama.Config, norma
 	login.Mechanism = sarama.SASLMechanism(a.cfg.Mechanism)
 	login.User = a.cfg.User
 	if a.cfg.Password != nil {
-		if login.Password, err = a.cfg.Password(); err != nil {
+		login.Password, err = a.cfg.Password()
+		if err != nil {
 			return nil, fmt.Errorf("the password can't be read: %w", err)
 		}
 		secrets = append(secrets, login.Password)
@@ -220,5 +221,5 @@ func (a *Authenticator) Refused(secrets []string) {
 	}
 }
 
-// Scrubbed is secrets.Scrubbed.
+// Scrubbed returns err with the hidden texts removed from its message.
 func Scrubbed(err error, hidden ...string) error { return secrets.Scrubbed(err, hidden...) }

@@ -26,12 +26,12 @@ type Config struct {
 	Log           *zap.Logger
 }
 
-// Emulator holds what all stand-ins know of producers and partitions.
+// Emulator holds what all connections know of producers and partitions.
 type Emulator struct {
 	cfg     Config
 	started time.Time
 	lastID  atomic.Int64 // the producer id that was given out last
-	// Producers with higher ids than forgotten have written nothing that isn't known, up to lastID.
+	// All writes are known of the producers whose ids are above forgotten, up to lastID.
 	forgotten atomic.Int64
 
 	mu         sync.Mutex
@@ -45,8 +45,8 @@ type place struct {
 	index int32
 }
 
-// partition connects the core with its users. Only one of them has the turn, from the decision on a
-// batch to the broker's answer.
+// partition holds the core of one partition. A request locks it by sending to turn, and keeps the lock
+// from the decision on its batch until the broker's response.
 type partition struct {
 	users int // requests that name it; guarded by Emulator.mu
 	turn  chan struct{}
@@ -79,7 +79,7 @@ func (e *Emulator) LeaseID() int64 { return e.newID() - 1 }
 
 func isLeased(id int64) bool { return id%2 == 1 }
 
-// IsNew reports whether a producer can't have written anything that isn't known.
+// IsNew reports whether the emulator knows everything that a producer has written.
 func (e *Emulator) IsNew(id int64) bool { return id > e.forgotten.Load() && id <= e.lastID.Load() }
 
 // partition returns what is known of a partition. The caller must call release.
@@ -102,7 +102,8 @@ func (e *Emulator) release(batches []checked) {
 	defer e.mu.Unlock()
 	for i := range batches {
 		p := batches[i].part
-		if p.users--; p.users == 0 && !p.open {
+		p.users--
+		if p.users == 0 && !p.open {
 			delete(e.partitions, batches[i].at)
 		}
 	}
@@ -134,8 +135,8 @@ func (e *Emulator) since(c *checked) time.Time {
 	return time.UnixMilli(c.header.BaseTimestamp)
 }
 
-// idleTime returns after how long a partition with so many producers forgets an idle one. If that one
-// comes back, the log is searched once, and any sequence is accepted.
+// idleTime returns how long a partition with this number of producers remembers an idle one. If that one
+// comes back later, the log is searched once, and any sequence is accepted.
 func idleTime(producers int) time.Duration {
 	switch {
 	case producers > 10_000:
@@ -156,7 +157,14 @@ func (e *Emulator) sweep(p *partition) {
 	p.swept = now
 	idle := idleTime(p.core.Len()).Milliseconds()
 	highest := min(p.core.Sweep(now-idle), e.lastID.Load()) // an earlier process may have given out higher ids
-	for known := e.forgotten.Load(); highest > known && !e.forgotten.CompareAndSwap(known, highest); known = e.forgotten.Load() {
+	for {
+		known := e.forgotten.Load()
+		if highest <= known {
+			return
+		}
+		if e.forgotten.CompareAndSwap(known, highest) {
+			return
+		}
 	}
 }
 
@@ -167,13 +175,13 @@ type emulated struct {
 	standIn *standIn
 }
 
-// lastWords is how long a standIn may take to finish after its connection was closed: the last
-// request may need no answer, and still has to reach the broker.
-const lastWords = time.Second
+// closeTimeout is how long a standIn may take to finish after its connection was closed: the last
+// request may need no response, and still has to reach the broker.
+const closeTimeout = time.Second
 
 func (c *emulated) Close() error {
 	c.standIn.leave.Do(func() {
-		c.standIn.broker.SetDeadline(time.Now().Add(lastWords))
+		c.standIn.broker.SetDeadline(time.Now().Add(closeTimeout))
 		close(c.standIn.left)
 	})
 	return c.Conn.Close()
@@ -182,7 +190,7 @@ func (c *emulated) Close() error {
 func (c *emulated) LocalAddr() net.Addr  { return c.standIn.broker.LocalAddr() }
 func (c *emulated) RemoteAddr() net.Addr { return c.standIn.broker.RemoteAddr() }
 
-// Read tells a reset of the broker's connection from its end. A pipe knows only an end.
+// Read returns ECONNRESET if the broker has reset its connection. The pipe alone would return io.EOF.
 func (c *emulated) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err == io.EOF && c.standIn.wasReset.Load() {
@@ -191,7 +199,7 @@ func (c *emulated) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Wrap puts a standIn before a broker.
+// Wrap returns a connection to the broker that goes through a new standIn.
 func (e *Emulator) Wrap(broker net.Conn) net.Conn {
 	near, far := net.Pipe()
 	s := newStandIn(e, far, broker)

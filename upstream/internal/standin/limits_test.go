@@ -27,7 +27,7 @@ func TestEmulateClientThatDoesNotRead(t *testing.T) {
 		deaf := &byHand{t: t, conn: e.Wrap(broker), id: e.newID()}
 		defer deaf.conn.Close()
 		for range 2 { // the first is being written, and the second waits
-			deaf.conn.(*emulated).standIn.client.Write(make([]byte, mostWaiting+1))
+			deaf.conn.(*emulated).standIn.client.Write(make([]byte, maxWaiting+1))
 		}
 		request := wire.AppendRequest(nil, 1, "test", deaf.request(0, 0))
 		deaf.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...))

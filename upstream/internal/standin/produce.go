@@ -22,20 +22,20 @@ import (
 
 // checked is a batch of a Produce request whose sequence Oncegate checks.
 type checked struct {
-	i       int // which partition of the request
-	at      place
-	part    *partition
-	batch   emulate.Batch
-	header  *wire.BatchHeader
-	records []byte
-	own     *wire.PartitionAnswer // Oncegate's own answer; nil if the batch goes to the broker
+	i           int // which partition of the request
+	at          place
+	part        *partition
+	batch       emulate.Batch
+	header      *wire.BatchHeader
+	records     []byte
+	ownResponse *wire.PartitionAnswer // Oncegate's own response; nil if the batch goes to the broker
 }
 
-func (c *checked) answer(code int16, offset int64) {
-	c.own = &wire.PartitionAnswer{ErrorCode: code, BaseOffset: offset, LogAppendTime: -1, LogStartOffset: -1}
+func (c *checked) respond(code int16, offset int64) {
+	c.ownResponse = &wire.PartitionAnswer{ErrorCode: code, BaseOffset: offset, LogAppendTime: -1, LogStartOffset: -1}
 }
 
-func (c *checked) refuse(code int16) { c.answer(code, -1) }
+func (c *checked) refuse(code int16) { c.respond(code, -1) }
 
 // produce checks the batches of a Produce request. It forwards the new ones without their producer
 // id.
@@ -51,16 +51,16 @@ func (s *standIn) produce(request []byte) error {
 			batches[i].mark()
 		}
 		s.awaited.Store(-1)
-		s.unheard.Store(true)
+		s.sentAcks0.Store(true)
 		return s.send(request)
 	}
 	for {
-		answer, wait, err := s.takeTurn(request, batches)
+		resp, wait, err := s.takeTurn(request, batches)
 		if err != nil {
 			return err
 		}
 		if wait <= 0 {
-			return s.reply(answer) // after the turn, since the client may not read
+			return s.reply(resp) // after the turn, since the client may not read
 		}
 		if err := s.pause(wait); err != nil {
 			return err
@@ -69,8 +69,8 @@ func (s *standIn) produce(request []byte) error {
 }
 
 // takeTurn decides on the batches and sends them to the broker, while nobody else writes to their
-// partitions. It returns the answer for the client, or the time until a log has to be searched again.
-func (s *standIn) takeTurn(request []byte, batches []checked) (answer []byte, wait time.Duration, err error) {
+// partitions. It returns the response for the client, or the time until a log has to be searched again.
+func (s *standIn) takeTurn(request []byte, batches []checked) (resp []byte, wait time.Duration, err error) {
 	for i := range batches {
 		select {
 		case batches[i].part.turn <- struct{}{}:
@@ -84,29 +84,30 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (answer []byte, wa
 	}
 	for i := range batches {
 		c := &batches[i]
-		if c.own != nil {
+		if c.ownResponse != nil {
 			continue
 		}
 		later, err := s.decide(c)
 		if errors.Is(err, logs.ErrNotCommitted) || errors.Is(err, logs.ErrWithheld) {
-			s.waitedInVain, err = time.Now(), sarama.ErrNotEnoughReplicas
+			s.waitTimedOut = time.Now()
+			err = sarama.ErrNotEnoughReplicas
 		}
 		var refusal sarama.KError
 		if errors.As(err, &refusal) {
-			c.refuse(reword(refusal))
+			c.refuse(codeForClient(refusal))
 		} else if err != nil {
 			return nil, 0, err
 		}
 		wait = max(wait, later)
 	}
 	if wait <= 0 {
-		answer, err = s.write(request, batches)
+		resp, err = s.write(request, batches)
 	}
-	return answer, wait, err
+	return resp, wait, err
 }
 
-// toCheck returns the batches with a producer id, by topic and partition. As everybody takes turns
-// in this order, nobody waits for ever.
+// toCheck returns the batches with a producer id, by topic and partition. All requests lock their
+// partitions in this order, so there is no deadlock.
 func (s *standIn) toCheck(request []byte) []checked {
 	all := make([]checked, 0, len(s.request.Partitions))
 	for i := range s.request.Partitions {
@@ -127,15 +128,16 @@ func (s *standIn) toCheck(request []byte) []checked {
 	return all
 }
 
-// mark replaces the producer id by its mark.
+// mark removes the producer id from the batch, and writes the mark by which a search recognises it.
+// See emulate.Batch.Mark.
 func (c *checked) mark() {
 	epoch, sequence := c.batch.Mark()
 	wire.StampBatch(c.records, -1, epoch, sequence)
 }
 
-// reword returns the error code for the client of a batch, if the broker has refused to answer a
-// question about its partition.
-func reword(refusal sarama.KError) int16 {
+// codeForClient returns the error code for the client of a batch, if the broker has refused a
+// request about its partition.
+func codeForClient(refusal sarama.KError) int16 {
 	switch refusal {
 	case sarama.ErrUnknownTopicOrPartition, sarama.ErrTopicAuthorizationFailed, sarama.ErrInvalidTxnState:
 		return int16(refusal)
@@ -143,13 +145,13 @@ func reword(refusal sarama.KError) int16 {
 	return wire.NotLeaderOrFollower // the client looks for the leader, and tries again
 }
 
-// staleEnd is after how many milliseconds the end of a log is asked for again. Others write to it,
+// staleEnd is how long the known end of a log is used, in milliseconds. Others write to it,
 // too, and a search for a lost batch can only read so much.
 const staleEnd = 5000
 
 func (s *standIn) isStale(p *partition) bool { return !p.open || s.now() > p.seen+staleEnd }
 
-// askEnds asks for the ends of several logs in one request. It leaves refusals to decide.
+// askEnds asks for the ends of several logs in one request. It ignores error codes; decide handles them.
 func (s *standIn) askEnds(batches []checked) error {
 	if len(batches) < 2 {
 		return nil
@@ -171,14 +173,14 @@ func (s *standIn) askEnds(batches []checked) error {
 	if len(asked) == 0 {
 		return nil
 	}
-	answer, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: logs.AsConsumer, Topics: topics})
+	resp, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: logs.AsConsumer, Topics: topics})
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.ListOffsetsResponse).Topics {
-		for _, told := range t.Partitions {
-			if p := asked[place{t.Topic, told.Partition}]; p != nil && told.ErrorCode == 0 {
-				s.reached(p, told.Offset)
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, part := range t.Partitions {
+			if p := asked[place{t.Topic, part.Partition}]; p != nil && part.ErrorCode == 0 {
+				s.reached(p, part.Offset)
 			}
 		}
 	}
@@ -186,13 +188,13 @@ func (s *standIn) askEnds(batches []checked) error {
 }
 
 // reached tells the core where a log ends. The wait for batches of an earlier process counts from the
-// broker's first answer, or each partition would add its own.
+// broker's first response, so that the waits of several partitions don't add up.
 func (s *standIn) reached(p *partition, end int64) {
-	s.awake = cmp.Or(s.awake, s.now())
+	s.firstEndAt = cmp.Or(s.firstEndAt, s.now())
 	if p.open {
 		p.core.Reached(end)
 	} else {
-		p.core.Open(end, s.awake)
+		p.core.Open(end, s.firstEndAt)
 	}
 	p.open, p.seen = true, s.now()
 }
@@ -232,13 +234,13 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 		case emulate.Answer:
 			there, err := s.holds(c, log, v)
 			switch {
-			case err != nil || c.own != nil:
+			case err != nil || c.ownResponse != nil:
 				return 0, err
 			case !there:
 				core.Forget(c.batch, s.now())
 				continue
 			case v.Code == 0:
-				c.answer(0, v.Offset)
+				c.respond(0, v.Offset)
 			default:
 				c.refuse(v.Code)
 			}
@@ -247,7 +249,7 @@ func (s *standIn) decide(c *checked) (later time.Duration, err error) {
 			if wait := v.At - s.now(); wait > 0 {
 				return time.Duration(wait) * time.Millisecond, nil
 			}
-			if err := s.search(c, log, v); err != nil || c.own != nil {
+			if err := s.search(c, log, v); err != nil || c.ownResponse != nil {
 				return 0, err
 			}
 		}
@@ -261,10 +263,10 @@ func (s *standIn) holds(c *checked, log *logReader, v emulate.Verdict) (bool, er
 	case !errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		return there, err
 	case v.Code == 0:
-		s.unclear(c, err)
+		s.handleAmbiguous(c, err)
 		return false, nil
 	}
-	// Everybody who may write may ask for the end of the log.
+	// The right to write is enough to ask for the end of the log.
 	end, err := log.Offset(context.Background(), logs.AsConsumer, logs.Newest)
 	return end > v.Offset, err
 }
@@ -277,15 +279,15 @@ func (c *checked) contentOf(b emulate.Batch) []byte {
 	return nil
 }
 
-// clocksDiffer is how much the clocks of brokers and clients may differ, if the topic has the
+// maxClockSkew is how much the clocks of brokers and clients may differ, if the topic has the
 // brokers' timestamps. A longer time would make the first search after a restart slower.
-const clocksDiffer = 10 * time.Second
+const maxClockSkew = 10 * time.Second
 
 // search carries out a Search verdict.
 func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err error) {
 	from, began := v.Offset, s.now()
 	if from < 0 {
-		from, err = log.OffsetSince(context.Background(), s.since(c).Add(-clocksDiffer))
+		from, err = log.OffsetSince(context.Background(), s.since(c).Add(-maxClockSkew))
 		if err != nil {
 			return err
 		}
@@ -294,14 +296,15 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 	core := &c.part.core
 	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed), errors.Is(err, logs.ErrTooMuch), err == nil && found.unmarked && found.offset < 0:
-		if core.GiveUp(v.Batch, s.now()); v.Batch == c.batch {
-			s.unclear(c, err)
+		core.GiveUp(v.Batch, s.now())
+		if v.Batch == c.batch {
+			s.handleAmbiguous(c, err)
 		}
 	case err != nil:
-		core.Interrupted(v.Batch, found.behind)
+		core.Interrupted(v.Batch, found.next)
 		return err
 	case found.offset < 0:
-		core.Absent(v.Batch, found.behind, began, s.now())
+		core.Absent(v.Batch, found.next, began, s.now())
 	default:
 		v.Batch.Last = found.last
 		core.Found(v.Batch, found.offset, s.now())
@@ -309,9 +312,9 @@ func (s *standIn) search(c *checked, log *logReader, v emulate.Verdict) (err err
 	return nil
 }
 
-// unclear is called if nobody can tell whether a batch is stored. It refuses the batch if the
+// handleAmbiguous is called if nobody can tell whether a batch is stored. It refuses the batch if the
 // settings say so. Otherwise the batch is written again.
-func (s *standIn) unclear(c *checked, err error) {
+func (s *standIn) handleAmbiguous(c *checked, err error) {
 	if s.cfg.FailAmbiguous {
 		c.refuse(wire.PolicyViolation) // after this error, clients don't send the batch again
 	}
@@ -331,68 +334,70 @@ func (s *standIn) pause(d time.Duration) error {
 }
 
 // write sends the broker the batches that Oncegate has not answered itself, and tells the core what
-// became of them. It returns the answer for the client.
+// became of them. It returns the response for the client.
 func (s *standIn) write(request []byte, batches []checked) ([]byte, error) {
 	req := &s.request
-	own := make([]*checked, len(req.Partitions))
+	byIndex := make([]*checked, len(req.Partitions))
 	local := 0
 	for i := range batches {
 		c := &batches[i]
-		if own[c.i] = c; c.own != nil {
+		byIndex[c.i] = c
+		if c.ownResponse != nil {
 			local++
 		} else {
 			c.mark()
 		}
 	}
-	answered := func(i int) bool { return own[i] != nil && own[i].own != nil }
+	answered := func(i int) bool { return byIndex[i] != nil && byIndex[i].ownResponse != nil }
 	if local > 0 && local == len(req.Partitions) {
-		return req.AppendResponse(nil, func(i int) wire.PartitionAnswer { return *own[i].own }), nil
+		return req.AppendResponse(nil, func(i int) wire.PartitionAnswer { return *byIndex[i].ownResponse }), nil
 	}
 	sent := request
 	if local > 0 {
 		sent = req.AppendSplit(make([]byte, prefix), request[prefix:], func(i int) bool { return !answered(i) })
 		binary.BigEndian.PutUint32(sent, uint32(len(sent)-prefix))
 	}
-	answer, err := s.exchange(sent)
+	resp, err := s.exchange(sent)
 	if err == nil {
-		err = s.answer.Peek(req.Header.Version, answer)
+		err = s.response.Peek(req.Header.Version, resp)
 	}
 	if err != nil {
-		s.answer.Partitions = nil
+		s.response.Partitions = nil
 	}
 	s.learn(batches)
 	if err != nil || local == 0 {
-		return answer, err
+		return resp, err
 	}
-	return req.AppendMerged(nil, &s.answer, answer, func(i int) (wire.PartitionAnswer, bool) {
+	return req.AppendMerged(nil, &s.response, resp, func(i int) (wire.PartitionAnswer, bool) {
 		if !answered(i) {
 			return wire.PartitionAnswer{}, false
 		}
-		return *own[i].own, true
+		return *byIndex[i].ownResponse, true
 	}), nil
 }
 
-// learn tells the core what the broker has answered. Without an answer, nobody knows whether a batch
+// learn tells the core what the broker has answered. Without a response, nobody knows whether a batch
 // is stored.
 func (s *standIn) learn(batches []checked) {
-	told := make([]*wire.ProduceResponsePartition, len(s.request.Partitions))
-	for j := range s.answer.Partitions {
-		p := &s.answer.Partitions[j]
+	responses := make([]*wire.ProduceResponsePartition, len(s.request.Partitions))
+	for j := range s.response.Partitions {
+		p := &s.response.Partitions[j]
 		if i := s.request.Find(p.Topic, p.TopicID, p.Index); i >= 0 {
-			told[i] = p
+			responses[i] = p
 		}
 	}
 	for i := range batches {
 		c := &batches[i]
-		if c.own != nil {
+		if c.ownResponse != nil {
 			continue
 		}
-		t := told[c.i]
+		t := responses[c.i]
 		if t == nil {
 			c.part.core.Lost(c.batch, false, s.now())
 			continue
 		}
-		switch m := meaning.Of(meaning.Answer{Code: t.ErrorCode, Offset: t.BaseOffset}); {
+		m := meaning.Of(meaning.Answer{Code: t.ErrorCode, Offset: t.BaseOffset})
+		switch {
 		case m.Outcome == meaning.Stored && m.Offset >= 0: // the core needs to know where
 			c.part.core.Stored(c.batch, m.Offset, s.now())
 			c.part.seen = s.now()

@@ -17,7 +17,7 @@ import (
 // found if the answer gets lost.
 func TestEmulateQuietProducerOfABusyPartition(t *testing.T) {
 	fake.InBubble(t, func(t *testing.T) {
-		for _, others := range []int{1, mostReads + 10} {
+		for _, others := range []int{1, maxReads + 10} {
 			k := fake.StartPlain(t)
 			var lose, next atomic.Bool
 			k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {

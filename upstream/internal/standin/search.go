@@ -25,27 +25,27 @@ type logReader struct {
 	patience time.Duration // how long it waits for the followers
 }
 
-// mostPatience is how long a search waits for the followers. With too few of them, it would wait for
+// maxPatience is how long a search waits for the followers. With too few of them, it would wait for
 // ever, and so would all other partitions on the connection.
-const mostPatience = 5 * time.Second
+const maxPatience = 5 * time.Second
 
-// patience returns how long a search may wait for the followers. If one has just waited in vain, the
-// next ones hardly wait.
+// patience returns how long a search may wait for the followers. If such a wait has timed out in the
+// last minute, it is very short.
 func (s *standIn) patience() time.Duration {
-	if time.Since(s.waitedInVain) < time.Minute {
+	if time.Since(s.waitTimedOut) < time.Minute {
 		return logs.Pause
 	}
-	return mostPatience
+	return maxPatience
 }
 
-// mostReads is how often a search reads from the log, 1 MiB each time.
-const mostReads = 256
+// maxReads limits how often a search reads from the log, 1 MiB each time.
+const maxReads = 256
 
 // scan calls each for every batch from an offset on, until each returns false or the leader's log ends.
-// It returns the offset behind what was read.
-func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) (behind int64, err error) {
+// It returns the offset after what was read.
+func (r *logReader) scan(from int64, each func(*wire.BatchHeader, []byte) bool) (next int64, err error) {
 	done := false
-	span := logs.Span{From: from, End: logs.ToLeadersEnd, Reads: mostReads, Patience: r.patience, Until: func() bool { return done }}
+	span := logs.Span{From: from, End: logs.ToLeadersEnd, Reads: maxReads, Patience: r.patience, Until: func() bool { return done }}
 	// The end of the connection ends the reading.
 	return r.Read(context.Background(), span, func(h *wire.BatchHeader, raw []byte) { done = done || !each(h, raw) })
 }
@@ -63,10 +63,10 @@ func (r *logReader) holds(b emulate.Batch, offset int64, content []byte) (there 
 	return there, err
 }
 
-// finding is what a log holds of a batch.
+// finding is the result of a search for a batch.
 type finding struct {
 	offset   int64 // −1 if it isn't there
-	behind   int64 // what was read lies before this offset; −1 if that isn't known
+	next     int64 // what was read lies before this offset; −1 if that isn't known
 	last     int32 // the sequence of its last record
 	unmarked bool  // there is an equal batch without any mark
 }
@@ -88,11 +88,12 @@ func (r *logReader) search(b emulate.Batch, from int64, content []byte, orEqual 
 		}
 		return !marked || isUsedAgain(b, content, raw) // then its own copy may lie further on
 	}
-	found.behind, err = r.scan(from, each)
+	found.next, err = r.scan(from, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) {
-		found.behind = -1
-		if from, err = r.Offset(context.Background(), logs.AsConsumer, logs.Oldest); err == nil {
-			found.behind, err = r.scan(from, each)
+		found.next = -1
+		from, err = r.Offset(context.Background(), logs.AsConsumer, logs.Oldest)
+		if err == nil {
+			found.next, err = r.scan(from, each)
 		}
 	}
 	return found, err
@@ -115,8 +116,8 @@ func compare(b emulate.Batch, content []byte, h *wire.BatchHeader, raw []byte) (
 }
 
 // isUsedAgain reports whether a stored batch with the mark of b has other records than content. Then
-// its client has used the sequences again, and b is another batch. Not so for Oncegate's own stamps: it
-// writes other records into a slot to learn what fills it.
+// its client has used the sequences again, and b is another batch. That does not hold for Oncegate's own
+// stamps: Oncegate writes other records into a slot to learn what fills it.
 func isUsedAgain(b emulate.Batch, content, raw []byte) bool {
 	if content == nil || isLeased(b.ProducerID) {
 		return false

@@ -19,51 +19,51 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// standIn answers for a broker what the broker doesn't know, and passes on everything else. Like a
-// broker, it handles one request of a connection at a time.
+// standIn sits between Oncegate and one connection to a broker. It answers the requests that need
+// idempotence, and forwards all others. Like a broker, it handles one request of a connection at a time.
 type standIn struct {
 	*Emulator
-	client *outflow // the rest of Oncegate
-	broker net.Conn
-	asked  *bufio.Reader // reads from the client
-	told   *bufio.Reader // reads from broker
+	client     *responseBuffer // the rest of Oncegate
+	broker     net.Conn
+	fromClient *bufio.Reader // reads from the client
+	fromBroker *bufio.Reader // reads from broker
 
-	arrived chan struct{} // an answer has begun to arrive
-	taken   chan struct{} // and was read
-	reading bool          // an answer has arrived, and taken doesn't know yet
+	arrived chan struct{} // a response has begun to arrive
+	taken   chan struct{} // that response was read
+	reading bool          // a response has arrived, and nothing was sent on taken yet
 	done    chan struct{} // closed when serve ends
 
-	unheard  atomic.Bool  // a request with acks=0 was sent
-	awaited  atomic.Int64 // from then on: the correlation id that has no answer yet, −1 for none
-	wasReset atomic.Bool
+	sentAcks0 atomic.Bool  // a request with acks=0 was sent
+	awaited   atomic.Int64 // once sentAcks0 is set: the correlation id that awaits its response, −1 for none
+	wasReset  atomic.Bool
 
 	leave sync.Once
 	left  chan struct{} // closed when the client has closed the connection
 
-	awake int64 // when the broker first told the end of a log; 0 before that
+	firstEndAt int64 // when the broker first returned the end of a log; 0 before that
 
-	waitedInVain time.Time // when a search last gave up waiting for the followers
+	waitTimedOut time.Time // when a search last gave up waiting for the followers
 
 	request  wire.Produce
-	answer   wire.ProduceResponse
+	response wire.ProduceResponse
 	buffer   []byte // of the client's request
-	received []byte // the broker's last answer, without its length
+	received []byte // the broker's last response, without its length
 }
 
 func newStandIn(e *Emulator, client, broker net.Conn) *standIn {
 	return &standIn{
-		Emulator: e, client: newOutflow(client), broker: broker, asked: bufio.NewReader(client), told: bufio.NewReader(broker),
+		Emulator: e, client: newResponseBuffer(client), broker: broker, fromClient: bufio.NewReader(client), fromBroker: bufio.NewReader(broker),
 		arrived: make(chan struct{}), taken: make(chan struct{}), done: make(chan struct{}), left: make(chan struct{}),
 	}
 }
 
-// listen notices answers, and the end of the connection to the broker. Then it closes the client's
+// listen notices responses, and the end of the connection to the broker. Then it closes the client's
 // connection, too.
 func (s *standIn) listen() {
 	defer s.client.Close()
 	defer close(s.arrived)
 	for {
-		if err := s.nextAnswer(); err != nil {
+		if err := s.awaitResponse(); err != nil {
 			return
 		}
 		select {
@@ -79,19 +79,24 @@ func (s *standIn) listen() {
 	}
 }
 
-// nextAnswer waits until an answer begins to arrive. Some services answer requests with acks=0, too;
-// such answers are skipped.
-func (s *standIn) nextAnswer() error {
+// awaitResponse waits until a response begins to arrive. Some services answer requests with acks=0, too;
+// such responses are skipped.
+func (s *standIn) awaitResponse() error {
 	for {
-		_, err := s.told.Peek(prefix)
-		if err != nil || !s.unheard.Load() {
+		_, err := s.fromBroker.Peek(prefix)
+		if err != nil || !s.sentAcks0.Load() {
 			return s.noteEnd(err)
 		}
-		head, err := s.told.Peek(prefix + 4)
-		if err != nil || s.awaited.CompareAndSwap(int64(binary.BigEndian.Uint32(head[prefix:])), -1) {
+		head, err := s.fromBroker.Peek(prefix + 4)
+		if err != nil {
 			return s.noteEnd(err)
 		}
-		if _, err := s.told.Discard(prefix + int(binary.BigEndian.Uint32(head))); err != nil {
+		correlationID := int64(binary.BigEndian.Uint32(head[prefix:]))
+		wasAwaited := s.awaited.CompareAndSwap(correlationID, -1)
+		if wasAwaited {
+			return nil
+		}
+		if _, err := s.fromBroker.Discard(prefix + int(binary.BigEndian.Uint32(head))); err != nil {
 			return s.noteEnd(err)
 		}
 	}
@@ -114,14 +119,14 @@ func (s *standIn) serve() {
 	close(s.done)
 	s.broker.Close()
 	s.client.Close()
-	// The client may still be writing. It reads the last answers only after that.
-	io.Copy(io.Discard, s.asked)
+	// The client may still be writing. It reads the last responses only after that.
+	io.Copy(io.Discard, s.fromClient)
 }
 
 func (s *standIn) handleAll() {
 	for {
 		s.finish()
-		request, err := readFrame(s.asked, s.buffer)
+		request, err := readFrame(s.fromClient, s.buffer)
 		if err != nil {
 			return
 		}
@@ -134,12 +139,12 @@ func (s *standIn) handleAll() {
 			s.buffer, s.request = nil, wire.Produce{} // which refers to the buffer
 		}
 		if cap(s.received) > keptBytes {
-			s.received, s.answer = nil, wire.ProduceResponse{}
+			s.received, s.response = nil, wire.ProduceResponse{}
 		}
 	}
 }
 
-// keptBytes is how much memory for requests and answers an idle connection keeps.
+// keptBytes is how much memory for requests and responses an idle connection keeps.
 const keptBytes = 64 << 10
 
 // readFrame reads a frame into memory, with its length.
@@ -161,7 +166,7 @@ func readFrame(from *bufio.Reader, memory []byte) ([]byte, error) {
 	return memory, err
 }
 
-// finish records that the last answer was read.
+// finish records that the last response was read.
 func (s *standIn) finish() {
 	if s.reading {
 		s.reading = false
@@ -179,9 +184,9 @@ func (s *standIn) send(request []byte) error {
 	return err
 }
 
-// forward sends a request to the broker, and waits until its answer begins to arrive.
+// forward sends a request to the broker, and waits until its response begins to arrive.
 func (s *standIn) forward(request []byte) error {
-	if s.unheard.Load() && len(request) >= prefix+8 {
+	if s.sentAcks0.Load() && len(request) >= prefix+8 {
 		s.awaited.Store(int64(binary.BigEndian.Uint32(request[prefix+4:])))
 	}
 	if err := s.send(request); err != nil {
@@ -194,12 +199,12 @@ func (s *standIn) forward(request []byte) error {
 	return nil
 }
 
-// exchange sends a request to the broker, and returns the answer without its length. The answer is
+// exchange sends a request to the broker, and returns the response without its length. The response is
 // valid until the next call.
 func (s *standIn) exchange(request []byte) ([]byte, error) {
 	err := s.forward(request)
 	if err == nil {
-		s.received, err = readFrame(s.told, s.received)
+		s.received, err = readFrame(s.fromBroker, s.received)
 	}
 	if err != nil {
 		return nil, err
@@ -212,18 +217,18 @@ func (s *standIn) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error
 	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, prefix), correlationID, s.cfg.ClientID, req)
 	binary.BigEndian.PutUint32(request, uint32(len(request)-prefix))
-	answer, err := s.exchange(request)
+	resp, err := s.exchange(request)
 	if err != nil {
 		return nil, err
 	}
-	return wire.DecodeResponse(req.Key(), req.GetVersion(), append([]byte(nil), answer...))
+	return wire.DecodeResponse(req.Key(), req.GetVersion(), append([]byte(nil), resp...))
 }
 
-// reply sends an answer to the client.
-func (s *standIn) reply(answer []byte) error {
-	frame := make([]byte, prefix, prefix+len(answer))
-	binary.BigEndian.PutUint32(frame, uint32(len(answer)))
-	_, err := s.client.Write(append(frame, answer...))
+// reply sends a response to the client.
+func (s *standIn) reply(resp []byte) error {
+	frame := make([]byte, prefix, prefix+len(resp))
+	binary.BigEndian.PutUint32(frame, uint32(len(resp)))
+	_, err := s.client.Write(append(frame, resp...))
 	return err
 }
 
@@ -231,7 +236,7 @@ func (s *standIn) handle(request []byte) error {
 	h, err := wire.ParseRequestHeader(request[prefix:])
 	if err != nil || h.Len < 0 {
 		if wire.IsWrapped(request[prefix:]) {
-			return s.send(request) // the last token of a Kerberos login gets no answer
+			return s.send(request) // the last token of a Kerberos login gets no response
 		}
 		return s.pass(request) // a SASL token, or something new
 	}
@@ -239,14 +244,14 @@ func (s *standIn) handle(request []byte) error {
 	case kmsg.Produce:
 		return s.produce(request)
 	case kmsg.ApiVersions:
-		answer, err := s.exchange(request)
+		resp, err := s.exchange(request)
 		if err == nil {
-			answer, err = wire.OfferIdempotence(h.Version, answer)
+			resp, err = wire.OfferIdempotence(h.Version, resp)
 		}
 		if err != nil {
 			return err
 		}
-		return s.reply(answer)
+		return s.reply(resp)
 	case kmsg.InitProducerID:
 		return s.initProducer(&h, request)
 	case kmsg.FindCoordinator:
@@ -258,16 +263,16 @@ func (s *standIn) handle(request []byte) error {
 	return s.pass(request)
 }
 
-// pass forwards a request and its answer as they are.
+// pass forwards a request and its response as they are.
 func (s *standIn) pass(request []byte) error {
 	if err := s.forward(request); err != nil {
 		return err
 	}
-	head, err := s.told.Peek(prefix)
+	head, err := s.fromBroker.Peek(prefix)
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyN(s.client, s.told, prefix+int64(binary.BigEndian.Uint32(head)))
+	_, err = io.CopyN(s.client, s.fromBroker, prefix+int64(binary.BigEndian.Uint32(head)))
 	return err
 }
 
@@ -289,12 +294,12 @@ func (s *standIn) initProducer(h *wire.RequestHeader, request []byte) error {
 
 const (
 	noTransactions = "this Kafka cluster has no idempotence of its own, and Oncegate can't replace transactions (UPSTREAM_IDEMPOTENCE)"
-	// giveUp is the one error after which every client gives up at once. The
+	// giveUp is the only error after which every client gives up at once. The
 	// Java client and librdkafka then show the message.
 	giveUp = wire.ClusterAuthorizationFailed
 )
 
-// refuseTransactions returns the answer to a producer that looks for its transaction coordinator,
+// refuseTransactions returns the response to a producer that looks for its transaction coordinator,
 // and nil for other clients.
 func refuseTransactions(h *wire.RequestHeader, request []byte) kmsg.Response {
 	const forTransactions = 1

@@ -41,7 +41,7 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 	maxVersion, ok := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce))
 	switch {
 	case !ok:
-		v.err = &upstream.DialError{Err: errors.New("it takes no messages; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
+		v.err = &upstream.DialError{Err: errors.New("this address is not a broker; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
 		return v
 	case maxVersion < wire.MinProduce:
 		v.err = &upstream.DialError{Err: errors.New("it is older than Kafka 0.11"), Advice: "use a newer Kafka"}

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// outflow writes a standIn's answers to the client's connection. It holds back some of them, as the
-// kernel does for a broker: a client may send several requests before it reads the first answer.
-type outflow struct {
+// responseBuffer writes a standIn's responses to the client's connection. It buffers some of them, as the
+// kernel does for a broker: a client may send several requests before it reads the first response.
+type responseBuffer struct {
 	to      net.Conn
 	mu      sync.Mutex
 	changed sync.Cond
@@ -15,19 +15,19 @@ type outflow struct {
 	closed  bool
 }
 
-// mostWaiting is how many bytes wait for the client before Write waits, too.
-const mostWaiting = 256 << 10
+// maxWaiting is how many bytes wait for the client before Write waits, too.
+const maxWaiting = 256 << 10
 
-func newOutflow(to net.Conn) *outflow {
-	o := &outflow{to: to}
+func newResponseBuffer(to net.Conn) *responseBuffer {
+	o := &responseBuffer{to: to}
 	o.changed.L = &o.mu
 	return o
 }
 
-func (o *outflow) Write(p []byte) (int, error) {
+func (o *responseBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for len(o.waiting) > mostWaiting && !o.closed {
+	for len(o.waiting) > maxWaiting && !o.closed {
 		o.changed.Wait()
 	}
 	if o.closed {
@@ -39,7 +39,7 @@ func (o *outflow) Write(p []byte) (int, error) {
 }
 
 // Close ends the connection once the client has everything that was written.
-func (o *outflow) Close() error {
+func (o *responseBuffer) Close() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
@@ -48,7 +48,7 @@ func (o *outflow) Close() error {
 }
 
 // run writes until Close is called or the client has closed the connection.
-func (o *outflow) run() {
+func (o *responseBuffer) run() {
 	defer o.to.Close()
 	defer o.Close()
 	var sending []byte
