@@ -237,7 +237,7 @@ func TestPartsThatTheBrokerBlamesAreTakenOutAtOnce(t *testing.T) {
 				blamed = append(blamed, e.RelativeOffset)
 			}
 		}
-		const refused = -1 - wire.InvalidRecord
+		const refused = -1 - int64(wire.InvalidRecord)
 		expect(t, name+": offsets", offsets, []int64{0, 1, refused, 2, 3, refused, 4, 5, refused, 6, 7, 8})
 		expect(t, name+": records that are blamed", blamed, []int32{0, 1, 0})
 		expect(t, fmt.Sprint(name, ": ", produces.Load(), " requests upstream are few"), produces.Load() <= 3, true)

@@ -46,18 +46,18 @@ func TestRetryWaitsForThePartitionOfItsFirstTry(t *testing.T) {
 	var code atomic.Int32
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
-		if req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition != 0 || code.Load() == wire.None {
+		if req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition != 0 || int16(code.Load()) == wire.None {
 			return nil, nil, false
 		}
 		return refusal(req, int16(code.Load())), nil, true
 	})
 	c := r.dial(t)
-	code.Store(wire.RequestTimedOut)
+	code.Store(int32(wire.RequestTimedOut))
 	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, wire.RequestTimedOut)
-	code.Store(wire.NotLeaderOrFollower)
+	code.Store(int32(wire.NotLeaderOrFollower))
 	expect(t, "without a leader", c.produce(produceRequest(9, 1, plain(1, "a", recent)))[0].code, wire.RequestTimedOut)
 	expect(t, "another message", r.insist(t, plain(1, "b", recent)), answerOf{1, 0, 0})
-	code.Store(wire.None)
+	code.Store(int32(wire.None))
 	expect(t, "with a leader", r.insist(t, plain(1, "a", recent)), answerOf{1, 0, -1})
 	expect(t, "log ends", r.direct(t).ends(2), []int64{1, 1})
 }

@@ -24,7 +24,7 @@ var rejecting = ruled(keyed.Rule{Parts: "json:id", RejectConflicts: true, Reject
 func (c *testClient) rejected(v valued, version int16, word string) (indexes []int32) {
 	c.t.Helper()
 	told := c.ask(v.request(version, -1)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-	expect(c.t, v.words, []int64{int64(told.ErrorCode), told.BaseOffset}, []int64{wire.InvalidRecord, -1})
+	expect(c.t, v.words, []int64{int64(told.ErrorCode), told.BaseOffset}, []int64{int64(wire.InvalidRecord), -1})
 	for _, e := range told.ErrorRecords {
 		if indexes = append(indexes, e.RelativeOffset); !strings.Contains(*e.ErrorMessage, word) || !strings.Contains(*told.ErrorMessage, word) {
 			c.t.Errorf("%q and %q lack %q", *e.ErrorMessage, *told.ErrorMessage, word)

@@ -69,7 +69,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		refresh: make(chan struct{}, 1),
 		ready:   make(chan struct{}),
 		started: time.Now(),
-		links:   links{room: make(map[string]chan struct{})},
+		links:   links{inUse: make(map[string]chan struct{})},
 		watch:   watchlist{topics: make(map[string]*watched)},
 	}
 	c.clusterAccess = logs.NewClusterAccess(leaderBrokers{c})

@@ -92,7 +92,7 @@ func TestKeepsTrying(t *testing.T) {
 			err := c.Err().Error()
 			return strings.Contains(err, addr+": connecting: connect: connection refused") && strings.Contains(err, dead)
 		})
-		time.Sleep(10 * lastBackoff) // for some more attempts
+		time.Sleep(10 * maxBackoff) // for some more attempts
 		if n := warnings(logs, "a broker can't be reached"); n != 2 {
 			t.Errorf("%d messages about 2 addresses", n)
 		}
@@ -138,7 +138,7 @@ func TestRefusedCredentialsAreLoggedOnce(t *testing.T) {
 		cfg.SASL = SASL{Mechanism: ScramSHA256, User: user, Password: SecretFile(file)}
 		c := run(t, cfg)
 		eventually(t, "a reason", func() bool { return strings.Contains(c.Err().Error(), "SASL SCRAM-SHA-256") })
-		time.Sleep(10 * lastBackoff) // for some more attempts
+		time.Sleep(10 * maxBackoff) // for some more attempts
 		writeFile(t, file, secret)
 		ready(t, c)
 		eventually(t, "word that it answers", func() bool { return warnings(logs, "Kafka answers") == 1 })
@@ -202,7 +202,7 @@ func TestBrokersChange(t *testing.T) {
 					t.Error("the subscriber got two lists at the same time")
 				}
 				defer calls.Add(-1)
-				time.Sleep(soon) // another call would come meanwhile
+				time.Sleep(minGap) // another call would come meanwhile
 				mu.Lock()
 				defer mu.Unlock()
 				told = append(told, b)
@@ -224,7 +224,7 @@ func TestBrokersChange(t *testing.T) {
 			t.Fatalf("told %v", got)
 		}
 		c.Refresh()
-		time.Sleep(4 * lastGap) // nothing new is found
+		time.Sleep(4 * maxGap) // nothing new is found
 
 		if _, _, err := k.AddNode(7, 0); err != nil {
 			t.Fatal(err)
@@ -276,7 +276,7 @@ func TestRefreshesAreCoalesced(t *testing.T) {
 			c.Refresh()
 		}
 		eventually(t, "a refresh", func() bool { return n.Load() > 0 })
-		time.Sleep(4 * lastGap) // for a second one
+		time.Sleep(4 * maxGap) // for a second one
 		if n := n.Load(); n != 1 {
 			t.Errorf("%d requests, want 1", n)
 		}

@@ -44,7 +44,7 @@ func TestTLS(t *testing.T) {
 	cfg.TLS = &TLS{CAFile: ca.CAFile()}
 	cluster := NewCluster(cfg, NewDialer(cfg))
 	defer cluster.close()
-	if err := cluster.learn(); err == nil || !strings.Contains(err.Error(), "UPSTREAM_TLS_CERT_FILE") {
+	if err := cluster.refreshMetadata(); err == nil || !strings.Contains(err.Error(), "UPSTREAM_TLS_CERT_FILE") {
 		t.Errorf("without a client certificate: %v", err)
 	}
 }

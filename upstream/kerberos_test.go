@@ -36,7 +36,7 @@ func TestRealKerberos(t *testing.T) {
 			cfg.SASL = c.sasl
 			cluster := NewCluster(cfg, NewDialer(cfg))
 			defer cluster.close()
-			err := cluster.learn()
+			err := cluster.refreshMetadata()
 			if c.fault != "" {
 				if err == nil || !strings.Contains(err.Error(), c.fault) || strings.Contains(err.Error(), "wrong-one") {
 					t.Errorf("got %v, want %q", err, c.fault)

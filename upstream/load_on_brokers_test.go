@@ -143,7 +143,7 @@ func TestQuestionsShareConnections(t *testing.T) {
 			})
 		}
 		asking.Wait()
-		if n := d.all.Load(); n > mostLinks {
+		if n := d.all.Load(); n > maxLinks {
 			t.Errorf("%d connections for 200 questions", n)
 		}
 	})
@@ -158,7 +158,7 @@ func TestRefreshesSlowDown(t *testing.T) {
 		ready(t, c)
 		asked, began := askedFor(k, nil), time.Now()
 		eventually(t, "five refreshes", func() bool { c.Refresh(); return len(asked()) >= 5 })
-		if took := time.Since(began); took < 12*soon {
+		if took := time.Since(began); took < 12*minGap {
 			t.Errorf("five refreshes in %v", took)
 		}
 	})
@@ -174,7 +174,7 @@ func TestOneLoginForEachAttempt(t *testing.T) {
 		d := countDials(&cfg)
 		c := NewCluster(cfg, NewDialer(cfg))
 		defer c.close()
-		if err := c.learn(); err == nil || d.all.Load() != 1 {
+		if err := c.refreshMetadata(); err == nil || d.all.Load() != 1 {
 			t.Errorf("%d connections, and %v", d.all.Load(), err)
 		}
 	})

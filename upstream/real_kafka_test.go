@@ -69,7 +69,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			cfg.TLS, cfg.SASL = c.tls, c.sasl
 			cluster := NewCluster(cfg, NewDialer(cfg))
 			defer cluster.close()
-			learnt := cluster.learn()
+			learnt := cluster.refreshMetadata()
 			if c.fault != "" {
 				// Dial itself may succeed: a refused client certificate shows only at the
 				// first request.
@@ -108,7 +108,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 		cfg.TLS, cfg.SASL = trusted, password(Plain, secret)
 		cluster := NewCluster(cfg, NewDialer(cfg))
 		defer cluster.close()
-		if err := cluster.learn(); err != nil {
+		if err := cluster.refreshMetadata(); err != nil {
 			t.Fatal(err)
 		}
 		earliest := time.Now().Add(sessions)
@@ -136,7 +136,7 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 			return err != nil
 		})
 		// Cluster's own connections log in again by themselves.
-		if err := cluster.learn(); err != nil {
+		if err := cluster.refreshMetadata(); err != nil {
 			t.Error(err)
 		}
 	})

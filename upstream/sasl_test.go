@@ -112,11 +112,11 @@ func TestSASLErrors(t *testing.T) {
 			}
 			cluster := NewCluster(cfg, NewDialer(cfg))
 			defer cluster.close()
-			learnt := cluster.learn()
+			learnt := cluster.refreshMetadata()
 			if learnt == nil {
 				t.Fatal("the brokers were learnt with wrong credentials")
 			}
-			cluster.note(learnt)
+			cluster.recordResult(learnt)
 			for _, err := range []error{err, learnt} {
 				for _, want := range append(c.says, string(c.sasl.Mechanism)) {
 					if !strings.Contains(err.Error(), want) {
@@ -177,7 +177,7 @@ func TestPasswordFileIsRotated(t *testing.T) {
 	if _, err := connect(t, d, addr); err == nil {
 		t.Fatal("the old password works")
 	}
-	if err := cluster.learn(); err == nil {
+	if err := cluster.refreshMetadata(); err == nil {
 		t.Fatal("the old password works for the topology")
 	}
 	// A question that has read the old password must not get in the way.
@@ -190,7 +190,7 @@ func TestPasswordFileIsRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	fake.BrokersOver(t, conn)
-	if err := cluster.learn(); err != nil {
+	if err := cluster.refreshMetadata(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -245,7 +245,7 @@ func TestLinksOutliveTheirSessions(t *testing.T) {
 		cluster := NewCluster(cfg, NewDialer(cfg))
 		defer cluster.close()
 		for range 3 {
-			if err := cluster.learn(); err != nil {
+			if err := cluster.refreshMetadata(); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(lifetime + time.Second)

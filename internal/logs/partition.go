@@ -138,11 +138,11 @@ func (r *Reader) produce(ctx context.Context, version int16, batch []byte) (*kms
 	one := kmsg.NewProduceRequestTopicPartition()
 	one.Partition, one.Records = r.Index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
-	resp, err := r.Ask(ctx, req)
+	raw, err := r.Ask(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := resp.(*kmsg.ProduceResponse)
+	resp := raw.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, sarama.ErrIncompleteResponse
 	}

@@ -157,7 +157,7 @@ func (c *handshakeConn) Close() error {
 }
 
 // handshakeInfo holds what was found in the recorded frames of a handshake.
-type story struct {
+type handshakeInfo struct {
 	offered        []string  // the broker's mechanisms, if it refuses the requested one
 	authenticating bool      // SaslAuthenticate was sent
 	refusal        string    // the broker's error message
