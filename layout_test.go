@@ -90,7 +90,6 @@ var allowed = map[string]string{
 	"proxy/internal/produce/ownlogin":     "ask backoff keyed keys logs notices records resolver step upstream",
 	"proxy/internal/produce/stamping":     "ask counts frame grouping journal logs notices outcome ownids peer records resolver retries stamp stats step topics upstream writers",
 	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame grouping keyed lanes logs notices outcome roster stamp stats topics upstream windows",
-	"proxy/internal/produce/steptest":     "ask batches clock dedup endpoint frame lanes outcome ownids peer stats step upstream windows writers",
 	"proxy/internal/produce/coalesce":     "frame grouping intake notices produce records step topics",
 	"proxy/internal/produce/tracking":     "ask dedup logs notices records step topics upstream windows",
 	"proxy/internal/relay":                "budget dedup endpoint frame intake listen login peer produce step stopwatch coalesce",
@@ -111,6 +110,10 @@ var allowed = map[string]string{
 	"upstream/internal/sasl":              "oauth secrets",
 	"upstream/internal/standin":           "emulate logs records",
 }
+
+// forTests lists the folders in the product's tree that only tests use. No package in allowed may import
+// them, or anything in test/, or package testing.
+var forTests = []string{"proxy/internal/produce/steptest", "proxy/internal/proxytest", "proxy/test"}
 
 const everywhere = "input kafkaerr meaning recent sequence wire"
 
@@ -140,7 +143,7 @@ func files(t *testing.T, folder string) map[string]*ast.File {
 func TestEveryPackageIsListed(t *testing.T) {
 	for _, top := range []string{"cmd", "dedup", "internal", "proxy", "upstream"} {
 		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Name() == "testdata" {
+			if err == nil && (d.Name() == "testdata" || slices.Contains(forTests, path)) {
 				return fs.SkipDir
 			}
 			if _, listed := allowed[filepath.Dir(path)]; strings.HasSuffix(path, ".go") && !listed {
@@ -160,7 +163,9 @@ func TestImportsAreAllowed(t *testing.T) {
 			for _, i := range f.Imports {
 				name, _ := strconv.Unquote(i.Path.Value)
 				ours, ok := strings.CutPrefix(name, module)
-				if _, listed := allowed[ours]; ok && (!listed && ours != "test/batches" || !slices.Contains(strings.Fields(may+" "+everywhere), filepath.Base(ours))) {
+				_, listed := allowed[ours]
+				isAllowed := listed && slices.Contains(strings.Fields(may+" "+everywhere), filepath.Base(ours))
+				if ok && !isAllowed || name == "testing" || strings.HasPrefix(name, "testing/") {
 					t.Errorf("%s imports %s", path, ours)
 				}
 			}

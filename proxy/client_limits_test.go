@@ -1,10 +1,13 @@
-package proxy
+package proxy_test
 
 import (
 	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // elsewhere is a listener whose clients seem to be on another machine.
@@ -25,23 +28,23 @@ func (foreign) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 
 // The clients of one machine may have half of the connections.
 func TestNoMachineTakesAllConnections(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) {
+	r := NewRig(t, func(c *proxy.Config) {
 		c.MaxConnections = 4
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
 			return elsewhere{l}, err
 		}
 	})
-	first, second := r.dial(t), r.dial(t)
-	first.producerID()
-	second.producerID()
-	r.dial(t).mustBeClosed()
-	r.logged(t, "192.0.2.1 has half of MAX_CONNECTIONS=4 open")
-	first.conn.Close()
-	eventually(t, "there is room again", func() bool {
-		c := r.dial(t)
-		c.sendQuietly(produceRequest(9, 1, plain(0, "a", 1)))
-		_, err := readFrame(c.conn)
+	first, second := r.Dial(t), r.Dial(t)
+	first.ProducerID()
+	second.ProducerID()
+	r.Dial(t).MustBeClosed()
+	r.Logged(t, "192.0.2.1 has half of MAX_CONNECTIONS=4 open")
+	first.Conn.Close()
+	Eventually(t, "there is room again", func() bool {
+		c := r.Dial(t)
+		c.SendQuietly(ProduceRequest(9, 1, Plain(0, "a", 1)))
+		_, err := ReadFrame(c.Conn)
 		return err == nil
 	})
 }
@@ -51,14 +54,14 @@ func TestNoMachineTakesAllConnections(t *testing.T) {
 // recognised.
 func TestInventedProducersTakeNoMemory(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.CacheBytes = 64 << 10 })
-	c := r.dial(t)
-	const producers, most = 1000, 64 << 10 / windowBytes
+	r := NewRig(t, func(c *proxy.Config) { c.CacheBytes = 64 << 10 })
+	c := r.Dial(t)
+	const producers, most = 1000, 64 << 10 / proxy.WindowBytes
 	for pid := range int64(producers) {
-		expect(t, "new", c.produce(produceRequest(9, -1, testBatch{pid: 5000 + pid, count: 1})), []answerOf{{0, 0, pid}})
+		Expect(t, "new", c.Produce(ProduceRequest(9, -1, Batch{PID: 5000 + pid, Count: 1})), []Answer{{0, 0, pid}})
 	}
-	eventually(t, "they are given away", func() bool { return r.WindowStats().Windows <= most })
-	expect(t, "retry of the last", c.produce(produceRequest(9, -1, testBatch{pid: 5000 + producers - 1, count: 1})), []answerOf{{0, 0, producers - 1}})
+	Eventually(t, "they are given away", func() bool { return r.WindowStats().Windows <= most })
+	Expect(t, "retry of the last", c.Produce(ProduceRequest(9, -1, Batch{PID: 5000 + producers - 1, Count: 1})), []Answer{{0, 0, producers - 1}})
 }
 
 // A producer's first batch has just been refused, and its second one is on its way already.
@@ -66,13 +69,13 @@ func TestInventedProducersTakeNoMemory(t *testing.T) {
 // store the second batch first.
 func TestRefusedFirstBatchIsRemembered(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.CacheBytes = 1 })
-	c := r.dial(t)
-	pid := c.producerID()
-	c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})) // after that the broker would accept any sequence
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
-	expect(t, "the first", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 19, -1}})
-	r.sweepWindows(r.clock.Seconds() + 1) // the next second begins
-	expect(t, "the second", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})), []answerOf{{0, 19, -1}})
-	expect(t, "the first again", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 0, 1}})
+	r := NewRig(t, func(c *proxy.Config) { c.CacheBytes = 1 })
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})) // after that the broker would accept any sequence
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 19), nil, true })
+	Expect(t, "the first", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Count: 1})), []Answer{{0, 19, -1}})
+	r.SweepWindows(r.Common.Clock.Seconds() + 1) // the next second begins
+	Expect(t, "the second", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1})), []Answer{{0, 19, -1}})
+	Expect(t, "the first again", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Count: 1})), []Answer{{0, 0, 1}})
 }

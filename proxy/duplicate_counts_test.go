@@ -1,4 +1,4 @@
-package proxy
+package proxy_test
 
 import (
 	"slices"
@@ -11,11 +11,13 @@ import (
 
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
 // counted returns the counters of messages that are not zero.
-func (r *rig) counted() map[string]uint64 {
+func counted(r *Rig) map[string]uint64 {
 	m := counts.Of(r.Stats())
 	all := map[string]*atomic.Uint64{"id": &m.ByID, "retry": &m.Retried, "sent again": &m.SentAgain, "idempotent": &m.Idempotent, "unsure": &m.Unsure, "conflicts": &m.Conflicts}
 	for e, words := range counts.Exceptions {
@@ -31,21 +33,21 @@ func (r *rig) counted() map[string]uint64 {
 }
 
 // write sends a batch, and expects a success.
-func (c *testClient) write(b testBatch) {
-	c.t.Helper()
-	expect(c.t, "error code", c.produce(produceRequest(9, 1, b))[0].code, 0)
+func write(c *Client, b Batch) {
+	c.T.Helper()
+	Expect(c.T, "error code", c.Produce(ProduceRequest(9, 1, b))[0].Code, 0)
 }
 
-func withRecordKey(b testBatch) testBatch {
-	b.keyed = true
+func withRecordKey(b Batch) Batch {
+	b.Keyed = true
 	return b
 }
 
 // cutRig loses the first Produce request on its way to the broker, or only its answer.
-func cutRig(t *testing.T, stored bool, change ...func(*Config)) *rig {
-	broker := newBroker(t)
+func cutRig(t *testing.T, stored bool, change ...func(*proxy.Config)) *Rig {
+	broker := NewBroker(t)
 	var produces atomic.Int32
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce || produces.Add(1) > 1 {
 			x.Pass()
 			return
@@ -55,8 +57,8 @@ func cutRig(t *testing.T, stored bool, change ...func(*Config)) *rig {
 		}
 		x.Cut()
 	}))
-	r := newRigBefore(t, broker, []string{addr}, change...)
-	r.addr = r.Addr().String()
+	r := NewRigBefore(t, broker, []string{addr}, change...)
+	r.BrokerAddr = r.Addr().String()
 	return r
 }
 
@@ -64,72 +66,72 @@ func cutRig(t *testing.T, stored bool, change ...func(*Config)) *rig {
 func TestStoppedDuplicatesAreCounted(t *testing.T) {
 	t.Parallel()
 	type want = map[string]uint64
-	check := func(name string, wanted want, story func(t *testing.T) *rig) {
+	check := func(name string, wanted want, story func(t *testing.T) *Rig) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			expect(t, "counted", story(t).counted(), wanted)
+			Expect(t, "counted", counted(story(t)), wanted)
 		})
 	}
-	idempotent := func(c *testClient, values string) testBatch {
-		return testBatch{pid: c.producerID(), values: values, timestamp: recent}
+	idempotent := func(c *Client, values string) Batch {
+		return Batch{PID: c.ProducerID(), Values: values, Timestamp: Recent}
 	}
-	for name, change := range map[string]func(*Config){"no rule": func(*Config) {}, "a rule": byContent} {
-		check("a lost answer, "+name, want{"sent again": 3}, func(t *testing.T) *rig {
+	for name, change := range map[string]func(*proxy.Config){"no rule": func(*proxy.Config) {}, "a rule": ByContent} {
+		check("a lost answer, "+name, want{"sent again": 3}, func(t *testing.T) *Rig {
 			r := cutRig(t, true, change)
-			r.dial(t).write(plain(0, "abc", recent))
+			write(r.Dial(t), Plain(0, "abc", Recent))
 			return r
 		})
-		check("a lost request, "+name, want{"unsure": 3}, func(t *testing.T) *rig {
+		check("a lost request, "+name, want{"unsure": 3}, func(t *testing.T) *Rig {
 			r := cutRig(t, false, change)
-			r.dial(t).write(plain(0, "abc", recent))
+			write(r.Dial(t), Plain(0, "abc", Recent))
 			return r
 		})
-		check("a lost answer with idempotence, "+name, want{"idempotent": 3}, func(t *testing.T) *rig {
+		check("a lost answer with idempotence, "+name, want{"idempotent": 3}, func(t *testing.T) *Rig {
 			r := cutRig(t, true, change)
-			c := r.dial(t)
-			c.write(idempotent(c, "abc"))
+			c := r.Dial(t)
+			write(c, idempotent(c, "abc"))
 			return r
 		})
-		check("a retry with idempotence, "+name, want{"idempotent": 3}, func(t *testing.T) *rig {
-			r := newRig(t, change)
-			c := r.dial(t)
+		check("a retry with idempotence, "+name, want{"idempotent": 3}, func(t *testing.T) *Rig {
+			r := NewRig(t, change)
+			c := r.Dial(t)
 			b := idempotent(c, "abc")
-			c.write(b)
-			c.write(b)
+			write(c, b)
+			write(c, b)
 			return r
 		})
 	}
-	check("another idempotent producer's repeats", want{"id": 3}, func(t *testing.T) *rig {
-		r := newKeyedRig(t)
+	check("another idempotent producer's repeats", want{"id": 3}, func(t *testing.T) *Rig {
+		r := NewKeyedRig(t)
 		for _, values := range []string{"abc", "abcd"} {
-			c := r.dial(t)
-			c.write(idempotent(c, values))
+			c := r.Dial(t)
+			write(c, idempotent(c, values))
 		}
 		return r
 	})
-	check("a retry beside a new message", want{"retry": 2}, func(t *testing.T) *rig {
-		r := newRig(t)
-		r.hangUp(t, r.dial(t), plain(0, "ab", 7))
-		r.dial(t).write(plain(0, "abc", 7))
+	check("a retry beside a new message", want{"retry": 2}, func(t *testing.T) *Rig {
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+		write(r.Dial(t), Plain(0, "abc", 7))
 		return r
 	})
 	for stored, as := range map[bool]string{true: "id", false: "unsure"} {
-		check("a retry of pending ids in another partition: "+as, want{as: 2, "unknown_offset": 2}, func(t *testing.T) *rig {
-			r, l := newLyingRig(t, withCode(7), byContent)
-			r.failNext(l, 7, stored)
-			c := r.dial(t)
-			expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "ab", recent)))[0].code, 7)
-			c.write(plain(1, "ab", recent))
+		check("a retry of pending ids in another partition: "+as, want{as: 2, "unknown_offset": 2}, func(t *testing.T) *Rig {
+			r, l := NewLyingRig(t, WithCode(7), ByContent)
+			r.FailNext(l, 7, stored)
+			c := r.Dial(t)
+			Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 7)
+			write(c, Plain(1, "ab", Recent))
 			return r
 		})
 	}
 	for stored, as := range map[bool]string{true: "retry", false: "unsure"} {
 		for _, again := range []string{"ab", "abc"} {
-			check("a retry after an error: "+as+" "+again, want{as: 2}, func(t *testing.T) *rig {
-				r := errorRig(t, 7, stored)
-				c := r.dial(t)
-				expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].code, 7)
-				c.write(plain(0, again, 7))
+			check("a retry after an error: "+as+" "+again, want{as: 2}, func(t *testing.T) *Rig {
+				r := ErrorRig(t, 7, stored)
+				c := r.Dial(t)
+				Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Code, 7)
+				write(c, Plain(0, again, 7))
 				return r
 			})
 		}
@@ -139,78 +141,78 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 // Each exception that can be seen is counted, and is a notice for its client and topic.
 func TestExceptionsAreNoticed(t *testing.T) {
 	t.Parallel()
-	check := func(e counts.Exception, messages uint64, story func(t *testing.T) *rig) {
+	check := func(e counts.Exception, messages uint64, story func(t *testing.T) *Rig) {
 		words := counts.Exceptions[e]
 		t.Run(words.Name, func(t *testing.T) {
 			t.Parallel()
 			r := story(t)
-			expect(t, "messages", r.counted()[words.Name], messages)
-			if n := r.saidOnce(t, words.What, words.Remedy); n.Topic != testTopic || n.ClientID == "" {
+			Expect(t, "messages", counted(r)[words.Name], messages)
+			if n := r.SaidOnce(t, words.What, words.Remedy); n.Topic != Topic || n.ClientID == "" {
 				t.Errorf("the notice is %+v", n)
 			}
 		})
 	}
-	check(counts.OtherPartition, 2, func(t *testing.T) *rig {
-		r := newRig(t)
-		r.hangUp(t, r.dial(t), plain(0, "abc", 7))
-		r.dial(t).write(plain(1, "abx", 7))
-		r.dial(t).write(plain(1, "ab", 7)) // new messages
-		expect(t, "log ends", r.dial(t).ends(2), []int64{3, 5})
+	check(counts.OtherPartition, 2, func(t *testing.T) *Rig {
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), Plain(0, "abc", 7))
+		write(r.Dial(t), Plain(1, "abx", 7))
+		write(r.Dial(t), Plain(1, "ab", 7)) // new messages
+		Expect(t, "log ends", r.Dial(t).Ends(2), []int64{3, 5})
 		return r
 	})
-	check(counts.OtherClient, 2, func(t *testing.T) *rig {
-		r := newRig(t)
-		r.hangUp(t, r.dial(t), plain(0, "ab", 7))
-		r.dialAs(t, r.addr, "producer-2").write(plain(0, "ab", 7))
+	check(counts.OtherClient, 2, func(t *testing.T) *Rig {
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+		write(r.DialAs(t, r.BrokerAddr, "producer-2"), Plain(0, "ab", 7))
 		return r
 	})
-	check(counts.TooLate, 2, func(t *testing.T) *rig {
-		r := newRig(t)
-		r.hangUp(t, r.dial(t), plain(0, "ab", 7))
-		r.receipts.Sweep(time.Now().Add(r.cfg.InDoubtTTL + time.Second))
-		r.dial(t).write(plain(0, "ab", 7))
+	check(counts.TooLate, 2, func(t *testing.T) *Rig {
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+		r.Receipts.Sweep(time.Now().Add(r.Config.InDoubtTTL + time.Second))
+		write(r.Dial(t), Plain(0, "ab", 7))
 		return r
 	})
-	check(counts.NewerValue, 1, func(t *testing.T) *rig {
-		r := newRig(t)
-		r.hangUp(t, r.dial(t), withRecordKey(plain(0, "a", 7)))
-		c := r.dial(t)
-		c.write(withRecordKey(plain(0, "b", 7)))
-		c.write(withRecordKey(plain(0, "a", 7)))
+	check(counts.NewerValue, 1, func(t *testing.T) *Rig {
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), withRecordKey(Plain(0, "a", 7)))
+		c := r.Dial(t)
+		write(c, withRecordKey(Plain(0, "b", 7)))
+		write(c, withRecordKey(Plain(0, "a", 7)))
 		return r
 	})
-	check(counts.Unreadable, 1, func(t *testing.T) *rig {
-		r := errorRig(t, 7, true)
-		r.forbidReading()
-		c := r.dial(t)
-		c.produce(produceRequest(9, 1, plain(0, "ab", 2)))
-		c.write(plain(0, "b", 2))
+	check(counts.Unreadable, 1, func(t *testing.T) *Rig {
+		r := ErrorRig(t, 7, true)
+		r.ForbidReading()
+		c := r.Dial(t)
+		c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
+		write(c, Plain(0, "b", 2))
 		return r
 	})
-	check(counts.Deleted, 2, func(t *testing.T) *rig {
-		r := newKeyedRig(t)
-		c := r.dial(t)
-		c.write(plain(0, "ab", recent))
+	check(counts.Deleted, 2, func(t *testing.T) *Rig {
+		r := NewKeyedRig(t)
+		c := r.Dial(t)
+		write(c, Plain(0, "ab", Recent))
 		req := kmsg.NewPtrDeleteRecordsRequest()
-		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: testTopic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
-		r.direct(t).ask(req)
-		c.write(plain(0, "c", recent))
-		c.write(plain(0, "c", recent)) // it is still there
-		c.write(plain(0, "ab", recent))
+		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
+		r.Direct(t).Ask(req)
+		write(c, Plain(0, "c", Recent))
+		write(c, Plain(0, "c", Recent)) // it is still there
+		write(c, Plain(0, "ab", Recent))
 		return r
 	})
-	check(counts.TooFewReplicas, 2, func(t *testing.T) *rig {
-		r := newRig(t)
+	check(counts.TooFewReplicas, 2, func(t *testing.T) *Rig {
+		r := NewRig(t)
 		for _, acks := range []int16{-1, 1} { // Kafka alone refuses the first, too
-			r.failNext(nil, 19, false)
-			r.dial(t).produce(produceRequest(9, acks, plain(0, "ab", 7)))
+			r.FailNext(nil, 19, false)
+			r.Dial(t).Produce(ProduceRequest(9, acks, Plain(0, "ab", 7)))
 		}
 		return r
 	})
-	check(counts.UnknownOffset, 2, func(t *testing.T) *rig {
-		r := newKeyedRig(t)
+	check(counts.UnknownOffset, 2, func(t *testing.T) *Rig {
+		r := NewKeyedRig(t)
 		for _, values := range []string{"abc", "ab", "ac"} {
-			r.dial(t).write(plain(0, values, recent))
+			write(r.Dial(t), Plain(0, values, Recent))
 		}
 		return r
 	})
@@ -219,18 +221,18 @@ func TestExceptionsAreNoticed(t *testing.T) {
 // Equal messages are no exception unless one of them has had no success.
 func TestEqualMessagesAreNoException(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.hangUp(t, r.dial(t), withRecordKey(plain(0, "a", 7)))
-	r.dial(t).write(withRecordKey(plain(1, "a", 6))) // older than the first attempt
-	c := r.dial(t)
-	c.write(withRecordKey(plain(0, "a", 7)))
-	c.conn.Close()
-	eventually(t, "the retry has had its success", func() bool { return r.OpenCopies() == 0 })
-	r.dial(t).write(withRecordKey(plain(0, "a", 7)))
-	r.dial(t).write(withRecordKey(plain(1, "a", 7)))
-	r.dialAs(t, r.addr, "other").write(withRecordKey(plain(0, "a", 7)))
-	expect(t, "counted", r.counted(), map[string]uint64{"retry": 1})
-	expect(t, "notices", r.Notices(), []Notice{})
+	r := NewRig(t)
+	r.HangUp(t, r.Dial(t), withRecordKey(Plain(0, "a", 7)))
+	write(r.Dial(t), withRecordKey(Plain(1, "a", 6))) // older than the first attempt
+	c := r.Dial(t)
+	write(c, withRecordKey(Plain(0, "a", 7)))
+	c.Conn.Close()
+	Eventually(t, "the retry has had its success", func() bool { return r.OpenCopies() == 0 })
+	write(r.Dial(t), withRecordKey(Plain(0, "a", 7)))
+	write(r.Dial(t), withRecordKey(Plain(1, "a", 7)))
+	write(r.DialAs(t, r.BrokerAddr, "other"), withRecordKey(Plain(0, "a", 7)))
+	Expect(t, "counted", counted(r), map[string]uint64{"retry": 1})
+	Expect(t, "notices", r.Notices(), []proxy.Notice{})
 }
 
 // A client that sends equal messages anyway, such as heartbeats, is not taken for one that retries elsewhere.
@@ -239,15 +241,15 @@ func TestHeartbeatsAreNoException(t *testing.T) {
 	for name, c := range map[string]struct{ before, open string }{"sent before": {"aa", "a"}, "open together": {"", "aa"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			client := r.dial(t)
+			r := NewRig(t)
+			client := r.Dial(t)
 			for _, beat := range c.before {
-				client.write(plain(2, string(beat), 7))
+				write(client, Plain(2, string(beat), 7))
 			}
-			r.hangUp(t, client, plain(0, c.open+strings.Repeat("x", 1000), 7)) // too large for a sample
-			r.dial(t).write(plain(1, "a", 7))
-			expect(t, "counted", r.counted(), map[string]uint64{})
-			expect(t, "notices", r.Notices(), []Notice{})
+			r.HangUp(t, client, Plain(0, c.open+strings.Repeat("x", 1000), 7)) // too large for a sample
+			write(r.Dial(t), Plain(1, "a", 7))
+			Expect(t, "counted", counted(r), map[string]uint64{})
+			Expect(t, "notices", r.Notices(), []proxy.Notice{})
 		})
 	}
 }
@@ -255,45 +257,45 @@ func TestHeartbeatsAreNoException(t *testing.T) {
 // Ids that are only in memory are lost at a restart. That matters only if the topic has messages from before.
 func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
 	t.Parallel()
-	first := newKeyedRig(t)
+	first := NewKeyedRig(t)
 	for _, values := range []string{"a", "b"} {
-		first.dial(t).write(plain(0, values, recent))
+		write(first.Dial(t), Plain(0, values, Recent))
 	}
-	expect(t, "notices of the first process", first.Notices(), []Notice{})
-	next := newRigBefore(t, first.broker, first.broker.ListenAddrs(), byContent)
-	next.dial(t).write(plain(0, "a", recent))
-	expect(t, "topic", next.saidOnce(t, "earlier messages whose ids", "STATE_DIR").Topic, testTopic)
+	Expect(t, "notices of the first process", first.Notices(), []proxy.Notice{})
+	next := NewRigBefore(t, first.Broker, first.Broker.ListenAddrs(), ByContent)
+	write(next.Dial(t), Plain(0, "a", Recent))
+	Expect(t, "topic", next.SaidOnce(t, "earlier messages whose ids", "STATE_DIR").Topic, Topic)
 }
 
 // A producer whose batches all fail, or are all repeats, is the one that a user looks for on the page.
 func TestProducersThatStoreNothingAreListed(t *testing.T) {
 	t.Parallel()
-	listed := func(r *rig, name string) bool {
+	listed := func(r *Rig, name string) bool {
 		all, _ := r.ProducerStates()
-		return slices.ContainsFunc(all, func(p ProducerState) bool { return p.ClientID == name && p.Topic == testTopic })
+		return slices.ContainsFunc(all, func(p proxy.ProducerState) bool { return p.ClientID == name && p.Topic == Topic })
 	}
-	r := newRig(t)
-	r.failNext(nil, 19, false)
-	r.dialAs(t, r.addr, "refused").produce(produceRequest(9, 1, plain(0, "a", 7)))
-	expect(t, "the refused one is listed", listed(r, "refused"), true)
-	r = newKeyedRig(t)
-	r.dial(t).write(plain(0, "a", recent))
-	r.dialAs(t, r.addr, "repeating").write(plain(0, "a", recent))
-	expect(t, "the repeating one is listed", listed(r, "repeating"), true)
+	r := NewRig(t)
+	r.FailNext(nil, 19, false)
+	r.DialAs(t, r.BrokerAddr, "refused").Produce(ProduceRequest(9, 1, Plain(0, "a", 7)))
+	Expect(t, "the refused one is listed", listed(r, "refused"), true)
+	r = NewKeyedRig(t)
+	write(r.Dial(t), Plain(0, "a", Recent))
+	write(r.DialAs(t, r.BrokerAddr, "repeating"), Plain(0, "a", Recent))
+	Expect(t, "the repeating one is listed", listed(r, "repeating"), true)
 }
 
 // One conflict can be a lost message, so the page must not wait for many.
 func TestTheFirstConflictIsNoticed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) {
-		byContent(c)
+	r := NewRig(t, func(c *proxy.Config) {
+		ByContent(c)
 		c.Keys.Rules[0].By, c.Keys.Rules[0].Header = records.ByHeader, "id"
 	})
 	for _, value := range []string{"a", "b"} {
-		b := plain(0, value, recent)
-		b.ids = "1"
-		r.dial(t).write(b)
+		b := Plain(0, value, Recent)
+		b.IDs = "1"
+		write(r.Dial(t), b)
 	}
-	expect(t, "topic", r.saidOnce(t, "sends new content", "conflict=reject").Topic, testTopic)
-	expect(t, "counted", r.counted(), map[string]uint64{"conflicts": 1})
+	Expect(t, "topic", r.SaidOnce(t, "sends new content", "conflict=reject").Topic, Topic)
+	Expect(t, "counted", counted(r), map[string]uint64{"conflicts": 1})
 }

@@ -1,4 +1,4 @@
-package proxy
+package proxy_test
 
 import (
 	"testing"
@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
@@ -15,19 +17,19 @@ import (
 // not.
 func TestAddedLatency(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := NewRig(t)
 	const slow = 40 * time.Millisecond
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		time.Sleep(slow) // SleepControl has a data race if one call follows another
 		return nil, nil, false
 	})
-	c := r.dial(t)
-	pid := c.producerID()
+	c := r.Dial(t)
+	pid := c.ProducerID()
 	var before time.Duration
 	for i := range int32(2 * stopwatch.TimedEach) {
 		begun := time.Now()
-		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: i, count: 1}))
+		c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: i, Count: 1}))
 		took := time.Since(begun)
 		_, sum, _ := r.Stats().Added.Read()
 		if added := sum - before; added > took-slow || (added > 0) != (i%stopwatch.TimedEach == 0) {
@@ -36,36 +38,36 @@ func TestAddedLatency(t *testing.T) {
 		before = sum
 	}
 	count, _, upTo := r.Stats().Added.Read()
-	expect(t, "requests timed", count, 2)
-	expect(t, "within the longest bound", upTo[len(upTo)-1], 2)
+	Expect(t, "requests timed", count, 2)
+	Expect(t, "within the longest bound", upTo[len(upTo)-1], 2)
 }
 
 // The time that a request waits for another one of its producer counts as added by Oncegate.
 func TestWaitingIsAddedLatency(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig()
 		time.Sleep(time.Second) // the stopwatch takes the time 0 for "not timed"
 		const slow = 40 * time.Millisecond
-		c := r.dial(t)
-		known := c.producerID()
+		c := r.Dial(t)
+		known := c.ProducerID()
 		for i := range int32(stopwatch.TimedEach - 1) { // so that the waiting request is timed
-			c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: known, first: i, count: 1}))
+			c.Produce(ProduceRequest(9, -1, Batch{Partition: 1, PID: known, First: i, Count: 1}))
 		}
-		pid := c.producerID()
-		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.SleepControl(func() { time.Sleep(slow) })
+		pid := c.ProducerID()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.SleepControl(func() { time.Sleep(slow) })
 			return nil, nil, false
 		})
-		first := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 0, count: 1})
-		id := c.send(first)
-		eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == stopwatch.TimedEach })
+		first := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 0, Count: 1})
+		id := c.Send(first)
+		Eventually(t, "the first is forwarded", func() bool { return r.Stats().Forwarded.Load() == stopwatch.TimedEach })
 		// The second batch of a new producer waits until the first is answered.
-		second := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1})
-		last := c.send(second)
-		c.receive(first, id)
-		expect(t, "second", answersOf(c.receive(second, last)), []answerOf{{0, 0, 1}})
-		expect(t, "batches that waited", r.Stats().Waited.Load(), 1)
+		second := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 1, Count: 1})
+		last := c.Send(second)
+		c.Receive(first, id)
+		Expect(t, "second", AnswersOf(c.Receive(second, last)), []Answer{{0, 0, 1}})
+		Expect(t, "batches that waited", r.Stats().Waited.Load(), 1)
 		if count, sum, _ := r.Stats().Added.Read(); count != 2 || sum < slow/2 {
 			t.Errorf("%v were added to %d requests, of which one waited for %v", sum, count, slow)
 		}
@@ -75,46 +77,46 @@ func TestWaitingIsAddedLatency(t *testing.T) {
 // InFlight and Budget report the batches in flight and their memory.
 func TestInFlightIsReported(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 0, count: 1}))
-	eventually(t, "no memory is used at rest", func() bool {
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 0, Count: 1}))
+	Eventually(t, "no memory is used at rest", func() bool {
 		used, _ := r.Budget()
 		return used == 0
 	})
 	_, size := r.Budget()
-	expect(t, "memory", size, r.cfg.MemoryBudget)
+	Expect(t, "memory", size, r.Config.MemoryBudget)
 	release := make(chan struct{})
-	r.holdProduce(release)
+	r.HoldProduce(release)
 	ids := make(map[int32]*kmsg.ProduceRequest)
 	var bytes int64
 	for i := range int32(3) {
-		req := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1 + i, count: 1})
-		ids[c.send(req)] = req
+		req := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 1 + i, Count: 1})
+		ids[c.Send(req)] = req
 		bytes += int64(len(req.AppendTo(nil)))
 	}
-	eventually(t, "three batches are in flight", func() bool { return r.InFlight() == 3 })
+	Eventually(t, "three batches are in flight", func() bool { return r.InFlight() == 3 })
 	if used, _ := r.Budget(); used < bytes {
 		t.Errorf("%d bytes of memory are used by requests of %d", used, bytes)
 	}
 	close(release)
-	for id := c.next - 2; id <= c.next; id++ {
-		c.receive(ids[id], id)
+	for id := c.Next - 2; id <= c.Next; id++ {
+		c.Receive(ids[id], id)
 	}
-	expect(t, "in flight", r.InFlight(), 0)
-	eventually(t, "the memory is given back", func() bool { used, _ := r.Budget(); return used == 0 })
+	Expect(t, "in flight", r.InFlight(), 0)
+	Eventually(t, "the memory is given back", func() bool { used, _ := r.Budget(); return used == 0 })
 }
 
 // Retries and errors are counted by client id, up to a limit of ids.
 func TestRetriesAndErrorsByClient(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.ClientIDs = 2 })
+	r := NewRig(t, func(c *proxy.Config) { c.ClientIDs = 2 })
 	refuse := func(code int16) {
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			resp := req.ResponseKind().(*kmsg.ProduceResponse)
 			topic := kmsg.NewProduceResponseTopic()
-			topic.Topic = testTopic
+			topic.Topic = Topic
 			part := kmsg.NewProduceResponseTopicPartition()
 			part.ErrorCode = code
 			topic.Partitions = append(topic.Partitions, part)
@@ -123,48 +125,48 @@ func TestRetriesAndErrorsByClient(t *testing.T) {
 		})
 	}
 	for _, name := range []string{"good", "bad\xff", "one too many", "another", "and another"} {
-		c := r.dial(t)
-		c.name = name
-		pid := c.producerID()
-		req := produceRequest(9, -1, testBatch{partition: 0, pid: pid, count: 1})
-		c.produce(req)
+		c := r.Dial(t)
+		c.Name = name
+		pid := c.ProducerID()
+		req := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Count: 1})
+		c.Produce(req)
 		if name == "good" {
 			continue // neither retries nor errors
 		}
-		c.produce(req)
+		c.Produce(req)
 		refuse(wire.NotEnoughReplicas)
-		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 1, count: 1}))
+		c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 1, Count: 1}))
 		// Oncegate forwards it, and the broker refuses it: the batch before it is not stored.
-		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: 2, count: 1}))
+		c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: 2, Count: 1}))
 	}
 	got := make(map[string]stats.ClientCounts)
 	r.Stats().Clients.Each(func(id string, counts stats.ClientCounts) { got[id] = counts })
 	one := stats.ClientCounts{Retries: 1, Errors: map[int16]uint64{19: 1, 45: 1}}
 	two := stats.ClientCounts{Retries: 2, Errors: map[int16]uint64{19: 2, 45: 2}}
-	expect(t, "counts", got, map[string]stats.ClientCounts{"bad\uFFFD": one, "one too many": one, stats.OtherClients: two})
+	Expect(t, "counts", got, map[string]stats.ClientCounts{"bad\uFFFD": one, "one too many": one, stats.OtherClients: two})
 }
 
 // A retry that only the broker recognises is counted as one. A stamped batch is not.
 func TestBrokersDuplicateIsARetry(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.ClientIDs = 2 })
-	c := r.dial(t)
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r := NewRig(t, func(c *proxy.Config) { c.ClientIDs = 2 })
+	c := r.Dial(t)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.ProduceResponse)
 		topic := kmsg.NewProduceResponseTopic()
-		topic.Topic = testTopic
+		topic.Topic = Topic
 		part := kmsg.NewProduceResponseTopicPartition()
 		part.ErrorCode = wire.DuplicateSequenceNumber
 		topic.Partitions = append(topic.Partitions, part)
 		resp.Topics = append(resp.Topics, topic)
 		return resp, nil, true
 	})
-	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: c.producerID(), count: 1}))
-	c.produce(produceRequest(9, -1, plain(1, "abc", 1000)))
-	expect(t, "stamped", r.Stats().Stamped.Load(), 1)
-	expect(t, "as they came", r.Stats().Forwarded.Load(), 1)
+	c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: c.ProducerID(), Count: 1}))
+	c.Produce(ProduceRequest(9, -1, Plain(1, "abc", 1000)))
+	Expect(t, "stamped", r.Stats().Stamped.Load(), 1)
+	Expect(t, "as they came", r.Stats().Forwarded.Load(), 1)
 	r.Stats().Clients.Each(func(id string, counts stats.ClientCounts) {
-		expect(t, "counts of "+id, counts, stats.ClientCounts{Retries: 1, Errors: map[int16]uint64{}})
+		Expect(t, "counts of "+id, counts, stats.ClientCounts{Retries: 1, Errors: map[int16]uint64{}})
 	})
 }
 
@@ -172,12 +174,12 @@ func TestBrokersDuplicateIsARetry(t *testing.T) {
 // meanwhile. It counts all the same.
 func TestForwardedRetryIsCounted(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := NewRig(t)
 	for retries := range uint64(2) {
-		c := r.dial(t)
-		expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1})), []answerOf{{0, 0, 0}})
-		expect(t, "counted", r.Stats().Confirmed.Load(), retries)
-		c.conn.Close()
-		eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+		c := r.Dial(t)
+		Expect(t, "answer", c.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1})), []Answer{{0, 0, 0}})
+		Expect(t, "counted", r.Stats().Confirmed.Load(), retries)
+		c.Conn.Close()
+		Eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
 	}
 }

@@ -91,9 +91,6 @@ type Config struct {
 	// Jitter draws a random time from 0 to below its argument; nil for math/rand. It is set in
 	// simulations.
 	Jitter func(time.Duration) time.Duration
-
-	// neighbour is peer.Neighbour. Tests replace it, as if clients were on another machine.
-	neighbour func(net.Conn) (peer.End, bool)
 }
 
 // Proxy serves clients until it is shut down.
@@ -134,9 +131,6 @@ type Proxy struct {
 func Start(cfg Config) (*Proxy, error) {
 	if cfg.Network == nil {
 		cfg.Network = peer.Listen
-	}
-	if cfg.neighbour == nil {
-		cfg.neighbour = peer.Neighbour
 	}
 	if cfg.Jitter == nil {
 		cfg.Jitter = rand.N[time.Duration]
@@ -205,7 +199,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Windows: p.windows, Receipts: p.receipts, Keys: p.keys, Journal: c.Journal, Producers: &p.producers, Writers: &p.writers, Ends: p.ends, Contact: &p.contact,
 	}
 	r := &relay.Config{
-		Common: p.common, MaxFrame: c.MaxFrame, FrameTimeout: c.FrameTimeout, MaxIdle: c.MaxIdle, Jitter: c.Jitter, Neighbour: c.neighbour,
+		Common: p.common, MaxFrame: c.MaxFrame, FrameTimeout: c.FrameTimeout, MaxIdle: c.MaxIdle, Jitter: c.Jitter, Neighbour: peer.Neighbour,
 		Budget: p.budget, Room: relay.NewRoom(c.MemoryBudget), Ends: p.ends, Listeners: p.listeners, Produce: steps.Share(),
 		Login: &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
 	}

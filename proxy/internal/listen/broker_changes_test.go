@@ -1,4 +1,4 @@
-package proxy
+package listen_test
 
 import (
 	"context"
@@ -17,32 +17,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // changingRig has three brokers, and ports for ten.
-func changingRig(t *testing.T, change ...func(*Config)) *rig {
+func changingRig(t *testing.T, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
-	broker := newBroker(t, kfake.NumBrokers(3))
-	r := newRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *Config) {
+	broker := NewBroker(t, kfake.NumBrokers(3))
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), append(change, func(c *proxy.Config) {
 		c.BrokerBase, c.BrokerCount = kafka.Ports(t, 10), 10
 		// kfake leaves the connections of a removed broker open and silent. A client that
 		// knows only this address would stay on them.
 		c.GiveUp = 500 * time.Millisecond
 	})...)
-	r.addr = r.Addr().String()
+	r.BrokerAddr = r.Addr().String()
 	return r
-}
-
-// breakUpstreams closes the upstream connections to a broker, as its end would. kfake leaves
-// the connections of a removed broker open, and may answer on them.
-func (r *rig) breakUpstreams(node int32) {
-	for _, s := range r.probes() {
-		if up := s.Upstream(); up != nil && s.Client().Endpoint.Node == node {
-			up.Close()
-		}
-	}
 }
 
 // oldVersions returns the versions of a client that asks for metadata without topic ids.
@@ -66,12 +58,12 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := changingRig(t, func(c *Config) {
+			r := changingRig(t, func(c *proxy.Config) {
 				if strings.HasSuffix(name, "with keys") {
-					byContent(c)
+					ByContent(c)
 				}
 			})
-			client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.addr), kgo.DefaultProduceTopic(testTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.BrokerAddr), kgo.DefaultProduceTopic(Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 				kgo.MetadataMinAge(50*time.Millisecond), kgo.MetadataMaxAge(200*time.Millisecond))...)
 			if err != nil {
 				t.Fatal(err)
@@ -89,7 +81,7 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 						return
 					default:
 					}
-					record := &kgo.Record{Partition: int32(i % testPartitions), Value: []byte(strconv.Itoa(i))}
+					record := &kgo.Record{Partition: int32(i % Partitions), Value: []byte(strconv.Itoa(i))}
 					if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
 						t.Errorf("record %d: %v", i, err)
 						return
@@ -100,7 +92,7 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 			more := func(what string) {
 				t.Helper()
 				until := sent.Load() + 40
-				eventually(t, "records are stored "+what, func() bool { return sent.Load() >= until })
+				Eventually(t, "records are stored "+what, func() bool { return sent.Load() >= until })
 			}
 			change := func(what string, f func() error) {
 				t.Helper()
@@ -111,8 +103,8 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 			}
 			leads := func(node int32) func() error {
 				return func() error {
-					for p := range int32(testPartitions) {
-						if err := r.broker.MoveTopicPartition(testTopic, p, node); err != nil {
+					for p := range int32(Partitions) {
+						if err := r.Broker.MoveTopicPartition(Topic, p, node); err != nil {
 							return err
 						}
 					}
@@ -120,21 +112,21 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 				}
 			}
 			add := func(node int32) func() error {
-				return func() error { _, _, err := r.broker.AddNode(node, 0); return err }
+				return func() error { _, _, err := r.Broker.AddNode(node, 0); return err }
 			}
 			more("at first")
 			change("with broker 7 added", add(7))
 			change("by broker 7 alone", leads(7))
-			change("with broker 1 removed", func() error { return r.broker.RemoveNode(1) })
-			port := r.portOf(7)
+			change("with broker 1 removed", func() error { return r.Broker.RemoveNode(1) })
+			port := r.PortOf(7)
 			change("with broker 7 removed", func() error {
 				if err := leads(0)(); err != nil {
 					return err
 				}
-				if err := r.broker.RemoveNode(7); err != nil {
+				if err := r.Broker.RemoveNode(7); err != nil {
 					return err
 				}
-				r.breakUpstreams(7)
+				r.BreakUpstreams(7)
 				return nil
 			})
 			change("with broker 7 at another address", func() error {
@@ -145,69 +137,32 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 			})
 			close(done)
 			<-ended
-			if again := r.portOf(7); again != port || port != r.cfg.BrokerBase+7 {
-				t.Errorf("broker 7 was at port %d, and is at %d, from %d on", port, again, r.cfg.BrokerBase)
+			if again := r.PortOf(7); again != port || port != r.Config.BrokerBase+7 {
+				t.Errorf("broker 7 was at port %d, and is at %d, from %d on", port, again, r.Config.BrokerBase)
 			}
-			r.logged(t, "a broker has a new address")
+			r.Logged(t, "a broker has a new address")
 			checkStored(t, r, int(sent.Load()))
 		})
 	}
 }
 
-// portOf returns the port of a broker's listener, 0 if it has none.
-func (r *rig) portOf(node int32) int {
-	for _, b := range r.listeners.Brokers() {
-		if b.ID == node && b.Listens != nil {
-			return b.Port
-		}
-	}
-	return 0
-}
-
-// readLog reads count records of all partitions directly from the brokers.
-func (r *rig) readLog(t *testing.T, count int) (all []*kgo.Record) {
-	t.Helper()
-	reader, err := kgo.NewClient(kgo.SeedBrokers(r.broker.ListenAddrs()...), kgo.ConsumeTopics(testTopic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer reader.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	for len(all) < count {
-		fetches := reader.PollFetches(ctx)
-		if ctx.Err() != nil {
-			t.Fatalf("%d of %d records are stored", len(all), count)
-		}
-		all = append(all, fetches.Records()...)
-	}
-	return all
-}
-
 // checkStored fails unless each partition holds its records once and in order.
-func checkStored(t *testing.T, r *rig, sent int) {
+func checkStored(t *testing.T, r *Rig, sent int) {
 	t.Helper()
-	got := make([][]int, testPartitions)
-	for _, record := range r.readLog(t, sent) {
+	got := make([][]int, Partitions)
+	for _, record := range r.ReadLog(t, sent) {
 		i, _ := strconv.Atoi(string(record.Value))
 		got[record.Partition] = append(got[record.Partition], i)
 	}
 	for p := range got {
 		var want []int
-		for i := p; i < sent; i += testPartitions {
+		for i := p; i < sent; i += Partitions {
 			want = append(want, i)
 		}
 		if !slices.Equal(got[p], want) {
 			t.Errorf("partition %d holds %v", p, got[p])
 		}
 	}
-}
-
-// clusterAt starts a cluster of one broker at a port, with a cluster id.
-func clusterAt(t *testing.T, port int, id string) *kfake.Cluster {
-	t.Helper()
-	broker := newBroker(t, kfake.Ports(port), kfake.ClusterID(id))
-	return broker
 }
 
 // The cluster is replaced by an empty one while no producer is connected, and it gives out the
@@ -217,28 +172,28 @@ func TestClusterIsReplaced(t *testing.T) {
 	for _, id := range []string{"same", "other"} {
 		for _, consumer := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s id, slow consumer=%v", id, consumer), func(t *testing.T) {
-				port := freePort(t)
-				broker := clusterAt(t, port, "same")
-				r := newRigBefore(t, broker, broker.ListenAddrs())
+				port := FreePort(t)
+				broker := ClusterAt(t, port, "same")
+				r := NewRigBefore(t, broker, broker.ListenAddrs())
 				left := int64(0)
 				if consumer { // it reads nothing, so it does not notice that the broker stops
-					r.dial(t).send(r.answerFetches(20 << 20))
-					eventually(t, "its answer is being written", func() bool {
-						return r.sum(func(s *session) int { return int(s.Written.Load()) }) > 20<<20
+					r.Dial(t).Send(r.AnswerFetches(20 << 20))
+					Eventually(t, "its answer is being written", func() bool {
+						return r.Sum(func(s *Session) int { return int(s.Written.Load()) }) > 20<<20
 					})
 					left = 1
 				}
-				req := produceRequest(9, -1, testBatch{pid: 0, count: 1})
-				c := r.dial(t)
-				c.producerID() // here Produce is not the first request
-				expect(t, "former cluster", c.produce(req), []answerOf{{0, 0, 0}})
-				c.conn.Close()
-				eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == left })
+				req := ProduceRequest(9, -1, Batch{PID: 0, Count: 1})
+				c := r.Dial(t)
+				c.ProducerID() // here Produce is not the first request
+				Expect(t, "former cluster", c.Produce(req), []Answer{{0, 0, 0}})
+				c.Conn.Close()
+				Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == left })
 				broker.Close()
-				clusterAt(t, port, id)
-				c = r.dial(t)
-				expect(t, "new cluster", c.produce(req), []answerOf{{0, 0, 0}})
-				expect(t, "log end", c.end(0), 1)
+				ClusterAt(t, port, id)
+				c = r.Dial(t)
+				Expect(t, "new cluster", c.Produce(req), []Answer{{0, 0, 0}})
+				Expect(t, "log end", c.End(0), 1)
 			})
 		}
 	}
@@ -247,16 +202,16 @@ func TestClusterIsReplaced(t *testing.T) {
 // Every bootstrap address is tried, whichever of them works.
 func TestAllBootstrapAddressesAreTried(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	dead := func() string { return fmt.Sprintf("127.0.0.1:%d", freePort(t)) }
+	broker := NewBroker(t)
+	dead := func() string { return fmt.Sprintf("127.0.0.1:%d", FreePort(t)) }
 	for place := range 3 {
 		addrs := []string{dead(), dead(), dead()}
 		addrs[place] = broker.ListenAddrs()[0]
-		r := newRigBefore(t, broker, addrs)
-		r.addr = r.Addr().String()
+		r := NewRigBefore(t, broker, addrs)
+		r.BrokerAddr = r.Addr().String()
 		for range 2 {
-			c := r.dial(t)
-			expect(t, fmt.Sprintf("the address at place %d", place), c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1}))[0].code, 0)
+			c := r.Dial(t)
+			Expect(t, fmt.Sprintf("the address at place %d", place), c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1}))[0].Code, 0)
 		}
 	}
 }
@@ -265,21 +220,21 @@ func TestAllBootstrapAddressesAreTried(t *testing.T) {
 // same, as they could without Oncegate.
 func TestBootstrapThatHangs(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	hangs, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer hangs.Close()
-	r := newRigBefore(t, broker, []string{hangs.Addr().String(), broker.ListenAddrs()[0]}, func(c *Config) {
+	r := NewRigBefore(t, broker, []string{hangs.Addr().String(), broker.ListenAddrs()[0]}, func(c *proxy.Config) {
 		c.Dialer = upstream.NewDialer(upstream.Config{Brokers: c.Bootstrap, DialTimeout: time.Minute, Log: c.Log}) // nobody may wait for it
 	})
-	r.addr = r.Addr().String()
+	r.BrokerAddr = r.Addr().String()
 	for range 3 {
-		c, req := r.dial(t), kmsg.NewPtrInitProducerIDRequest()
-		id := c.send(req)
-		c.conn.SetDeadline(time.Now().Add(5 * time.Second))
-		expect(t, "error", c.receive(req, id).(*kmsg.InitProducerIDResponse).ErrorCode, 0)
+		c, req := r.Dial(t), kmsg.NewPtrInitProducerIDRequest()
+		id := c.Send(req)
+		c.Conn.SetDeadline(time.Now().Add(5 * time.Second))
+		Expect(t, "error", c.Receive(req, id).(*kmsg.InitProducerIDResponse).ErrorCode, 0)
 	}
 }
 
@@ -287,15 +242,15 @@ func TestBootstrapThatHangs(t *testing.T) {
 // itself for ever.
 func TestUpstreamIsOncegateItself(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	self := fmt.Sprintf("127.0.0.1:%d", freePort(t))
-	r := newRigBefore(t, broker, []string{broker.ListenAddrs()[0], self}, func(c *Config) { c.Listen, c.Bootstrap = self, []string{self} })
-	r.addr = self
-	c := r.dial(t)
-	c.sendQuietly(kmsg.NewPtrApiVersionsRequest())
-	c.mustBeClosed()
-	eventually(t, "the log says so", func() bool {
-		return r.logs.Filter(func(e observer.LoggedEntry) bool {
+	broker := NewBroker(t)
+	self := fmt.Sprintf("127.0.0.1:%d", FreePort(t))
+	r := NewRigBefore(t, broker, []string{broker.ListenAddrs()[0], self}, func(c *proxy.Config) { c.Listen, c.Bootstrap = self, []string{self} })
+	r.BrokerAddr = self
+	c := r.Dial(t)
+	c.SendQuietly(kmsg.NewPtrApiVersionsRequest())
+	c.MustBeClosed()
+	Eventually(t, "the log says so", func() bool {
+		return r.Logs.Filter(func(e observer.LoggedEntry) bool {
 			return strings.Contains(fmt.Sprint(e.ContextMap()["error"]), "Oncegate itself listens there")
 		}).Len() > 0
 	})
@@ -308,7 +263,7 @@ func TestUpstreamIsOncegateItself(t *testing.T) {
 func TestListenersStayOnTheirHost(t *testing.T) {
 	t.Parallel()
 	r := changingRig(t)
-	all := r.listeners.Brokers()
+	all := r.Listeners.Brokers()
 	for _, b := range all {
 		if host, _, _ := net.SplitHostPort(b.Listens.String()); host != "127.0.0.1" {
 			t.Errorf("the listener for broker %d is on %s", b.ID, host)

@@ -1,4 +1,4 @@
-package proxy
+package listen_test
 
 import (
 	"fmt"
@@ -12,13 +12,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // brokersOf returns a list of brokers with these ids. All lead to the embedded one.
-func brokersOf(r *rig, ids ...int32) (all []upstream.Broker) {
+func brokersOf(r *Rig, ids ...int32) (all []upstream.Broker) {
 	for _, id := range ids {
-		all = append(all, upstream.Broker{ID: id, Addr: r.broker.ListenAddrs()[0]})
+		all = append(all, upstream.Broker{ID: id, Addr: r.Broker.ListenAddrs()[0]})
 	}
 	return all
 }
@@ -31,7 +33,7 @@ type anyPorts struct {
 
 const usualBase, usualCount = 9093, 98
 
-func (a *anyPorts) configure(c *Config) {
+func (a *anyPorts) configure(c *proxy.Config) {
 	c.BrokerBase, c.BrokerCount = usualBase, usualCount
 	c.Network = func(addr string) (net.Listener, error) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -80,14 +82,14 @@ func (c cameTo) LocalAddr() net.Addr { return c.meant }
 
 // portsRig is a proxy with the usual range, in front of a cluster whose brokers the test names.
 type portsRig struct {
-	*rig
+	*Rig
 	anyPorts
 	ids atomic.Pointer[[]int32]
 }
 
 func newPortsRig(t *testing.T, ids ...int32) *portsRig {
 	t.Helper()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	r := new(portsRig)
 	r.ids.Store(&ids)
 	addr := broker.ListenAddrs()[0]
@@ -100,28 +102,28 @@ func newPortsRig(t *testing.T, ids ...int32) *portsRig {
 		}
 		return resp, nil, true
 	})
-	r.rig = newRigBefore(t, broker, []string{addr}, r.configure)
+	r.Rig = NewRigBefore(t, broker, []string{addr}, r.configure)
 	return r
 }
 
 // at connects a client to a port of the range, or to the bootstrap address for 0.
-func (r *portsRig) at(t *testing.T, port int) *testClient {
+func (r *portsRig) at(t *testing.T, port int) *Client {
 	t.Helper()
-	if r.addr = r.Addr().String(); port != 0 {
+	if r.BrokerAddr = r.Addr().String(); port != 0 {
 		real := r.real[port-usualBase].Load()
 		if real == nil {
 			t.Fatalf("port %d is closed", port)
 		}
-		r.addr = *real
+		r.BrokerAddr = *real
 	}
-	return r.dial(t)
+	return r.Dial(t)
 }
 
 // become changes the brokers, and returns the ports that a client is told then.
-func (r *portsRig) become(c *testClient, ids ...int32) string {
+func (r *portsRig) become(c *Client, ids ...int32) string {
 	r.ids.Store(&ids)
 	var told []string
-	for _, b := range c.ask(kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Brokers {
+	for _, b := range c.Ask(kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Brokers {
 		told = append(told, fmt.Sprintf("%d:%d", b.NodeID, b.Port))
 	}
 	slices.Sort(told)
@@ -131,8 +133,8 @@ func (r *portsRig) become(c *testClient, ids ...int32) string {
 // leadsTo returns the broker that a new connection to a port leads to.
 func (r *portsRig) leadsTo(t *testing.T, port int) int32 {
 	t.Helper()
-	r.at(t, port).ask(kmsg.NewPtrApiVersionsRequest())
-	all := r.probes()
+	r.at(t, port).Ask(kmsg.NewPtrApiVersionsRequest())
+	all := r.Probes()
 	return all[len(all)-1].Client().Endpoint.Node
 }
 
@@ -146,7 +148,7 @@ func TestPortFollowsFromTheID(t *testing.T) {
 	} {
 		for i := range ids { // one of them is down at the start
 			r := newPortsRig(t, slices.Delete(slices.Clone(ids), i, i+1)...)
-			expect(t, "ports", r.become(r.at(t, 0), ids...), want)
+			Expect(t, "ports", r.become(r.at(t, 0), ids...), want)
 		}
 	}
 }
@@ -156,11 +158,11 @@ func TestPortsCollide(t *testing.T) {
 	t.Parallel()
 	for _, first := range []int32{97, 1001, 1090} {
 		r := newPortsRig(t, first)
-		expect(t, "ports", r.become(r.at(t, 0), 1090, 1001, 97), "1001:9141 1090:9142 97:9190")
+		Expect(t, "ports", r.become(r.at(t, 0), 1090, 1001, 97), "1001:9141 1090:9142 97:9190")
 		for port, id := range map[int]int32{9141: 1001, 9142: 1090, 9190: 97} {
-			expect(t, "the broker at "+strconv.Itoa(port), r.leadsTo(t, port), id)
+			Expect(t, "the broker at "+strconv.Itoa(port), r.leadsTo(t, port), id)
 		}
-		expect(t, "warnings", r.logs.FilterMessageSnippet("the ids of two brokers lead to the same port").Len() >= 2, true)
+		Expect(t, "warnings", r.Logs.FilterMessageSnippet("the ids of two brokers lead to the same port").Len() >= 2, true)
 	}
 }
 
@@ -174,8 +176,8 @@ func TestPortsAreFreed(t *testing.T) {
 			t.Fatal(told)
 		}
 	}
-	expect(t, "brokers without a listener", r.Unbound(), nil)
-	eventually(t, "only four brokers that are gone linger", func() bool { return len(r.open()) <= 7 && len(r.Brokers()) <= 7 })
+	Expect(t, "brokers without a listener", r.Unbound(), nil)
+	Eventually(t, "only four brokers that are gone linger", func() bool { return len(r.open()) <= 7 && len(r.Brokers()) <= 7 })
 }
 
 // A broker that is gone keeps its port for a while, since it may only restart.
@@ -183,36 +185,36 @@ func TestPortLingers(t *testing.T) {
 	t.Parallel()
 	r := newPortsRig(t, 1, 2)
 	r.become(r.at(t, 0), 1)
-	eventually(t, "Oncegate has asked itself", func() bool { return len(r.cfg.Cluster.Brokers()) == 1 })
-	expect(t, "open ports", r.open(), []int{9094, 9095})
-	r.later(11 * time.Minute)
-	expect(t, "open ports, later", r.open(), []int{9094})
-	expect(t, "brokers", len(r.Brokers()), 1)
+	Eventually(t, "Oncegate has asked itself", func() bool { return len(r.Config.Cluster.Brokers()) == 1 })
+	Expect(t, "open ports", r.open(), []int{9094, 9095})
+	later(r.Rig, 11*time.Minute)
+	Expect(t, "open ports, later", r.open(), []int{9094})
+	Expect(t, "brokers", len(r.Brokers()), 1)
 }
 
 // A broker without a port counts only while it is there, and gets one as soon as one is free.
 func TestBrokerWithoutPortComesAndGoes(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.BrokerCount = 2 })
-	r.listeners.Update(brokersOf(r, 0, 1, 5))
+	r := NewRig(t, func(c *proxy.Config) { c.BrokerCount = 2 })
+	r.Listeners.Update(brokersOf(r, 0, 1, 5))
 	if r.Unbound() == nil {
 		t.Fatal("three brokers have two ports")
 	}
-	r.listeners.Update(brokersOf(r, 0, 1))
-	expect(t, "after it has left", r.Unbound(), nil)
-	r.listeners.Update(brokersOf(r, 0, 1, 5))
-	r.listeners.Update(brokersOf(r, 0, 5))
-	expect(t, "after another has left", r.Unbound(), nil)
+	r.Listeners.Update(brokersOf(r, 0, 1))
+	Expect(t, "after it has left", r.Unbound(), nil)
+	r.Listeners.Update(brokersOf(r, 0, 1, 5))
+	r.Listeners.Update(brokersOf(r, 0, 5))
+	Expect(t, "after another has left", r.Unbound(), nil)
 }
 
 // An earlier release has given these brokers the last ports. Its clients still get in.
 func TestPortsOfAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	r := newPortsRig(t, 10001, 10002)
-	expect(t, "ports", r.become(r.at(t, 0), 10001, 10002), "10001:9179 10002:9178")
-	expect(t, "brokers at the old ports", []int32{r.leadsTo(t, 9190), r.leadsTo(t, 9189)}, []int32{10001, 10002})
-	r.later(11 * time.Minute)
-	expect(t, "open ports, later", r.open(), []int{9178, 9179})
+	Expect(t, "ports", r.become(r.at(t, 0), 10001, 10002), "10001:9179 10002:9178")
+	Expect(t, "brokers at the old ports", []int32{r.leadsTo(t, 9190), r.leadsTo(t, 9189)}, []int32{10001, 10002})
+	later(r.Rig, 11*time.Minute)
+	Expect(t, "open ports, later", r.open(), []int{9178, 9179})
 }
 
 // A client comes to a port that has passed to another broker. It keeps the connection, as Java's does,
@@ -231,21 +233,21 @@ func TestClientAtTheWrongBroker(t *testing.T) {
 			t.Parallel()
 			r := newPortsRig(t, c.before...)
 			r.ids.Store(&c.now)
-			r.listeners.Update(brokersOf(r.rig, c.now...))
+			r.Listeners.Update(brokersOf(r.Rig, c.now...))
 			wrong, right := r.at(t, c.wrong), r.at(t, c.right)
-			wrong.ask(kmsg.NewPtrApiVersionsRequest())
+			wrong.Ask(kmsg.NewPtrApiVersionsRequest())
 			r.become(right, c.now...)
-			r.watchSessions()
-			wrong.ask(kmsg.NewPtrApiVersionsRequest()) // one question is no sign
+			r.WatchSessions()
+			wrong.Ask(kmsg.NewPtrApiVersionsRequest()) // one question is no sign
 			for range 5 {
 				r.become(right, c.now...)
 			}
 			again := r.at(t, c.wrong)
-			again.ask(kmsg.NewPtrApiVersionsRequest())
-			r.watchSessions()
-			wrong.mustBeClosed()
-			again.ask(kmsg.NewPtrApiVersionsRequest())
-			right.ask(kmsg.NewPtrApiVersionsRequest())
+			again.Ask(kmsg.NewPtrApiVersionsRequest())
+			r.WatchSessions()
+			wrong.MustBeClosed()
+			again.Ask(kmsg.NewPtrApiVersionsRequest())
+			right.Ask(kmsg.NewPtrApiVersionsRequest())
 		})
 	}
 }
@@ -254,28 +256,28 @@ func TestClientAtTheWrongBroker(t *testing.T) {
 func TestSparesForAnyID(t *testing.T) {
 	t.Parallel()
 	r := new(portsRig)
-	r.rig, _ = passingRig(t, r.configure)
+	r.Rig, _ = PassingRig(t, r.configure)
 	for _, port := range []int{9097, 9111, 9179} {
-		r.at(t, port).as("alice", "apple")
+		r.at(t, port).As("alice", "apple")
 	}
-	r.later(2 * time.Minute)
-	expect(t, "open ports, later", r.open(), []int{9093, 9094, 9095, 9096, 9190})
+	later(r.Rig, 2*time.Minute)
+	Expect(t, "open ports, later", r.open(), []int{9093, 9094, 9095, 9096, 9190})
 }
 
 // A client lists all topics, and writes to one. Oncegate then asks only for that one.
 func TestOnlyWrittenTopicsAreWatched(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	if err := r.broker.CreateTopic("unwritten", 1, nil); err != nil {
+	r := NewRig(t)
+	if err := r.Broker.CreateTopic("unwritten", 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	c := r.dial(t)
+	c := r.Dial(t)
 	all := kmsg.NewPtrMetadataRequest()
 	all.Version = 10
-	expect(t, "topics", len(c.ask(all).(*kmsg.MetadataResponse).Topics), 2)
-	expect(t, "error", c.produce(produceRequest(9, 1, plain(1, "x", 1)))[0].code, 0)
+	Expect(t, "topics", len(c.Ask(all).(*kmsg.MetadataResponse).Topics), 2)
+	Expect(t, "error", c.Produce(ProduceRequest(9, 1, Plain(1, "x", 1)))[0].Code, 0)
 	var asked atomic.Pointer[[]string]
-	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		var names []string
 		for _, one := range req.(*kmsg.MetadataRequest).Topics {
 			names = append(names, *one.Topic)
@@ -285,6 +287,6 @@ func TestOnlyWrittenTopicsAreWatched(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	eventually(t, "a refresh", func() bool { r.cfg.Cluster.Refresh(); return asked.Load() != nil })
-	expect(t, "asked for", *asked.Load(), []string{testTopic})
+	Eventually(t, "a refresh", func() bool { r.Config.Cluster.Refresh(); return asked.Load() != nil })
+	Expect(t, "asked for", *asked.Load(), []string{Topic})
 }

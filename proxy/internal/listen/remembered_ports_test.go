@@ -1,4 +1,4 @@
-package proxy
+package listen_test
 
 import (
 	"os"
@@ -8,12 +8,14 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // later does to the ports what the passing of some time does.
-func (r *rig) later(d time.Duration) {
-	r.listeners.Sweep(time.Now().Add(d))
+func later(r *Rig, d time.Duration) {
+	r.Listeners.Sweep(time.Now().Add(d))
 }
 
 // With STATE_DIR, a sidecar opens only the ports that its clients may know.
@@ -24,22 +26,22 @@ func TestPortsAreRemembered(t *testing.T) {
 		var ports anyPorts
 		up := upstream.Config{Brokers: []string{"127.0.0.1:1"}}
 		dialer := upstream.NewDialer(up)
-		cfg := Config{Dialer: dialer, Cluster: upstream.NewCluster(up, dialer), Listen: "127.0.0.1:0", MemoryBudget: 1 << 20, CacheBytes: 1 << 20, Log: zap.NewNop()}
+		cfg := proxy.Config{Dialer: dialer, Cluster: upstream.NewCluster(up, dialer), Listen: "127.0.0.1:0", MemoryBudget: 1 << 20, CacheBytes: 1 << 20, Log: zap.NewNop()}
 		ports.configure(&cfg)
-		p, err := Start(cfg)
+		p, err := proxy.Start(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer p.Shutdown(t.Context())
 		p.RememberPorts(dir, unused)
-		p.listeners.Update(brokers)
+		PartsOf(p).Listeners.Update(brokers)
 		return ports.open()
 	}
 	few := []int{9093, 9094, 9095, 9096, 9190}
-	expect(t, "spares of a new sidecar", start(true), few)
-	expect(t, "spares after a start without clients", start(false), few)
-	expect(t, "ports, without those of an earlier release", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111})
-	expect(t, "spares after a restart", start(false), []int{9093, 9094, 9095, 9096, 9100, 9111, 9190})
+	Expect(t, "spares of a new sidecar", start(true), few)
+	Expect(t, "spares after a start without clients", start(false), few)
+	Expect(t, "ports, without those of an earlier release", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111})
+	Expect(t, "spares after a restart", start(false), []int{9093, 9094, 9095, 9096, 9100, 9111, 9190})
 
 	write := func(content string) {
 		if err := os.WriteFile(filepath.Join(dir, "ports.json"), []byte(content), 0o600); err != nil {
@@ -47,7 +49,7 @@ func TestPortsAreRemembered(t *testing.T) {
 		}
 	}
 	write(`{"9120":101,"22":7}`)
-	expect(t, "ports after another range", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111, 9120})
+	Expect(t, "ports after another range", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111, 9120})
 	write(`{"91`)
-	expect(t, "spares with a damaged file", len(start(false)), usualCount-1)
+	Expect(t, "spares with a damaged file", len(start(false)), usualCount-1)
 }

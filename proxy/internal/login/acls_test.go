@@ -1,4 +1,4 @@
-package proxy
+package login_test
 
 import (
 	"testing"
@@ -6,36 +6,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // ownRig is a rig whose proxy logs in to the broker as a superuser.
-func ownRig(t *testing.T, change ...func(*Config)) *rig {
+func ownRig(t *testing.T, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
 	return ownRigAs(t, kfake.Superuser("PLAIN", "oncegate", "secret"), change...)
 }
 
-func ownRigAs(t *testing.T, user kfake.Opt, change ...func(*Config)) *rig {
+func ownRigAs(t *testing.T, user kfake.Opt, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
-	broker := newBroker(t, kfake.EnableSASL(), kfake.EnableACLs(), user)
+	broker := NewBroker(t, kfake.EnableSASL(), kfake.EnableACLs(), user)
 	as := upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")}
-	return newRigAs(t, as, broker, broker.ListenAddrs(), change...)
-}
-
-func createTopic(name string) *kmsg.CreateTopicsRequest {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
-	req.Version, req.Topics, req.TimeoutMillis = 5, append(req.Topics, topic), 1000
-	return req
+	return NewRigAs(t, as, broker, broker.ListenAddrs(), change...)
 }
 
 // offers reports whether the answer to ApiVersions lists an api.
-func (c *testClient) offers(key kmsg.Key) bool {
-	c.t.Helper()
+func offers(c *Client, key kmsg.Key) bool {
+	c.T.Helper()
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version = 2
-	for _, k := range c.ask(req).(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, k := range c.Ask(req).(*kmsg.ApiVersionsResponse).ApiKeys {
 		if k.ApiKey == int16(key) {
 			return true
 		}
@@ -47,49 +41,49 @@ func (c *testClient) offers(key kmsg.Key) bool {
 func TestClientsDoNotAdminister(t *testing.T) {
 	t.Parallel()
 	r := ownRig(t)
-	c := r.dial(t)
-	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), false)
-	expect(t, "Fetch is offered", c.offers(kmsg.Fetch), true)
-	created := c.ask(createTopic("new")).(*kmsg.CreateTopicsResponse).Topics
-	expect(t, "topics", len(created), 1)
-	expect(t, "creating a topic", created[0].ErrorCode, 29)
+	c := r.Dial(t)
+	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), false)
+	Expect(t, "Fetch is offered", offers(c, kmsg.Fetch), true)
+	created := c.Ask(CreateTopic("new")).(*kmsg.CreateTopicsResponse).Topics
+	Expect(t, "topics", len(created), 1)
+	Expect(t, "creating a topic", created[0].ErrorCode, 29)
 	remove := kmsg.NewPtrDeleteTopicsRequest()
-	remove.Version, remove.TopicNames = 3, []string{testTopic}
-	expect(t, "deleting a topic", c.ask(remove).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, 29)
+	remove.Version, remove.TopicNames = 3, []string{Topic}
+	Expect(t, "deleting a topic", c.Ask(remove).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, 29)
 	acls := kmsg.NewPtrDescribeACLsRequest()
 	acls.Version = 1
-	expect(t, "ACLs", c.ask(acls).(*kmsg.DescribeACLsResponse).ErrorCode, 31)
-	expect(t, "produce", c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})), []answerOf{{0, 0, 0}})
-	r.logged(t, "add CreateTopics to LISTEN_ADMIN_REQUESTS")
+	Expect(t, "ACLs", c.Ask(acls).(*kmsg.DescribeACLsResponse).ErrorCode, 31)
+	Expect(t, "produce", c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})), []Answer{{0, 0, 0}})
+	r.Logged(t, "add CreateTopics to LISTEN_ADMIN_REQUESTS")
 
 	scram := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	c.send(scram)
-	c.mustBeClosed()
-	r.logged(t, "add AlterUserSCRAMCredentials to")
+	c.Send(scram)
+	c.MustBeClosed()
+	r.Logged(t, "add AlterUserSCRAMCredentials to")
 }
 
 // LISTEN_ADMIN_REQUESTS allows the requests that it names, and no others.
 func TestNamedRequestsAreAllowed(t *testing.T) {
 	t.Parallel()
-	c := ownRig(t, func(c *Config) { c.AdminRequests = []int16{int16(kmsg.CreateTopics)} }).dial(t)
-	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), true)
-	expect(t, "DeleteTopics is offered", c.offers(kmsg.DeleteTopics), false)
-	expect(t, "creating a topic", c.ask(createTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
+	c := ownRig(t, func(c *proxy.Config) { c.AdminRequests = []int16{int16(kmsg.CreateTopics)} }).Dial(t)
+	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), true)
+	Expect(t, "DeleteTopics is offered", offers(c, kmsg.DeleteTopics), false)
+	Expect(t, "creating a topic", c.Ask(CreateTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
 }
 
 // If Oncegate has no credentials, it has no rights that clients could misuse.
 func TestClientsAdministerWithoutCredentials(t *testing.T) {
 	t.Parallel()
-	c := newRig(t).dial(t)
-	expect(t, "CreateTopics is offered", c.offers(kmsg.CreateTopics), true)
-	expect(t, "creating a topic", c.ask(createTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
+	c := NewRig(t).Dial(t)
+	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), true)
+	Expect(t, "creating a topic", c.Ask(CreateTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
 }
 
 // The ACLs that docs/security.md names are sufficient.
 func TestSmallestACLs(t *testing.T) {
 	t.Parallel()
 	may := func(do kmsg.ACLOperation) kfake.ACL {
-		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: testTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: do, Allow: true}
+		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: Topic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: do, Allow: true}
 	}
 	for name, acls := range map[string][]kfake.ACL{
 		"WRITE":          {may(kmsg.ACLOperationWrite)},
@@ -97,10 +91,10 @@ func TestSmallestACLs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := ownRigAs(t, kfake.User("PLAIN", "oncegate", "secret", acls...))
-			c := r.dial(t)
-			expect(t, "with a producer id", c.produce(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})), []answerOf{{0, 0, 0}})
-			expect(t, "without", c.produce(produceRequest(9, -1, plain(0, "a", 1))), []answerOf{{0, 0, 1}})
-			expect(t, "stamped", r.Stats().Stamped.Load(), 1)
+			c := r.Dial(t)
+			Expect(t, "with a producer id", c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})), []Answer{{0, 0, 0}})
+			Expect(t, "without", c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1))), []Answer{{0, 0, 1}})
+			Expect(t, "stamped", r.Stats().Stamped.Load(), 1)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package login_test
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // tokenBroker answers a SaslHandshake v0, then each token with the next of answers, and then
@@ -39,34 +41,34 @@ const noAnswer = "none"
 
 func serveTokens(conn net.Conn, answers []string, got chan string) {
 	defer conn.Close()
-	frame, err := readFrame(conn)
+	frame, err := ReadFrame(conn)
 	if err == nil && binary.BigEndian.Uint16(frame) == uint16(kmsg.Metadata) { // which cluster it is
 		m := kmsg.NewPtrMetadataResponse()
 		m.Version = 4
-		writeFrame(conn, m.AppendTo(append([]byte(nil), frame[4:8]...)))
-		frame, err = readFrame(conn)
+		WriteFrame(conn, m.AppendTo(append([]byte(nil), frame[4:8]...)))
+		frame, err = ReadFrame(conn)
 	}
 	if err != nil || binary.BigEndian.Uint16(frame) != uint16(kmsg.SASLHandshake) {
 		return // the cluster's own questions
 	}
-	writeFrame(conn, append(frame[4:8:8], 0, 0, 0, 0, 0, 0))
+	WriteFrame(conn, append(frame[4:8:8], 0, 0, 0, 0, 0, 0))
 	for _, a := range answers {
-		token, err := readFrame(conn)
+		token, err := ReadFrame(conn)
 		if err != nil {
 			return
 		}
 		got <- string(token)
 		if a != noAnswer {
-			writeFrame(conn, []byte(a))
+			WriteFrame(conn, []byte(a))
 		}
 	}
 	for {
-		request, err := readFrame(conn)
+		request, err := ReadFrame(conn)
 		if err != nil {
 			return
 		}
 		got <- "request"
-		writeFrame(conn, request[4:8])
+		WriteFrame(conn, request[4:8])
 	}
 }
 
@@ -75,11 +77,11 @@ func serveTokens(conn net.Conn, answers []string, got chan string) {
 func TestTokensPass(t *testing.T) {
 	t.Parallel()
 	produce := string([]byte{0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0}) // looks like a Produce request
-	t.Run("Kafka with idempotence", func(t *testing.T) { tokensPass(t, produce, func(*Config) {}) })
-	t.Run("Kafka without idempotence", func(t *testing.T) { tokensPass(t, "\x00A\x00password", withoutIdempotence) })
+	t.Run("Kafka with idempotence", func(t *testing.T) { tokensPass(t, produce, func(*proxy.Config) {}) })
+	t.Run("Kafka without idempotence", func(t *testing.T) { tokensPass(t, "\x00A\x00password", WithoutIdempotence) })
 }
 
-func tokensPass(t *testing.T, odd string, change func(*Config)) {
+func tokensPass(t *testing.T, odd string, change func(*proxy.Config)) {
 	const oid = "\x06\x09\x2a\x86\x48\x86\xf7\x12\x01\x02\x02"
 	const ticket = "\x60\x82\x02\x3a" + oid + "\x01\x00ticket"
 	for _, c := range []struct {
@@ -99,38 +101,38 @@ func tokensPass(t *testing.T, odd string, change func(*Config)) {
 	} {
 		t.Run(c.mechanism, func(t *testing.T) {
 			addr, got := tokenBroker(t, c.answers)
-			r := newRig(t, change, func(cfg *Config) { cfg.Bootstrap = []string{addr} }) // only clients go there
-			r.addr = r.Addr().String()
-			client := r.dial(t)
+			r := NewRig(t, change, func(cfg *proxy.Config) { cfg.Bootstrap = []string{addr} }) // only clients go there
+			r.BrokerAddr = r.Addr().String()
+			client := r.Dial(t)
 			req := kmsg.NewPtrSASLHandshakeRequest()
 			req.Mechanism = c.mechanism
-			client.ask(req)
+			client.Ask(req)
 			for i, token := range c.tokens {
-				writeFrame(client.conn, []byte(token))
-				eventually(t, "the broker has a token", func() bool { return len(got) > 0 })
-				expect(t, "the broker's token", <-got, token)
+				WriteFrame(client.Conn, []byte(token))
+				Eventually(t, "the broker has a token", func() bool { return len(got) > 0 })
+				Expect(t, "the broker's token", <-got, token)
 				if c.answers[i] == noAnswer {
 					continue
 				}
-				answer, err := readFrame(client.conn)
+				answer, err := ReadFrame(client.Conn)
 				if err != nil {
 					t.Fatal(err)
 				}
-				expect(t, "the client's token", string(answer), c.answers[i])
+				Expect(t, "the client's token", string(answer), c.answers[i])
 			}
 			for id := range int32(3) {
 				hello := wire.AppendRequest(nil, id, "test", kmsg.NewPtrHeartbeatRequest())
-				writeFrame(client.conn, hello)
-				answer, err := readFrame(client.conn)
+				WriteFrame(client.Conn, hello)
+				answer, err := ReadFrame(client.Conn)
 				if err != nil {
 					t.Fatal(err)
 				}
 				if !bytes.Equal(answer, hello[4:8]) {
 					t.Errorf("answer %x to request %d", answer, id)
 				}
-				expect(t, "at the broker", <-got, "request")
+				Expect(t, "at the broker", <-got, "request")
 			}
-			expect(t, "stamped or tracked", r.Stats().Forwarded.Load()+r.Stats().Stamped.Load(), 0)
+			Expect(t, "stamped or tracked", r.Stats().Forwarded.Load()+r.Stats().Stamped.Load(), 0)
 		})
 	}
 }
@@ -140,27 +142,27 @@ func tokensPass(t *testing.T, odd string, change func(*Config)) {
 func TestUnknownTokensAreRefused(t *testing.T) {
 	t.Parallel()
 	addr, _ := tokenBroker(t, nil)
-	r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} })
-	r.addr = r.Addr().String()
-	client := r.dial(t)
+	r := NewRig(t, func(cfg *proxy.Config) { cfg.Bootstrap = []string{addr} })
+	r.BrokerAddr = r.Addr().String()
+	client := r.Dial(t)
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Mechanism = "DIGEST-MD5"
-	client.send(req)
-	client.mustBeClosed()
-	r.logged(t, `SaslHandshake v0 for "DIGEST-MD5"`)
+	client.Send(req)
+	client.MustBeClosed()
+	r.Logged(t, `SaslHandshake v0 for "DIGEST-MD5"`)
 }
 
 // Only tokens may have answers that are shorter than a header.
 func TestShortAnswerIsNoToken(t *testing.T) {
 	t.Parallel()
 	addr, got := tokenBroker(t, []string{""})
-	r := newRig(t, func(cfg *Config) { cfg.Bootstrap = []string{addr} })
-	r.addr = r.Addr().String()
-	client := r.dial(t)
+	r := NewRig(t, func(cfg *proxy.Config) { cfg.Bootstrap = []string{addr} })
+	r.BrokerAddr = r.Addr().String()
+	client := r.Dial(t)
 	req := kmsg.NewPtrSASLHandshakeRequest()
 	req.Version, req.Mechanism = 1, "PLAIN" // the broker continues as after version 0
-	client.ask(req)
-	client.send(kmsg.NewPtrHeartbeatRequest())
+	client.Ask(req)
+	client.Send(kmsg.NewPtrHeartbeatRequest())
 	<-got
-	client.mustBeClosed()
+	client.MustBeClosed()
 }

@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"encoding/binary"
@@ -12,7 +12,9 @@ import (
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/frame"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/tier"
 )
@@ -49,9 +51,9 @@ func TestAllocatesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(broker.Close)
-			r := newRigBefore(t, nil, []string{broker.Addr()}, func(cfg *Config) {
+			r := NewRigBefore(t, nil, []string{broker.Addr()}, func(cfg *proxy.Config) {
 				if cfg.MemoryBudget = 64 << 20; c.observe {
-					byContent(cfg)
+					ByContent(cfg)
 					cfg.Keys.Rules[0].Observe = true
 				}
 				if c.journal {
@@ -63,12 +65,12 @@ func TestAllocatesNothing(t *testing.T) {
 					cfg.Journal = j
 				}
 			})
-			client := r.dial(t)
-			client.conn.SetDeadline(time.Now().Add(time.Minute))
+			client := r.Dial(t)
+			client.Conn.SetDeadline(time.Now().Add(time.Minute))
 			p := newPipeline(client, c.partitions, c.size, c.plain)
 			const warm, counted = 200, 400
 			p.exchange(warm, pipelined, true)
-			expect(t, "duplicates while warming up", r.Stats().Duplicates.Load(), 0)
+			Expect(t, "duplicates while warming up", r.Stats().Duplicates.Load(), 0)
 
 			// Allocations are counted exactly, not as an average. The garbage collector is
 			// off, so that it doesn't empty the pools.
@@ -98,7 +100,7 @@ func TestAllocatesNothing(t *testing.T) {
 			if c.duplicates {
 				want = (warm + rounds*counted) * pipelined * uint64(c.partitions)
 			}
-			expect(t, "duplicates", r.Stats().Duplicates.Load(), want)
+			Expect(t, "duplicates", r.Stats().Duplicates.Load(), want)
 		})
 	}
 }
@@ -106,7 +108,7 @@ func TestAllocatesNothing(t *testing.T) {
 // pipeline sends one Produce request again and again, several at a time, with new sequences or
 // the old ones. It checks the answers.
 type pipeline struct {
-	*testClient
+	*Client
 	frame       []byte
 	sequenceAt  []int // position of each batch's sequence in frame
 	next        uint32
@@ -114,25 +116,25 @@ type pipeline struct {
 	answer      []byte
 }
 
-func newPipeline(c *testClient, partitions int32, size int, plain bool) *pipeline {
-	pid, epoch, first := c.producerID(), int16(0), int32(0)
+func newPipeline(c *Client, partitions int32, size int, plain bool) *pipeline {
+	pid, epoch, first := c.ProducerID(), int16(0), int32(0)
 	if plain {
 		pid, epoch, first = -1, -1, -1
 	}
-	var batches []testBatch
+	var batches []Batch
 	for i := range partitions {
-		batches = append(batches, testBatch{partition: i, pid: pid, epoch: epoch, first: first, count: 1})
+		batches = append(batches, Batch{Partition: i, PID: pid, Epoch: epoch, First: first, Count: 1})
 	}
-	req := produceRequest(9, -1, batches...)
+	req := ProduceRequest(9, -1, batches...)
 	req.Topics[0].Topic = null.Topic
 	if size > 0 {
-		req.Topics[0].Partitions[0].Records = bigBatch(pid, size)
+		req.Topics[0].Partitions[0].Records = BigBatch(pid, size)
 	}
-	p := &pipeline{testClient: c, frame: wire.AppendRequest(make([]byte, frame.LengthPrefix), 0, "test", req), answer: make([]byte, 4<<10)}
+	p := &pipeline{Client: c, frame: wire.AppendRequest(make([]byte, frame.LengthPrefix), 0, "test", req), answer: make([]byte, 4<<10)}
 	frame.SetLength(p.frame)
 	var view wire.Produce
 	if err := view.Peek(p.frame[frame.LengthPrefix:]); err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	for i := range view.Partitions {
 		if plain {
@@ -158,20 +160,20 @@ func (p *pipeline) exchange(n, pipelined int, fresh bool) {
 				binary.BigEndian.PutUint32(p.frame[at:], p.next)
 			}
 			p.next++
-			if _, err := p.conn.Write(p.frame); err != nil {
-				p.t.Fatal(err)
+			if _, err := p.Conn.Write(p.frame); err != nil {
+				p.T.Fatal(err)
 			}
 		}
 		for i := range pipelined {
-			if _, err := io.ReadFull(p.conn, p.answer[:4]); err != nil {
-				p.t.Fatal(err)
+			if _, err := io.ReadFull(p.Conn, p.answer[:4]); err != nil {
+				p.T.Fatal(err)
 			}
 			body := p.answer[:binary.BigEndian.Uint32(p.answer)]
-			if _, err := io.ReadFull(p.conn, body); err != nil {
-				p.t.Fatal(err)
+			if _, err := io.ReadFull(p.Conn, body); err != nil {
+				p.T.Fatal(err)
 			}
 			if got := binary.BigEndian.Uint32(body); got != first+uint32(i) {
-				p.t.Fatalf("got the answer to request %d, want that to %d", got, first+uint32(i))
+				p.T.Fatalf("got the answer to request %d, want that to %d", got, first+uint32(i))
 			}
 		}
 	}

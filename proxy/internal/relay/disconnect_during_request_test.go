@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Before a session's first batch, Oncegate asks the broker a question of its own, and reads nothing
@@ -17,26 +19,26 @@ func TestClientLeavesDuringAQuestion(t *testing.T) {
 	for _, stamp := range []bool{true, false} {
 		t.Run(fmt.Sprint("STAMP=", stamp), func(t *testing.T) {
 			t.Parallel()
-			broker, asked := newBroker(t), make(chan struct{}, 1)
-			addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+			broker, asked := NewBroker(t), make(chan struct{}, 1)
+			addr := ListenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 				go io.Copy(client, server)
-				for request, err := readFrame(client); err == nil; request, err = readFrame(client) {
+				for request, err := ReadFrame(client); err == nil; request, err = ReadFrame(client) {
 					h, _ := wire.ParseRequestHeader(request)
 					if h.CorrelationID == wire.OwnCorrelationID && string(h.ClientID) == "test" {
 						asked <- struct{}{}
 						io.Copy(io.Discard, client)
 						return
 					}
-					writeFrame(server, request)
+					WriteFrame(server, request)
 				}
 			})
-			r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Stamp, c.GiveUp = stamp, time.Millisecond })
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			c.send(produceRequest(9, -1, testBatch{pid: 7, values: "a"}))
+			r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.Stamp, c.GiveUp = stamp, time.Millisecond })
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			c.Send(ProduceRequest(9, -1, Batch{PID: 7, Values: "a"}))
 			<-asked
-			c.conn.Close()
-			r.awaitSessions(t, 0)
+			c.Conn.Close()
+			r.AwaitSessions(t, 0)
 		})
 	}
 }

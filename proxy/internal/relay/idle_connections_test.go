@@ -1,46 +1,49 @@
-package proxy
+package relay_test
 
 import (
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // An idle connection is closed. A connection without any request is closed earlier. A
 // connection that waits for an answer is not idle.
 func TestIdleConnectionsAreClosed(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig(func(c *Config) {
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) {
 			c.MaxIdle, c.FrameTimeout, c.GiveUp = 3*time.Second, 200*time.Millisecond, time.Minute
 		})
 		started := time.Now()
-		silent, idle, busy, waiting := r.dial(t), r.dial(t), r.dial(t), r.dial(t)
+		silent, idle, busy, waiting := r.Dial(t), r.Dial(t), r.Dial(t), r.Dial(t)
 		versions := kmsg.NewPtrApiVersionsRequest()
-		idle.ask(versions)
-		busy.ask(versions)
+		idle.Ask(versions)
+		busy.Ask(versions)
 		release := make(chan struct{})
-		held := r.holdProduce(release)
-		req := produceRequest(9, -1, testBatch{pid: waiting.producerID(), count: 1})
-		id := waiting.send(req)
+		held := r.HoldProduce(release)
+		req := ProduceRequest(9, -1, Batch{PID: waiting.ProducerID(), Count: 1})
+		id := waiting.Send(req)
 		<-held
 
-		silent.mustBeClosed()
-		if took := time.Since(started); took > r.cfg.MaxIdle {
+		silent.MustBeClosed()
+		if took := time.Since(started); took > r.Config.MaxIdle {
 			t.Errorf("the connection without a request was closed only after %v", took)
 		}
-		for time.Since(started) < r.cfg.MaxIdle*3/2 {
+		for time.Since(started) < r.Config.MaxIdle*3/2 {
 			// The request has acks=0. So only reading it tells that the client is active.
-			busy.send(produceRequest(9, 0, plain(1, "a", 1)))
+			busy.Send(ProduceRequest(9, 0, Plain(1, "a", 1)))
 			time.Sleep(100 * time.Millisecond)
 		}
-		idle.mustBeClosed()
-		if took := time.Since(started); took < r.cfg.MaxIdle {
+		idle.MustBeClosed()
+		if took := time.Since(started); took < r.Config.MaxIdle {
 			t.Errorf("the idle connection was closed after only %v", took)
 		}
 		close(release)
-		expect(t, "answer", answersOf(waiting.receive(req, id)), []answerOf{{0, 0, 0}})
-		busy.ask(versions)
+		Expect(t, "answer", AnswersOf(waiting.Receive(req, id)), []Answer{{0, 0, 0}})
+		busy.Ask(versions)
 	})
 }

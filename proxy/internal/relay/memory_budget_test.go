@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"context"
@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/frame"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -21,30 +23,30 @@ import (
 func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 	t.Parallel()
 	const clients, size = 12, 900 << 10
-	r := newRig(t, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 1<<20, 1<<20, time.Minute })
+	r := NewRig(t, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 1<<20, 1<<20, time.Minute })
 	var sending sync.WaitGroup
 	for range clients {
-		c := r.dial(t)
-		pid := c.producerID()
-		req := produceRequest(9, -1, testBatch{pid: pid, count: 1})
-		req.Topics[0].Partitions[0].Records = bigBatch(pid, size)
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		req := ProduceRequest(9, -1, Batch{PID: pid, Count: 1})
+		req.Topics[0].Partitions[0].Records = BigBatch(pid, size)
 		request := wire.AppendRequest(make([]byte, frame.LengthPrefix), 77, "test", req)
 		frame.SetLength(request)
 		sending.Go(func() {
 			for len(request) > 0 {
 				n := min(len(request), 100<<10)
-				if _, err := c.conn.Write(request[:n]); err != nil {
+				if _, err := c.Conn.Write(request[:n]); err != nil {
 					t.Error(err)
 					return
 				}
 				request = request[n:]
 				time.Sleep(5 * time.Millisecond)
 			}
-			expect(t, "answer", answersOf(c.receive(req, 77))[0].code, 0)
+			Expect(t, "answer", AnswersOf(c.Receive(req, 77))[0].Code, 0)
 		})
 	}
 	sending.Wait()
-	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+	Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })
 }
 
 // A frame with acks=0 has taken more memory than there is, and its broker stops reading. That write
@@ -52,10 +54,10 @@ func TestHalfSentFramesDoNotBlockEachOther(t *testing.T) {
 func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	const size = 16 << 20 // more than the sockets hold
-	broker := fake.Start(t, kfake.SeedTopics(1, testTopic))
+	broker := fake.Start(t, kfake.SeedTopics(1, Topic))
 	hangs, goOn := make(chan struct{}), make(chan struct{})
 	defer close(goOn)
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 		go io.Copy(client, server)
 		for length := make([]byte, frame.LengthPrefix); ; {
 			if _, err := io.ReadFull(client, length); err != nil {
@@ -71,17 +73,17 @@ func TestFrameForAHangingBrokerDoesNotBlockOthers(t *testing.T) {
 			io.CopyN(server, client, n)
 		}
 	})
-	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 2*size, 2*size, time.Minute })
-	r.addr = r.Addr().String()
+	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget, c.FrameTimeout = 2*size, 2*size, time.Minute })
+	r.BrokerAddr = r.Addr().String()
 	const others = size * 3 / 2
-	r.budget.TryAcquire(others, nil)
-	c, req := r.dial(t), produceRequest(9, 0, plain(0, "a", 1))
-	req.Topics[0].Partitions[0].Records = bigBatch(-1, size)
-	c.send(req)
+	r.Memory.TryAcquire(others, nil)
+	c, req := r.Dial(t), ProduceRequest(9, 0, Plain(0, "a", 1))
+	req.Topics[0].Partitions[0].Records = BigBatch(-1, size)
+	c.Send(req)
 	<-hangs
-	r.budget.Release(others, nil)
+	r.Memory.Release(others, nil)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	expect(t, "the rest of another frame", r.budget.Acquire(ctx, others, nil, new(int)), nil)
+	Expect(t, "the rest of another frame", r.Memory.Acquire(ctx, others, nil, new(int)), nil)
 }

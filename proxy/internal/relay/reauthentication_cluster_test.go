@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"sync/atomic"
@@ -8,14 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
 // newMovingRig has a bootstrap address that leads to one cluster, and to another one after
 // move. Existing connections stay where they are.
-func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
+func newMovingRig(t *testing.T) (r *Rig, move func(), there *Client) {
 	t.Helper()
-	ours, other := clusterAt(t, freePort(t), "ours"), clusterAt(t, freePort(t), "other")
+	ours, other := ClusterAt(t, FreePort(t), "ours"), ClusterAt(t, FreePort(t), "other")
 	target := new(atomic.Pointer[kfake.Cluster])
 	target.Store(ours)
 	addr := tap.Listen(t, "127.0.0.1:0", func() string { return target.Load().ListenAddrs()[0] }, tap.Join)
@@ -27,9 +28,9 @@ func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
 		resp.ProducerID = 7
 		return resp, nil, true
 	})
-	r = newRigBefore(t, ours, []string{addr})
-	r.addr = r.Addr().String()
-	there = (&rig{broker: other}).direct(t)
+	r = NewRigBefore(t, ours, []string{addr})
+	r.BrokerAddr = r.Addr().String()
+	there = (&Rig{Broker: other}).Direct(t)
 	return r, func() { target.Store(other) }, there
 }
 
@@ -39,17 +40,17 @@ func newMovingRig(t *testing.T) (r *rig, move func(), there *testClient) {
 func TestRenewalStaysInItsCluster(t *testing.T) {
 	t.Parallel()
 	r, move, there := newMovingRig(t)
-	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{0, 0, 0}})
-	s := r.theSession(t)
+	c := r.Dial(t)
+	Expect(t, "before", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 0}})
+	s := r.TheSession(t)
 	for first := range int32(2) {
-		expect(t, "another producer", there.produce(produceRequest(9, -1, testBatch{pid: s.Pipeline().OwnIDs().All()[0].ID(), first: first, count: 1}))[0].code, 0)
+		Expect(t, "another producer", there.Produce(ProduceRequest(9, -1, Batch{PID: s.Pipeline().OwnIDs().All()[0].ID(), First: first, Count: 1}))[0].Code, 0)
 	}
 	move()
 	s.EndsIn(time.Millisecond)
 	s.AwaitRenewal()
-	expect(t, "after", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 1}})
-	expect(t, "log ends", []int64{r.direct(t).end(0), there.end(0)}, []int64{2, 2})
+	Expect(t, "after", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 1}})
+	Expect(t, "log ends", []int64{r.Direct(t).End(0), there.End(0)}, []int64{2, 2})
 }
 
 // A session that is still connected to the previous cluster must not use producer ids of the
@@ -57,19 +58,19 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 func TestProducerIDsAreOfTheSessionsCluster(t *testing.T) {
 	t.Parallel()
 	r, move, there := newMovingRig(t)
-	direct := r.direct(t)
-	expect(t, "another producer", direct.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1})), []answerOf{{0, 0, 0}})
-	c := r.dial(t)
-	c.producerID() // so that it is connected
+	direct := r.Direct(t)
+	Expect(t, "another producer", direct.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1})), []Answer{{0, 0, 0}})
+	c := r.Dial(t)
+	c.ProducerID() // so that it is connected
 	move()
-	r.dial(t).producerID()
-	req := produceRequest(9, 1, plain(0, "a", 1))
-	if err := c.sendQuietly(req); err != nil {
+	r.Dial(t).ProducerID()
+	req := ProduceRequest(9, 1, Plain(0, "a", 1))
+	if err := c.SendQuietly(req); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readFrame(c.conn); err == nil && direct.end(0)+there.end(0) == 1 {
+	if _, err := ReadFrame(c.Conn); err == nil && direct.End(0)+there.End(0) == 1 {
 		t.Error("the batch was answered, but is not stored")
 	}
-	expect(t, "when it comes again", r.dial(t).produce(req), []answerOf{{0, 0, 0}})
-	expect(t, "log ends", []int64{direct.end(0), there.end(0)}, []int64{1, 1})
+	Expect(t, "when it comes again", r.Dial(t).Produce(req), []Answer{{0, 0, 0}})
+	Expect(t, "log ends", []int64{direct.End(0), there.End(0)}, []int64{1, 1})
 }

@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -19,99 +21,99 @@ import (
 // Requests in flight are answered first, new ones wait, and nothing is sent twice.
 func TestUpstreamConnectionIsRenewed(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig()
-		c := r.dial(t)
-		pid := c.producerID()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig()
+		c := r.Dial(t)
+		pid := c.ProducerID()
 		release := make(chan struct{})
-		held := r.holdProduce(release)
-		s := r.theSession(t)
-		first := produceRequest(9, -1, testBatch{pid: pid, count: 1})
-		firstID := c.send(first)
+		held := r.HoldProduce(release)
+		s := r.TheSession(t)
+		first := ProduceRequest(9, -1, Batch{PID: pid, Count: 1})
+		firstID := c.Send(first)
 		<-held
 		old := endsInFlight(t, s, 100*time.Millisecond)
-		second := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
-		secondID := c.send(second)
-		local := c.send(first) // a retry: Oncegate itself answers, in the order of the requests
+		second := ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1})
+		secondID := c.Send(second)
+		local := c.Send(first) // a retry: Oncegate itself answers, in the order of the requests
 		time.Sleep(time.Second)
 		if s.Upstream() != old {
 			t.Error("the connection was replaced with a request in flight")
 		}
 		close(release)
-		expect(t, "first", answersOf(c.receive(first, firstID)), []answerOf{{0, 0, 0}})
-		expect(t, "second", answersOf(c.receive(second, secondID)), []answerOf{{0, 0, 1}})
-		expect(t, "the retry", answersOf(c.receive(first, local)), []answerOf{{0, 0, 0}})
+		Expect(t, "first", AnswersOf(c.Receive(first, firstID)), []Answer{{0, 0, 0}})
+		Expect(t, "second", AnswersOf(c.Receive(second, secondID)), []Answer{{0, 0, 1}})
+		Expect(t, "the retry", AnswersOf(c.Receive(first, local)), []Answer{{0, 0, 0}})
 		if s.Upstream() == old {
 			t.Error("the connection was not replaced")
 		}
-		expect(t, "sent again", r.Stats().Resent.Load(), 0)
-		expect(t, "broken connections", r.Stats().Reconnects.Load(), 0)
-		expect(t, "log end", c.end(0), 2)
+		Expect(t, "sent again", r.Stats().Resent.Load(), 0)
+		Expect(t, "broken connections", r.Stats().Reconnects.Load(), 0)
+		Expect(t, "log end", c.End(0), 2)
 	})
 }
 
 // A connection that breaks while its renewal waits for answers is repaired as usual.
 func TestConnectionBreaksWhileItIsRenewed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
 	release := make(chan struct{})
-	held := r.holdProduce(release)
-	s := r.theSession(t)
-	req := produceRequest(9, -1, testBatch{pid: pid, count: 1})
-	id := c.send(req)
+	held := r.HoldProduce(release)
+	s := r.TheSession(t)
+	req := ProduceRequest(9, -1, Batch{PID: pid, Count: 1})
+	id := c.Send(req)
 	<-held
 	old := endsInFlight(t, s, 50*time.Millisecond)
 	old.Close()
-	eventually(t, "it is sent again", func() bool { return r.Stats().Resent.Load() == 1 })
+	Eventually(t, "it is sent again", func() bool { return r.Stats().Resent.Load() == 1 })
 	close(release)
-	expect(t, "produce", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
-	expect(t, "log end", c.end(0), 1)
+	Expect(t, "produce", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
+	Expect(t, "log end", c.End(0), 1)
 }
 
 // A slow client may keep the answer goroutine away from a new connection until that is renewed, too.
 func TestRenewedTwiceWhileAClientIsSlow(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	expect(t, "first", c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1})), []answerOf{{0, 0, 0}})
-	s := r.theSession(t)
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	Expect(t, "first", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Count: 1})), []Answer{{0, 0, 0}})
+	s := r.TheSession(t)
 	s.OutboxMu.Lock() // as if an answer were being written
 	goOn := sync.OnceFunc(s.OutboxMu.Unlock)
 	defer goOn()
 	old := s.EndsIn(time.Millisecond)
-	eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
-	req := produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})
-	id := c.send(req)
-	eventually(t, "the request is written", func() bool { return r.unanswered() == 1 })
+	Eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
+	req := ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1})
+	id := c.Send(req)
+	Eventually(t, "the request is written", func() bool { return r.Unanswered() == 1 })
 	endsInFlight(t, s, time.Millisecond)
 	goOn()
-	expect(t, "second", answersOf(c.receive(req, id)), []answerOf{{0, 0, 1}})
-	expect(t, "sent again", r.Stats().Resent.Load(), 0)
+	Expect(t, "second", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 1}})
+	Expect(t, "sent again", r.Stats().Resent.Load(), 0)
 }
 
 // Whatever is in flight when a connection is replaced, each request gets its answer, in order.
 func TestRenewedOverAndOver(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	s := r.theSession(t)
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	s := r.TheSession(t)
 	const flight = 4
 	request := func(i int32) *kmsg.ProduceRequest {
-		return produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1})
+		return ProduceRequest(9, -1, Batch{PID: pid, First: i, Count: 1})
 	}
-	before, sent := c.next, int32(0)
+	before, sent := c.Next, int32(0)
 	answer := func(i int32) {
-		expect(t, "answer", answersOf(c.receive(request(i), before+1+i)), []answerOf{{0, 0, int64(i)}})
+		Expect(t, "answer", AnswersOf(c.Receive(request(i), before+1+i)), []Answer{{0, 0, int64(i)}})
 	}
 	for renewals, up := 0, s.EndsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ {
 		if sent == 100_000 {
 			t.Fatalf("%d renewals, want at least 5", renewals)
 		}
-		c.send(request(sent))
+		c.Send(request(sent))
 		if sent >= flight {
 			answer(sent - flight)
 		}
@@ -123,8 +125,8 @@ func TestRenewedOverAndOver(t *testing.T) {
 	for i := sent - flight; i < sent; i++ {
 		answer(i)
 	}
-	expect(t, "sent again", r.Stats().Resent.Load(), 0)
-	expect(t, "log end", c.end(0), int64(sent))
+	Expect(t, "sent again", r.Stats().Resent.Load(), 0)
+	Expect(t, "log end", c.End(0), int64(sent))
 }
 
 // A slow broker has not handled a message with acks=0 yet. The next one must not overtake it on
@@ -135,35 +137,35 @@ func TestRenewalKeepsTheOrderWithoutAcks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			broker := fake.Start(t)
 			arrived, handled := make(chan struct{}), make(chan string, 2)
-			slow := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+			slow := ListenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 				go io.Copy(client, server)
 				for {
-					switch request, err := readFrame(client); {
+					switch request, err := ReadFrame(client); {
 					case err != nil:
 						return
-					case bytes.Contains(request, plain(0, "a", 7).encode()):
+					case bytes.Contains(request, Plain(0, "a", 7).Encode()):
 						close(arrived)
 						time.Sleep(200 * time.Millisecond)
 						handled <- "a"
-					case bytes.Contains(request, plain(0, "b", 7).encode()):
+					case bytes.Contains(request, Plain(0, "b", 7).Encode()):
 						handled <- "b"
 					default:
-						writeFrame(server, request)
+						WriteFrame(server, request)
 					}
 				}
 			})
-			r := newRigBefore(t, broker, []string{slow}, func(c *Config) { c.GiveUp = time.Minute })
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			c.send(produceRequest(9, 0, plain(0, "a", 7)))
+			r := NewRigBefore(t, broker, []string{slow}, func(c *proxy.Config) { c.GiveUp = time.Minute })
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			c.Send(ProduceRequest(9, 0, Plain(0, "a", 7)))
 			<-arrived
-			if s := r.theSession(t); renew {
+			if s := r.TheSession(t); renew {
 				old := s.EndsIn(time.Millisecond)
-				eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
+				Eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
 			}
-			c.send(produceRequest(9, 0, plain(0, "b", 7)))
-			eventually(t, "both are handled", func() bool { return len(handled) == 2 })
-			expect(t, "order", <-handled+<-handled, "ab")
+			c.Send(ProduceRequest(9, 0, Plain(0, "b", 7)))
+			Eventually(t, "both are handled", func() bool { return len(handled) == 2 })
+			Expect(t, "order", <-handled+<-handled, "ab")
 		})
 	}
 }
@@ -182,9 +184,9 @@ func TestRenewalWithoutAcksEnds(t *testing.T) {
 		"never closes":             {50 * time.Millisecond, func(t *testing.T, _ net.Conn) { <-t.Context().Done() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ca, _, pair := writePair(t, t.TempDir(), "broker")
-			r := newRig(t, func(c *Config) {
-				c.Bootstrap = []string{listenBefore(t, c.Bootstrap[0], func(client, server net.Conn) {
+			ca, _, pair := WritePair(t, t.TempDir(), "broker")
+			r := NewRig(t, func(c *proxy.Config) {
+				c.Bootstrap = []string{ListenBefore(t, c.Bootstrap[0], func(client, server net.Conn) {
 					secured := tls.Server(client, &tls.Config{Certificates: []tls.Certificate{pair}})
 					go io.Copy(secured, server)
 					io.Copy(server, secured)
@@ -193,16 +195,24 @@ func TestRenewalWithoutAcksEnds(t *testing.T) {
 				c.Dialer = upstream.NewDialer(upstream.Config{TLS: &upstream.TLS{CAFile: ca}, DialTimeout: time.Minute, Log: c.Log})
 				c.GiveUp = peer.giveUp
 			})
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			end := func() int64 { return r.broker.PartitionInfo(testTopic, 0).HighWatermark }
-			c.send(produceRequest(9, 0, plain(0, "a", 7)))
-			eventually(t, "the first message is stored", func() bool { return end() == 1 })
-			s := r.theSession(t)
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			end := func() int64 { return r.Broker.PartitionInfo(Topic, 0).HighWatermark }
+			c.Send(ProduceRequest(9, 0, Plain(0, "a", 7)))
+			Eventually(t, "the first message is stored", func() bool { return end() == 1 })
+			s := r.TheSession(t)
 			old := s.EndsIn(time.Millisecond)
-			eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
-			c.send(produceRequest(9, 0, plain(0, "b", 7)))
-			eventually(t, "the next message is stored", func() bool { return end() == 2 })
+			Eventually(t, "the connection is replaced", func() bool { return s.Upstream() != old })
+			c.Send(ProduceRequest(9, 0, Plain(0, "b", 7)))
+			Eventually(t, "the next message is stored", func() bool { return end() == 2 })
 		})
 	}
+}
+
+// endsInFlight is EndsIn with a request in flight. It waits until the renewal waits for the answer.
+func endsInFlight(t *testing.T, s *Session, d time.Duration) (up net.Conn) {
+	t.Helper()
+	up = s.EndsIn(d)
+	Eventually(t, "the renewal waits for the answer", func() bool { return s.RenewalWaits() })
+	return up
 }

@@ -1,9 +1,11 @@
-package proxy
+package relay_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
 )
 
@@ -13,15 +15,15 @@ import (
 func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
 	t.Parallel()
 	const budget = 4 << 20
-	r := newRig(t, func(c *Config) { c.MemoryBudget = budget })
-	var all []*testClient
+	r := NewRig(t, func(c *proxy.Config) { c.MemoryBudget = budget })
+	var all []*Client
 	for range 20 {
-		all = append(all, r.dial(t))
+		all = append(all, r.Dial(t))
 	}
 	for range relay.ToldAnswers {
 		for _, c := range all {
-			expect(t, "code", c.produce(produceRequest(9, 1, plain(0, strings.Repeat("a", 150), recent)))[0].code, 0)
-			if kept := r.relay.Remembered(); kept >= budget/relay.ToldShare {
+			Expect(t, "code", c.Produce(ProduceRequest(9, 1, Plain(0, strings.Repeat("a", 150), Recent)))[0].Code, 0)
+			if kept := r.Relay.Remembered(); kept >= budget/relay.ToldShare {
 				t.Fatalf("%d bytes are kept", kept)
 			}
 		}

@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"bytes"
@@ -8,13 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Each partition keeps its own offset, in whatever order the broker names the partitions. That
 // goes for the original and its retry.
 func TestAnswerInAnyOrder(t *testing.T) {
 	t.Parallel()
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 		res := kmsg.NewPtrProduceResponse()
 		res.Version = 9
 		if err := res.ReadFrom(answer[9:]); err != nil {
@@ -23,25 +24,25 @@ func TestAnswerInAnyOrder(t *testing.T) {
 		slices.Reverse(res.Topics[0].Partitions)
 		return res.AppendTo(bytes.Clone(answer[:9])), false
 	})
-	c := r.dial(t)
-	pid := c.producerID()
-	batches := func(first, count int32) (all []testBatch) {
-		for p := range int32(testPartitions) {
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	batches := func(first, count int32) (all []Batch) {
+		for p := range int32(Partitions) {
 			// Each partition gets another number of records.
-			all = append(all, testBatch{partition: p, pid: pid, first: first * (p + 1), count: count * (p + 1)})
+			all = append(all, Batch{Partition: p, PID: pid, First: first * (p + 1), Count: count * (p + 1)})
 		}
 		return all
 	}
-	c.produce(produceRequest(9, -1, batches(0, 1)...))
-	l.on()
-	next := produceRequest(9, -1, batches(1, 1)...)
-	got := c.produce(next)
+	c.Produce(ProduceRequest(9, -1, batches(0, 1)...))
+	l.On()
+	next := ProduceRequest(9, -1, batches(1, 1)...)
+	got := c.Produce(next)
 	slices.Reverse(got)
-	var want []answerOf
-	for p := range int32(testPartitions) {
-		want = append(want, answerOf{p, wire.None, int64(p) + 1})
+	var want []Answer
+	for p := range int32(Partitions) {
+		want = append(want, Answer{p, wire.None, int64(p) + 1})
 	}
-	expect(t, "answers", got, want)
-	expect(t, "retry", r.dial(t).produce(next), want)
-	expect(t, "duplicates", r.Stats().Duplicates.Load(), testPartitions)
+	Expect(t, "answers", got, want)
+	Expect(t, "retry", r.Dial(t).Produce(next), want)
+	Expect(t, "duplicates", r.Stats().Duplicates.Load(), Partitions)
 }

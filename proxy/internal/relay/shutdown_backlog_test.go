@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -29,31 +30,31 @@ func TestShutdownUnderABacklog(t *testing.T) {
 		"the backlog is joined":       {3900 * time.Millisecond, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bubble) {
-				broker := b.newBroker()
-				addr := b.listenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+			InBubble(t, func(t *testing.T, b *Bubble) {
+				broker := b.NewBroker()
+				addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 					answer := x.Forward()
 					if x.Key == kmsg.Produce {
 						time.Sleep(tc.perRequest)
 					}
 					x.Answer(answer)
 				}))
-				r := b.newRigBefore(broker, []string{addr}, patient)
-				c := r.dialAs(t, r.Addr().String(), "test")
-				c.conn.SetDeadline(time.Time{})
+				r := b.NewRigBefore(broker, []string{addr}, Patient)
+				c := r.DialAs(t, r.Addr().String(), "test")
+				c.Conn.SetDeadline(time.Time{})
 
 				// The client does not know that the broker is slow, and writes all at once.
 				const backlog = 30
 				var requests []byte
 				for id := range int32(backlog) {
-					req := produceRequest(9, 1, plain(0, "a", int64(id)))
+					req := ProduceRequest(9, 1, Plain(0, "a", int64(id)))
 					if !tc.joined {
 						req.TimeoutMillis += id
 					}
-					request := wire.AppendRequest(nil, id, c.name, req)
+					request := wire.AppendRequest(nil, id, c.Name, req)
 					requests = append(requests, tap.Prefixed(request)...)
 				}
-				if _, err := c.conn.Write(requests); err != nil {
+				if _, err := c.Conn.Write(requests); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()
@@ -64,23 +65,23 @@ func TestShutdownUnderABacklog(t *testing.T) {
 				go func() { ended <- r.Shutdown(within) }()
 				successes := int64(0)
 				for {
-					answer, err := readFrame(c.conn)
+					answer, err := ReadFrame(c.Conn)
 					if err != nil {
 						break
 					}
-					told, err := decodeProduce(answer, int32(successes))
+					told, err := DecodeProduce(answer, int32(successes))
 					if err != nil {
 						t.Fatal(err)
 					}
-					expect(t, "answer", told, []answerOf{{0, 0, successes}})
+					Expect(t, "answer", told, []Answer{{0, 0, successes}})
 					successes++
 				}
 				if err := <-ended; err != nil {
 					t.Error(err)
 				}
 				time.Sleep(time.Minute) // the broker handles what it has got
-				expect(t, "stored", r.direct(t).end(0), successes)
-				expect(t, "all are answered", successes == backlog, tc.all)
+				Expect(t, "stored", r.Direct(t).End(0), successes)
+				Expect(t, "all are answered", successes == backlog, tc.all)
 			})
 		})
 	}

@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"net"
@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
@@ -19,26 +21,26 @@ import (
 func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 	t.Parallel()
 	wait.Quick(t, "the answer to another client", time.Second, func() time.Duration {
-		r := newRig(t)
-		other := r.dial(t)
-		expect(t, "before", other.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
-		c, req := r.dial(t), r.answerFetches(1<<20)
-		c.conn.(*net.TCPConn).SetReadBuffer(4096)
-		s := r.sessionOf(t, c)
+		r := NewRig(t)
+		other := r.Dial(t)
+		Expect(t, "before", other.Produce(ProduceRequest(9, 1, Plain(0, "x", 1))), []Answer{{0, 0, 0}})
+		c, req := r.Dial(t), r.AnswerFetches(1<<20)
+		c.Conn.(*net.TCPConn).SetReadBuffer(4096)
+		s := r.SessionOf(t, c)
 		s.Socket.(*net.TCPConn).SetWriteBuffer(128 << 10)
 		for range 20 {
-			c.send(req)
+			c.Send(req)
 		}
-		eventually(t, "a write waits for the client", func() bool {
+		Eventually(t, "a write waits for the client", func() bool {
 			return s.Written.Load() > max(128<<10, s.Taken.Load()) && peer.Sending(s.Socket)
 		})
-		if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
+		if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the end is noticed", s.Client().Gone.Load)
+		Eventually(t, "the end is noticed", s.Client().Gone.Load)
 		begun := time.Now()
-		expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, 1}})
-		defer c.conn.Close()
+		Expect(t, "another client", other.Produce(ProduceRequest(9, 1, Plain(0, "y", 2))), []Answer{{0, 0, 1}})
+		defer c.Conn.Close()
 		return time.Since(begun)
 	})
 }
@@ -46,64 +48,49 @@ func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 // A client that reads no answers must not keep memory that others wait for.
 func TestClientThatDoesNotReadGivesMemoryBack(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) {
+	r := NewRig(t, func(c *proxy.Config) {
 		c.MaxFrame, c.MemoryBudget, c.GiveUp, c.FrameTimeout = 300<<10, 300<<10, 300*time.Millisecond, time.Minute
 	})
-	batch := func(c *testClient, partition int32) *kmsg.ProduceRequest {
-		req := produceRequest(9, -1, testBatch{partition: partition})
-		req.Topics[0].Partitions[0].Records = bigBatch(c.producerID(), 200<<10)
+	batch := func(c *Client, partition int32) *kmsg.ProduceRequest {
+		req := ProduceRequest(9, -1, Batch{Partition: partition})
+		req.Topics[0].Partitions[0].Records = BigBatch(c.ProducerID(), 200<<10)
 		return req
 	}
-	c, other := r.dial(t), r.dial(t)
+	c, other := r.Dial(t), r.Dial(t)
 	mine, others := batch(c, 0), batch(other, 1)
-	c.send(r.answerFetches(20 << 20))
-	c.send(mine)
-	eventually(t, "its batch takes memory", func() bool { return r.budget.Used() > 200<<10 })
-	expect(t, "another client", other.produce(others), []answerOf{{1, 0, 0}})
-}
-
-// answerFetches returns a Fetch request that the broker answers with size bytes.
-func (r *rig) answerFetches(size int) *kmsg.FetchRequest {
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		part := kmsg.NewFetchResponseTopicPartition()
-		part.RecordBatches = make([]byte, size)
-		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{part}}}
-		return resp, nil, true
-	})
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	return req
+	c.Send(r.AnswerFetches(20 << 20))
+	c.Send(mine)
+	Eventually(t, "its batch takes memory", func() bool { return r.Memory.Used() > 200<<10 })
+	Expect(t, "another client", other.Produce(others), []Answer{{1, 0, 0}})
 }
 
 // A client closes its half of the connection, and reads its answers after that. It has its
 // success, so the next equal message must be stored.
 func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c, fetch, req := r.dial(t), r.answerFetches(400<<10), produceRequest(9, 1, plain(0, "a", 7))
-	ids := []int32{c.send(fetch), c.send(req)}
-	s := r.theSession(t)
-	eventually(t, "the success is written, behind data that the client has no room for", func() bool {
-		return countsOf(s).Told == 1
+	r := NewRig(t)
+	c, fetch, req := r.Dial(t), r.AnswerFetches(400<<10), ProduceRequest(9, 1, Plain(0, "a", 7))
+	ids := []int32{c.Send(fetch), c.Send(req)}
+	s := r.TheSession(t)
+	Eventually(t, "the success is written, behind data that the client has no room for", func() bool {
+		return s.Told() == 1
 	})
-	if err := c.conn.(*net.TCPConn).CloseWrite(); err != nil {
+	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the end is noticed", s.Client().Gone.Load)
-	c.receive(fetch, ids[0])
-	expect(t, "the success", answersOf(c.receive(req, ids[1])), []answerOf{{0, 0, 0}})
-	expect(t, "the next equal message", r.dial(t).produce(req), []answerOf{{0, 0, 1}})
+	Eventually(t, "the end is noticed", s.Client().Gone.Load)
+	c.Receive(fetch, ids[0])
+	Expect(t, "the success", AnswersOf(c.Receive(req, ids[1])), []Answer{{0, 0, 0}})
+	Expect(t, "the next equal message", r.Dial(t).Produce(req), []Answer{{0, 0, 1}})
 }
 
 // The broker can't be reached for a while. Meanwhile a client gives up on an old value,
 // connects again, and writes a newer one. The old value must not be stored behind it.
 func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	var down, seen atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if down.Load() {
 			if x.Key == kmsg.Produce {
 				seen.Store(true)
@@ -112,21 +99,21 @@ func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 		}
 		x.Pass()
 	}))
-	r := newRigBefore(t, broker, []string{addr})
-	newer := r.dial(t) // to the broker's own address, which still works
-	r.addr = r.Addr().String()
-	c := r.dial(t)
-	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
+	r := NewRigBefore(t, broker, []string{addr})
+	newer := r.Dial(t) // to the broker's own address, which still works
+	r.BrokerAddr = r.Addr().String()
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1))), []Answer{{0, 0, 0}})
 	down.Store(true)
-	c.send(produceRequest(9, 1, plain(0, "a", 2)))
-	eventually(t, "the old value is on its way", seen.Load)
-	r.logged(t, "the upstream connection broke")
-	c.conn.Close()
-	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
-	expect(t, "newer value", newer.produce(produceRequest(9, 1, plain(0, "b", 3))), []answerOf{{0, 0, 1}})
+	c.Send(ProduceRequest(9, 1, Plain(0, "a", 2)))
+	Eventually(t, "the old value is on its way", seen.Load)
+	r.Logged(t, "the upstream connection broke")
+	c.Conn.Close()
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
+	Expect(t, "newer value", newer.Produce(ProduceRequest(9, 1, Plain(0, "b", 3))), []Answer{{0, 0, 1}})
 	down.Store(false)
-	r.awaitSessions(t, 1)
-	expect(t, "log end", newer.end(0), 2)
+	r.AwaitSessions(t, 1)
+	Expect(t, "log end", newer.End(0), 2)
 }
 
 // gated is a listener whose connections write only while the gate is open.
@@ -154,10 +141,10 @@ func (c gatedConn) Write(b []byte) (int, error) {
 // An answer that is being written to a slow client keeps its memory.
 func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	var hold atomic.Bool
 	release := make(chan struct{})
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		answer := x.Forward()
 		if hold.Load() && x.Key == kmsg.Produce {
 			<-release
@@ -167,59 +154,59 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	answer := sync.OnceFunc(func() { close(release) })
 	defer answer()
 	var gate sync.RWMutex
-	r := newRigBefore(t, broker, []string{addr}, func(c *Config) {
+	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) {
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
 			return gated{l, &gate}, err
 		}
 	})
-	r.addr = r.Addr().String() // only the bootstrap address leads through the tap
-	c := r.dial(t)
-	pid := c.producerID()
+	r.BrokerAddr = r.Addr().String() // only the bootstrap address leads through the tap
+	c := r.Dial(t)
+	pid := c.ProducerID()
 	batch := func(first int32) *kmsg.ProduceRequest {
-		return produceRequest(9, 1, testBatch{partition: 1, pid: pid, first: first, count: 1})
+		return ProduceRequest(9, 1, Batch{Partition: 1, PID: pid, First: first, Count: 1})
 	}
-	expect(t, "the first one", c.produce(batch(0))[0].code, 0)
-	s := r.theSession(t)
-	r.watchSessions() // what was answered so far is forgotten
+	Expect(t, "the first one", c.Produce(batch(0))[0].Code, 0)
+	s := r.TheSession(t)
+	r.WatchSessions() // what was answered so far is forgotten
 	hold.Store(true)
-	ids := []int32{c.send(batch(1)), c.send(batch(0))}
-	eventually(t, "the retry has its answer", func() bool { return r.Stats().Duplicates.Load() == 1 })
-	eventually(t, "both are in the queue", func() bool { return r.sum(func(s *session) int { return s.Counts().Queued }) == 2 })
+	ids := []int32{c.Send(batch(1)), c.Send(batch(0))}
+	Eventually(t, "the retry has its answer", func() bool { return r.Stats().Duplicates.Load() == 1 })
+	Eventually(t, "both are in the queue", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 2 })
 	gate.Lock()
 	open := sync.OnceFunc(gate.Unlock)
 	defer open()
 	answer()
-	eventually(t, "both answers are being written", func() bool { return s.Written.Load() > s.Taken.Load() })
-	r.watchSessions()
-	ids = append(ids, c.send(produceRequest(9, 1, plain(0, "c", 7))), c.send(produceRequest(9, 1, plain(0, "d", 7))))
-	eventually(t, "the next requests are read", func() bool { return r.Stats().Stamped.Load() > 0 })
+	Eventually(t, "both answers are being written", func() bool { return s.Written.Load() > s.Taken.Load() })
+	r.WatchSessions()
+	ids = append(ids, c.Send(ProduceRequest(9, 1, Plain(0, "c", 7))), c.Send(ProduceRequest(9, 1, Plain(0, "d", 7))))
+	Eventually(t, "the next requests are read", func() bool { return r.Stats().Stamped.Load() > 0 })
 	open()
 	for _, id := range ids {
-		expect(t, "answer", answersOf(c.receive(produceRequest(9, 1), id))[0].code, 0)
+		Expect(t, "answer", AnswersOf(c.Receive(ProduceRequest(9, 1), id))[0].Code, 0)
 	}
 }
 
 // Producer ids that can't be used any more are not kept.
 func TestUselessProducerIDsAreForgotten(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*testing.T, *rig){
-		"another cluster": func(_ *testing.T, r *rig) { r.kafka.NoteCluster("another") },
-		"topic made anew": func(t *testing.T, r *rig) {
-			r.remakeTopic(t)
-			r.kafka.Topics().Learn(testTopic, r.broker.TopicInfo(testTopic).TopicID)
+	for name, change := range map[string]func(*testing.T, *Rig){
+		"another cluster": func(_ *testing.T, r *Rig) { r.Kafka.NoteCluster("another") },
+		"topic made anew": func(t *testing.T, r *Rig) {
+			r.RemakeTopic(t)
+			r.Kafka.Topics().Learn(Topic, r.Broker.TopicInfo(Topic).TopicID)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := NewRig(t)
 			for i := range int64(5) {
-				c := r.dial(t)
-				expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "x", i)))[0].code, 0)
-				c.conn.Close()
-				eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+				c := r.Dial(t)
+				Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "x", i)))[0].Code, 0)
+				c.Conn.Close()
+				Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 				change(t, r)
 			}
-			if n := len(r.producers.Sizes()); n > 1 {
+			if n := len(r.Producers.Sizes()); n > 1 {
 				t.Errorf("%d producer ids are kept, of which one can be used", n)
 			}
 		})
@@ -243,34 +230,34 @@ func (l deafListener) Accept() (net.Conn, error) {
 // restart, the journal must still know that the batch is open.
 func TestUnreadSuccessOutlivesARestart(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	r := newJournaled(t, broker, t.TempDir(), func(c *Config) {
+	broker := NewBroker(t)
+	r := NewJournaled(t, broker, t.TempDir(), func(c *proxy.Config) {
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
 			return deafListener{l}, err
 		}
 	})
-	c := r.dial(t)
-	expect(t, "answer", c.produce(produceRequest(9, 1, plain(1, "w", 7)))[0].code, 0)
-	c.conn.Close()
-	eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
-	r.awaitSessions(t, 0)
-	expect(t, "open after a restart", r.kill(t).OpenCopies(), 1)
+	c := r.Dial(t)
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(1, "w", 7)))[0].Code, 0)
+	c.Conn.Close()
+	Eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
+	r.AwaitSessions(t, 0)
+	Expect(t, "open after a restart", r.Kill(t).OpenCopies(), 1)
 }
 
 // The broker closes a connection. Its client has not read its answers, sends nothing more, and
 // does not close its side. The session must end all the same.
 func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := NewRig(t)
 	wait.Quick(t, "the end of its session", 2*relay.PartingFor, func() time.Duration {
-		c := r.dial(t)
-		c.conn.(*net.TCPConn).SetReadBuffer(4096)
-		c.send(r.answerFetches(1 << 20))
-		eventually(t, "it is answered", func() bool { return r.sum(func(s *session) int { return int(s.Taken.Load()) }) > 1<<20-1 })
-		r.breakUpstreams(0)
+		c := r.Dial(t)
+		c.Conn.(*net.TCPConn).SetReadBuffer(4096)
+		c.Send(r.AnswerFetches(1 << 20))
+		Eventually(t, "it is answered", func() bool { return r.Sum(func(s *Session) int { return int(s.Taken.Load()) }) > 1<<20-1 })
+		r.BreakUpstreams(0)
 		begun := time.Now()
-		eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+		Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 		return time.Since(begun)
 	})
 }
@@ -278,15 +265,15 @@ func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
 // The memory for a request with very many partitions is not kept for the next one.
 func TestIdleConnectionHoldsLittle(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid, batches := c.producerID(), []testBatch(nil)
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid, batches := c.ProducerID(), []Batch(nil)
 	for i := range int32(1000) {
-		batches = append(batches, testBatch{partition: i, pid: pid, count: 1})
+		batches = append(batches, Batch{Partition: i, PID: pid, Count: 1})
 	}
-	expect(t, "answers", len(c.produce(produceRequest(9, -1, batches...))), len(batches))
-	eventually(t, "the request is let go", func() bool { return r.budget.Used() == 0 })
-	if n := r.sum(func(s *session) int { return s.Counts().Spare }); n > 2*relay.KeptPartitions {
+	Expect(t, "answers", len(c.Produce(ProduceRequest(9, -1, batches...))), len(batches))
+	Eventually(t, "the request is let go", func() bool { return r.Memory.Used() == 0 })
+	if n := r.Sum(func(s *Session) int { return s.Spare() }); n > 2*relay.KeptPartitions {
 		t.Errorf("an idle connection keeps memory for %d batches", n)
 	}
 }
@@ -294,18 +281,18 @@ func TestIdleConnectionHoldsLittle(t *testing.T) {
 // A session that is killed while its broker is away does not count as given up.
 func TestCutOffIsNotGivingUp(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	req := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})
+	r := NewRig(t)
+	c := r.Dial(t)
+	req := ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})
 	release := make(chan struct{})
 	defer close(release)
-	held, s, nowhere := r.holdProduce(release), r.theSession(t), "127.0.0.1:1"
-	c.send(req)
+	held, s, nowhere := r.HoldProduce(release), r.TheSession(t), "127.0.0.1:1"
+	c.Send(req)
 	<-held
 	s.Client().Endpoint.Move(nowhere)
-	r.breakUpstreams(0)
-	eventually(t, "it tries again", func() bool { return r.Stats().Reconnects.Load() == 1 })
+	r.BreakUpstreams(0)
+	Eventually(t, "it tries again", func() bool { return r.Stats().Reconnects.Load() == 1 })
 	s.Kill()
-	eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
-	expect(t, "times given up", r.Stats().GaveUp.Load(), 0)
+	Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+	Expect(t, "times given up", r.Stats().GaveUp.Load(), 0)
 }

@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -15,20 +17,20 @@ import (
 // disconnected.
 func TestProducerThatReadsNothingIsDisconnected(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp, c.FrameTimeout = 300*time.Millisecond, time.Hour })
-	req := produceRequest(9, -1, plain(0, "a", time.Now().UnixMilli()))
+	r := NewRig(t, func(c *proxy.Config) { c.GiveUp, c.FrameTimeout = 300*time.Millisecond, time.Hour })
+	req := ProduceRequest(9, -1, Plain(0, "a", time.Now().UnixMilli()))
 	for i := range int32(500) { // for large answers
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: testPartitions + i})
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: Partitions + i})
 	}
-	c := r.dial(t)
+	c := r.Dial(t)
 	var err error
 	// Filling the buffers takes as long as the machine needs. They hold far fewer requests than these.
 	for n := 0; err == nil && n < 100_000; n++ {
-		c.conn.SetDeadline(time.Now().Add(wait.Limit))
-		err = c.sendQuietly(req)
+		c.Conn.SetDeadline(time.Now().Add(wait.Limit))
+		err = c.SendQuietly(req)
 	}
 	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("it is still connected")
 	}
-	expect(t, "another client", r.dial(t).produce(produceRequest(9, -1, plain(1, "b", time.Now().UnixMilli())))[0].code, 0)
+	Expect(t, "another client", r.Dial(t).Produce(ProduceRequest(9, -1, Plain(1, "b", time.Now().UnixMilli())))[0].Code, 0)
 }

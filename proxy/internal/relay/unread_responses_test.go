@@ -1,4 +1,4 @@
-package proxy
+package relay_test
 
 import (
 	"net"
@@ -6,16 +6,19 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Clients that ask for large answers and read none are disconnected once others wait for the
 // memory.
 func TestUnreadAnswers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.MemoryBudget = 8 << 20 })
+	r := NewRig(t, func(c *proxy.Config) { c.MemoryBudget = 8 << 20 })
 	large := "large"
-	r.broker.ControlKey(int16(kmsg.Metadata), func(asked kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Metadata), func(asked kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		req := asked.(*kmsg.MetadataRequest)
 		if len(req.Topics) != 1 || req.Topics[0].Topic == nil || *req.Topics[0].Topic != large {
 			return nil, nil, false
@@ -34,20 +37,20 @@ func TestUnreadAnswers(t *testing.T) {
 	req.Version, req.Topics = 4, append(req.Topics, topic)
 
 	const clients, asked = 4, 12
-	var silent []*testClient
+	var silent []*Client
 	for range clients {
-		c := r.dial(t)
-		c.conn.(*net.TCPConn).SetReadBuffer(4 << 10)
+		c := r.Dial(t)
+		c.Conn.(*net.TCPConn).SetReadBuffer(4 << 10)
 		for range asked {
-			c.send(req)
+			c.Send(req)
 		}
 		silent = append(silent, c)
 	}
-	other := r.dial(t)
-	other.ask(req)
-	eventually(t, "a client that reads nothing is disconnected", func() bool { return r.Stats().Connections.Load() < clients+1 })
+	other := r.Dial(t)
+	other.Ask(req)
+	Eventually(t, "a client that reads nothing is disconnected", func() bool { return r.Stats().Connections.Load() < clients+1 })
 	for _, c := range silent {
-		c.conn.Close()
+		c.Conn.Close()
 	}
-	eventually(t, "the memory is given back", func() bool { return r.relay.Room.Used() == 0 })
+	Eventually(t, "the memory is given back", func() bool { return r.Relay.Room.Used() == 0 })
 }

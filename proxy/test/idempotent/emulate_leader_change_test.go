@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"testing"
@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Oncegate has restarted, and a leader has moved. A retry is still on its way to the former leader
@@ -23,31 +25,31 @@ func TestNoBatchOvertakesARetryAfterARestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var change []func(*Config)
+			var change []func(*proxy.Config)
 			if c.emulate {
-				change = append(change, withoutIdempotence)
+				change = append(change, WithoutIdempotence)
 			}
 			offered := kversion.V3_0_0()
 			offered.SetMaxKeyVersion(int16(kmsg.DescribeProducers), -1)
-			broker := newBroker(t, kfake.MaxVersions(offered))
-			client, now := newRigBefore(t, broker, broker.ListenAddrs(), change...).dial(t), time.Now().UnixMilli()
-			pid := client.producerID()
+			broker := NewBroker(t, kfake.MaxVersions(offered))
+			client, now := NewRigBefore(t, broker, broker.ListenAddrs(), change...).Dial(t), time.Now().UnixMilli()
+			pid := client.ProducerID()
 			batch := func(first int32, value string) *kmsg.ProduceRequest {
-				return produceRequest(9, -1, testBatch{pid: pid, first: first, values: value, timestamp: now})
+				return ProduceRequest(9, -1, Batch{PID: pid, First: first, Values: value, Timestamp: now})
 			}
-			client.produce(batch(0, "a"))
+			client.Produce(batch(0, "a"))
 			if c.stored {
-				client.produce(batch(1, "b"))
+				client.Produce(batch(1, "b"))
 			}
-			r := newRigBefore(t, broker, broker.ListenAddrs(), change...)
-			client = r.dial(t)
-			t.Log(client.produce(batch(2, "c")))
+			r := NewRigBefore(t, broker, broker.ListenAddrs(), change...)
+			client = r.Dial(t)
+			t.Log(client.Produce(batch(2, "c")))
 			if c.emulate { // there may be a batch before this one, too
-				expect(t, "held back", client.produce(batch(1, "b"))[0].code, wire.RequestTimedOut)
+				Expect(t, "held back", client.Produce(batch(1, "b"))[0].Code, wire.RequestTimedOut)
 			}
-			expect(t, "retry", client.produce(batch(1, "b")), []answerOf{{0, 0, 1}})
-			expect(t, "the next batch", client.produce(batch(2, "c")), []answerOf{{0, 0, 2}})
-			expect(t, "log", r.values(t), "abc")
+			Expect(t, "retry", client.Produce(batch(1, "b")), []Answer{{0, 0, 1}})
+			Expect(t, "the next batch", client.Produce(batch(2, "c")), []Answer{{0, 0, 2}})
+			Expect(t, "log", r.Values(t), "abc")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"testing"
@@ -6,6 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A producer has two batches in flight, and Oncegate knows no stored one. The broker refuses the first.
@@ -24,39 +27,39 @@ func TestNoBatchOvertakesARefusedOne(t *testing.T) {
 		"new producer":              {true, false, kmsg.Produce, kerr.NotLeaderForPartition.Code},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var change []func(*Config)
+			var change []func(*proxy.Config)
 			if c.emulate {
-				change = append(change, withoutIdempotence)
+				change = append(change, WithoutIdempotence)
 			}
-			r := newRig(t, change...)
-			client, now := r.dial(t), time.Now().UnixMilli()
-			pid, next := client.producerID(), int32(0)
+			r := NewRig(t, change...)
+			client, now := r.Dial(t), time.Now().UnixMilli()
+			pid, next := client.ProducerID(), int32(0)
 			batch := func(value string) *kmsg.ProduceRequest {
 				next++
-				return produceRequest(9, -1, testBatch{pid: pid, first: next - 1, values: value, timestamp: now})
+				return ProduceRequest(9, -1, Batch{PID: pid, First: next - 1, Values: value, Timestamp: now})
 			}
 			if c.restart {
-				client.produce(batch("a"))
-				client = newRigBefore(t, r.broker, r.broker.ListenAddrs(), change...).dial(t)
+				client.Produce(batch("a"))
+				client = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), change...).Dial(t)
 			}
-			r.broker.ControlKey(int16(c.refused), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.ControlKey(int16(c.refused), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				if offsets, ok := req.ResponseKind().(*kmsg.ListOffsetsResponse); ok {
-					offsets.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: testTopic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: c.code}}}}
+					offsets.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: c.code}}}}
 					return offsets, nil, true
 				}
-				return refusal(req, c.code), nil, true
+				return Refusal(req, c.code), nil, true
 			})
 			end := int64(next)
 			first, second := batch("b"), batch("c")
-			var got []answerOf
+			var got []Answer
 			for range 5 {
 				got = nil
-				for _, id := range []int32{client.send(first), client.send(second)} {
-					got = append(got, answersOf(client.receive(first, id))...)
+				for _, id := range []int32{client.Send(first), client.Send(second)} {
+					got = append(got, AnswersOf(client.Receive(first, id))...)
 				}
 				t.Log(got)
 			}
-			expect(t, "retries", got, []answerOf{{0, 0, end}, {0, 0, end + 1}})
+			Expect(t, "retries", got, []Answer{{0, 0, end}, {0, 0, end + 1}})
 		})
 	}
 }
@@ -74,35 +77,35 @@ func TestNoBatchOvertakesTheFirstOfAnEpoch(t *testing.T) {
 		"deleted records": {true, true, kerr.NotEnoughReplicas.Code},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var change []func(*Config)
+			var change []func(*proxy.Config)
 			if c.emulate {
-				change = append(change, withoutIdempotence)
+				change = append(change, WithoutIdempotence)
 			}
-			r := newRig(t, change...)
-			client, now := r.dial(t), time.Now().UnixMilli()
-			pid := client.producerID()
+			r := NewRig(t, change...)
+			client, now := r.Dial(t), time.Now().UnixMilli()
+			pid := client.ProducerID()
 			batch := func(epoch int16, first int32, value string) *kmsg.ProduceRequest {
-				return produceRequest(9, -1, testBatch{pid: pid, epoch: epoch, first: first, values: value, timestamp: now})
+				return ProduceRequest(9, -1, Batch{PID: pid, Epoch: epoch, First: first, Values: value, Timestamp: now})
 			}
-			client.produce(batch(0, 0, "a"))
-			client.produce(batch(0, 1, "b"))
+			client.Produce(batch(0, 0, "a"))
+			client.Produce(batch(0, 1, "b"))
 			if c.deleted {
 				remove := kmsg.NewPtrDeleteRecordsRequest()
-				remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: testTopic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
-				client.receive(remove, client.send(remove))
+				remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
+				client.Receive(remove, client.Send(remove))
 			}
-			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-				return refusal(req, c.code), nil, true
+			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				return Refusal(req, c.code), nil, true
 			})
 			first, second := batch(1, 0, "c"), batch(1, 1, "d")
-			var got []answerOf
+			var got []Answer
 			for range 3 {
 				got = nil
-				for _, id := range []int32{client.send(first), client.send(second)} {
-					got = append(got, answersOf(client.receive(first, id))...)
+				for _, id := range []int32{client.Send(first), client.Send(second)} {
+					got = append(got, AnswersOf(client.Receive(first, id))...)
 				}
 			}
-			expect(t, "retries", got, []answerOf{{0, 0, 2}, {0, 0, 3}})
+			Expect(t, "retries", got, []Answer{{0, 0, 2}, {0, 0, 3}})
 		})
 	}
 }

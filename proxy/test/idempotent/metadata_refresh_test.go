@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"sync/atomic"
@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -14,14 +16,14 @@ import (
 // that comes over an old connection.
 func TestWritingKeepsATopicWatched(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) {
+	r := NewRig(t, func(c *proxy.Config) {
 		c.Cluster = upstream.NewCluster(upstream.Config{Brokers: c.Bootstrap, RefreshInterval: 10 * time.Millisecond}, c.Dialer)
 	})
-	c := r.dial(t)
-	write := func() { expect(t, "error", c.produce(produceRequest(9, 1, plain(1, "x", 1)))[0].code, 0) }
+	c := r.Dial(t)
+	write := func() { Expect(t, "error", c.Produce(ProduceRequest(9, 1, Plain(1, "x", 1)))[0].Code, 0) }
 	write()
 	var with, withoutInARow atomic.Int32
-	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		if len(req.(*kmsg.MetadataRequest).Topics) > 0 {
 			with.Add(1)
 			withoutInARow.Store(0)
@@ -30,7 +32,7 @@ func TestWritingKeepsATopicWatched(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	eventually(t, "refreshes without the topic", func() bool { return withoutInARow.Load() > 2 })
+	Eventually(t, "refreshes without the topic", func() bool { return withoutInARow.Load() > 2 })
 	before := with.Load()
-	eventually(t, "a refresh with the topic", func() bool { write(); return with.Load() > before })
+	Eventually(t, "a refresh with the topic", func() bool { write(); return with.Load() > before })
 }

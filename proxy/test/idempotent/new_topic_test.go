@@ -1,9 +1,11 @@
-package proxy
+package idempotent_test
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A topic is so new that its broker doesn't know it yet when the first batch comes. The
@@ -11,22 +13,22 @@ import (
 // stored.
 func TestFirstBatchForANewTopic(t *testing.T) {
 	t.Parallel()
-	forOldAndNewBrokers(t, func(t *testing.T, r *rig) {
-		c := r.dial(t)
-		pid := c.producerID()
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 3), nil, true })
+	forOldAndNewBrokers(t, func(t *testing.T, r *Rig) {
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 3), nil, true })
 		send := func() (got []int16) {
 			var ids []int32
 			for i := range int32(5) {
-				ids = append(ids, c.send(produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1})))
+				ids = append(ids, c.Send(ProduceRequest(9, -1, Batch{PID: pid, First: i, Count: 1})))
 			}
 			for _, id := range ids {
-				got = append(got, answersOf(c.receive(produceRequest(9, -1), id))[0].code)
+				got = append(got, AnswersOf(c.Receive(ProduceRequest(9, -1), id))[0].Code)
 			}
 			return got
 		}
-		expect(t, "answers", send(), []int16{3, 3, 3, 3, 3})
-		expect(t, "answers to the retries", send(), []int16{0, 0, 0, 0, 0})
-		expect(t, "log end", c.end(0), 5)
+		Expect(t, "answers", send(), []int16{3, 3, 3, 3, 3})
+		Expect(t, "answers to the retries", send(), []int16{0, 0, 0, 0, 0})
+		Expect(t, "log end", c.End(0), 5)
 	})
 }

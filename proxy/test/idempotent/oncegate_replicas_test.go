@@ -1,9 +1,11 @@
-package proxy
+package idempotent_test
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Two replicas of Oncegate share one address. One of them has seen that a batch was refused,
@@ -11,20 +13,20 @@ import (
 // refusal is no longer true.
 func TestClientGoesOnThroughAnotherReplica(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	one, other := newRigBefore(t, broker, broker.ListenAddrs()), newRigBefore(t, broker, broker.ListenAddrs())
-	send := func(c *testClient, first int32) answerOf {
-		return c.produce(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))[0]
+	broker := NewBroker(t)
+	one, other := NewRigBefore(t, broker, broker.ListenAddrs()), NewRigBefore(t, broker, broker.ListenAddrs())
+	send := func(c *Client, first int32) Answer {
+		return c.Produce(ProduceRequest(9, -1, Batch{PID: 7, First: first, Count: 1}))[0]
 	}
-	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
-	expect(t, "refused", send(one.dial(t), 0), answerOf{0, 6, -1})
-	c := other.dial(t)
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 6), nil, true })
+	Expect(t, "refused", send(one.Dial(t), 0), Answer{0, 6, -1})
+	c := other.Dial(t)
 	for i := range int32(10) {
-		expect(t, "through the other replica", send(c, i), answerOf{0, 0, int64(i)})
+		Expect(t, "through the other replica", send(c, i), Answer{0, 0, int64(i)})
 	}
-	one.listProducers(9)
-	expect(t, "a retry directly to Kafka", send(one.direct(t), 9), answerOf{0, 0, 9})
-	c = one.dial(t)
-	expect(t, "a retry through the first replica", send(c, 9), answerOf{0, 0, 9})
-	expect(t, "the next batch", send(c, 10), answerOf{0, 0, 10})
+	listProducers(one, 9)
+	Expect(t, "a retry directly to Kafka", send(one.Direct(t), 9), Answer{0, 0, 9})
+	c = one.Dial(t)
+	Expect(t, "a retry through the first replica", send(c, 9), Answer{0, 0, 9})
+	Expect(t, "the next batch", send(c, 10), Answer{0, 0, 10})
 }

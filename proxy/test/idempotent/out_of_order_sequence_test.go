@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"fmt"
@@ -9,23 +9,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
 // refusePartition0 makes the broker call all batches for partition 0 out of order. The broker
 // says that newest is the last sequence that it knows of their producers.
-func (r *rig) refusePartition0(newest int32) {
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		return refusal(req, 45), nil, req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition == 0
+func refusePartition0(r *Rig, newest int32) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		return Refusal(req, 45), nil, req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Partition == 0
 	})
-	r.listProducers(newest)
+	listProducers(r, newest)
 }
 
 // listProducers makes the broker say that it knows producers 0 to 9, up to this sequence.
-func (r *rig) listProducers(newest int32) {
-	r.broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+func listProducers(r *Rig, newest int32) {
+	r.Broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 		topic, part := kmsg.NewDescribeProducersResponseTopic(), kmsg.NewDescribeProducersResponseTopicPartition()
 		for pid := range int64(10) {
@@ -33,7 +35,7 @@ func (r *rig) listProducers(newest int32) {
 			one.ProducerID, one.LastSequence = pid, newest
 			part.ActiveProducers = append(part.ActiveProducers, one)
 		}
-		topic.Topic = testTopic
+		topic.Topic = Topic
 		topic.Partitions = append(topic.Partitions, part)
 		resp.Topics = append(resp.Topics, topic)
 		return resp, nil, true
@@ -45,24 +47,24 @@ func (r *rig) listProducers(newest int32) {
 // partitions must not wait.
 func TestGapIsAnsweredAtOnce(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig()
-		c, now := r.dial(t), time.Now().UnixMilli()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig()
+		c, now := r.Dial(t), time.Now().UnixMilli()
 		const pid = 7
 		for i := range int32(3) {
-			c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1, timestamp: now}))
+			c.Produce(ProduceRequest(9, -1, Batch{PID: pid, First: i, Count: 1, Timestamp: now}))
 		}
-		r.refusePartition0(0)
+		refusePartition0(r, 0)
 		begun := time.Now()
 		var ids []int32
 		for i := range int32(5) {
-			ids = append(ids, c.send(produceRequest(9, -1, testBatch{pid: pid, first: 3 + i, count: 1, timestamp: now})))
+			ids = append(ids, c.Send(ProduceRequest(9, -1, Batch{PID: pid, First: 3 + i, Count: 1, Timestamp: now})))
 		}
-		other := c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1, timestamp: now}))
+		other := c.Send(ProduceRequest(9, -1, Batch{Partition: 1, PID: pid, Count: 1, Timestamp: now}))
 		for _, id := range ids {
-			expect(t, "answer", answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{0, 45, -1}})
+			Expect(t, "answer", AnswersOf(c.Receive(ProduceRequest(9, -1), id)), []Answer{{0, 45, -1}})
 		}
-		expect(t, "another partition", answersOf(c.receive(produceRequest(9, -1), other)), []answerOf{{1, 0, 0}})
+		Expect(t, "another partition", AnswersOf(c.Receive(ProduceRequest(9, -1), other)), []Answer{{1, 0, 0}})
 		if took := time.Since(begun); took > time.Second {
 			t.Errorf("the answers took %v", took)
 		}
@@ -73,19 +75,19 @@ func TestGapIsAnsweredAtOnce(t *testing.T) {
 // broker's answer in time.
 func TestBatchIsNotSearchedForEver(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig(func(c *Config) { c.GiveUp = 500 * time.Millisecond })
-		c, now := r.dial(t), time.Now().UnixMilli()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 500 * time.Millisecond })
+		c, now := r.Dial(t), time.Now().UnixMilli()
 		const pid = 7
-		c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1, timestamp: now}))
-		r.refusePartition0(9)
-		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
-			r.broker.SleepControl(func() { time.Sleep(time.Second) })
+		c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Count: 1, Timestamp: now}))
+		refusePartition0(r, 9)
+		r.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
+			r.Broker.SleepControl(func() { time.Sleep(time.Second) })
 			return nil, nil, false
 		})
 		begun := time.Now()
-		expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1, timestamp: now})), []answerOf{{0, 45, -1}})
+		Expect(t, "answer", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1, Timestamp: now})), []Answer{{0, 45, -1}})
 		if took := time.Since(begun); took > 3*time.Second {
 			t.Errorf("the answers took %v", took)
 		}
@@ -98,18 +100,18 @@ func TestBatchIsNotSearchedForEver(t *testing.T) {
 // no success.
 func TestOtherMessageWithASequenceThatTheBrokerForgot(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c, now := r.dial(t), time.Now().UnixMilli()
+	r := NewRig(t)
+	c, now := r.Dial(t), time.Now().UnixMilli()
 	const pid = 7
 	for i := range int32(2) {
-		c.produce(produceRequest(9, -1, testBatch{pid: pid, first: i, values: "a", timestamp: now}))
+		c.Produce(ProduceRequest(9, -1, Batch{PID: pid, First: i, Values: "a", Timestamp: now}))
 	}
-	c.conn.Close()
-	eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
-	r.refusePartition0(1)
-	c = r.dial(t)
-	expect(t, "another message", c.produce(produceRequest(9, -1, testBatch{pid: pid, values: "b", timestamp: now})), []answerOf{{0, 45, -1}})
-	expect(t, "the same", c.produce(produceRequest(9, -1, testBatch{pid: pid, values: "a", timestamp: now})), []answerOf{{0, 0, 0}})
+	c.Conn.Close()
+	Eventually(t, "nobody is connected", func() bool { return r.Stats().Connections.Load() == 0 })
+	refusePartition0(r, 1)
+	c = r.Dial(t)
+	Expect(t, "another message", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Values: "b", Timestamp: now})), []Answer{{0, 45, -1}})
+	Expect(t, "the same", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Values: "a", Timestamp: now})), []Answer{{0, 0, 0}})
 }
 
 // A client writes to many topics in one request. Oncegate must ask for all of them at once.
@@ -122,7 +124,7 @@ func TestManyTopicsAreOneQuestion(t *testing.T) {
 		names = append(names, fmt.Sprint("topic-", i))
 	}
 	broker := fake.Start(t, kfake.SeedTopics(1, names...))
-	r := newRigBefore(t, broker, broker.ListenAddrs())
+	r := NewRigBefore(t, broker, broker.ListenAddrs())
 	var asked atomic.Int32
 	broker.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
@@ -130,8 +132,8 @@ func TestManyTopicsAreOneQuestion(t *testing.T) {
 		return nil, nil, false
 	})
 	for range 2 {
-		c := r.dial(t)
-		req := produceRequest(9, -1, testBatch{pid: c.producerID(), count: 1})
+		c := r.Dial(t)
+		req := ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})
 		one := req.Topics[0]
 		req.Topics = nil
 		for _, name := range names {
@@ -139,7 +141,7 @@ func TestManyTopicsAreOneQuestion(t *testing.T) {
 			req.Topics = append(req.Topics, one)
 		}
 		asked.Store(0)
-		expect(t, "answers", len(c.produce(req)), len(names))
+		Expect(t, "answers", len(c.Produce(req)), len(names))
 		if n := asked.Load(); n > 3 {
 			t.Errorf("%d questions", n)
 		}

@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"slices"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Producers have several requests in flight. Answers get lost, the broker refuses batches, and
@@ -15,51 +16,51 @@ import (
 // given back.
 func TestPipelinesAreStoredInOrder(t *testing.T) {
 	t.Parallel()
-	faults := newDice(1)
-	r, l := newLyingRig(t, func([]byte, []byte) ([]byte, bool) {
-		if faults.roll(15) == 0 {
+	faults := NewDice(1)
+	r, l := NewLyingRig(t, func([]byte, []byte) ([]byte, bool) {
+		if faults.Roll(15) == 0 {
 			return []byte{}, true
 		}
 		return nil, false
 	})
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		return refusal(req, faults.one(6, 7, 19)), nil, faults.roll(6) == 0
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		return Refusal(req, faults.One(6, 7, 19)), nil, faults.Roll(6) == 0
 	})
-	l.tellProduce(l.f)
-	p := inFlight{dice: newDice(2), rig: r}
+	l.TellProduce(l.F)
+	p := inFlight{Dice: NewDice(2), Rig: r}
 	for range 15 {
-		p.c, p.starts = r.dial(t), p.ends
-		pid := p.c.producerID()
+		p.c, p.starts = r.Dial(t), p.ends
+		pid := p.c.ProducerID()
 		for range 6 {
 			p.store(p.next(pid))
 		}
-		p.c.conn.Close()
+		p.c.Conn.Close()
 	}
 	for partition, end := range p.ends {
-		expect(t, "log end", r.broker.PartitionInfo(testTopic, int32(partition)).HighWatermark, int64(end))
+		Expect(t, "log end", r.Broker.PartitionInfo(Topic, int32(partition)).HighWatermark, int64(end))
 	}
-	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+	Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })
 }
 
 // inFlight is a producer with a producer id.
 type inFlight struct {
-	*dice
-	*rig
-	c            *testClient
-	starts, ends [testPartitions]int32 // offsets of its first batches, and of its next ones
-	stored       map[testBatch]bool    // batches that got a success
+	*Dice
+	*Rig
+	c            *Client
+	starts, ends [Partitions]int32 // offsets of its first batches, and of its next ones
+	stored       map[Batch]bool    // batches that got a success
 }
 
 // next returns the batches of a few requests.
-func (p *inFlight) next(pid int64) (requests [][]testBatch) {
-	for range 1 + p.roll(5) {
-		var batches []testBatch
-		for i := range int32(testPartitions) {
-			if i == 0 || p.roll(2) == 0 {
-				b := testBatch{partition: i, pid: pid, first: p.ends[i] - p.starts[i], count: int32(1 + p.roll(2))}
+func (p *inFlight) next(pid int64) (requests [][]Batch) {
+	for range 1 + p.Roll(5) {
+		var batches []Batch
+		for i := range int32(Partitions) {
+			if i == 0 || p.Roll(2) == 0 {
+				b := Batch{Partition: i, PID: pid, First: p.ends[i] - p.starts[i], Count: int32(1 + p.Roll(2))}
 				batches = append(batches, b)
-				p.ends[i] += b.count
+				p.ends[i] += b.Count
 			}
 		}
 		requests = append(requests, batches)
@@ -69,45 +70,45 @@ func (p *inFlight) next(pid int64) (requests [][]testBatch) {
 
 // store sends all requests at once. Then it sends those batches again that got no success, one
 // after the other.
-func (p *inFlight) store(requests [][]testBatch) {
-	p.stored = make(map[testBatch]bool)
+func (p *inFlight) store(requests [][]Batch) {
+	p.stored = make(map[Batch]bool)
 	p.send(requests...)
 	for _, b := range slices.Concat(requests...) {
 		for try := 0; !p.stored[b]; try++ {
 			if try == 50 {
-				p.c.t.Fatalf("%+v is never stored", b)
+				p.c.T.Fatalf("%+v is never stored", b)
 			}
-			p.send([]testBatch{b})
+			p.send([]Batch{b})
 		}
 	}
 }
 
 // send sends requests. The first one must hold only batches that are next in their partitions.
 // send reads the answers until the connection ends, and then opens another one.
-func (p *inFlight) send(requests ...[]testBatch) {
-	t, first := p.c.t, p.c.next+1
+func (p *inFlight) send(requests ...[]Batch) {
+	t, first := p.c.T, p.c.Next+1
 	for _, batches := range requests {
-		p.c.sendQuietly(produceRequest(9, -1, batches...))
+		p.c.SendQuietly(ProduceRequest(9, -1, batches...))
 	}
-	if p.roll(10) == 0 {
-		p.c.conn.Close()
+	if p.Roll(10) == 0 {
+		p.c.Conn.Close()
 	}
 	for i, batches := range requests {
-		answer, err := readFrame(p.c.conn)
+		answer, err := ReadFrame(p.c.Conn)
 		if err != nil {
-			p.c.conn.Close()
-			p.c = p.dial(t)
+			p.c.Conn.Close()
+			p.c = p.Dial(t)
 			return
 		}
-		got, err := decodeProduce(answer, first+int32(i))
+		got, err := DecodeProduce(answer, first+int32(i))
 		if err != nil || len(got) != len(batches) {
 			t.Fatalf("%+v is answered %+v, %v", batches, got, err)
 		}
 		for j, b := range batches {
-			switch got[j].code {
+			switch got[j].Code {
 			case wire.None:
 				p.stored[b] = true
-				expect(t, "answer", got[j], answerOf{b.partition, wire.None, int64(p.starts[b.partition] + b.first)})
+				Expect(t, "answer", got[j], Answer{b.Partition, wire.None, int64(p.starts[b.Partition] + b.First)})
 			case dedup.CodeOutOfOrderSequence:
 				if i == 0 {
 					t.Fatalf("%+v is out of order", b)

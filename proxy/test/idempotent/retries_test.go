@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"fmt"
@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -28,28 +29,17 @@ func eachVersion(t *testing.T, test func(t *testing.T, version int16)) {
 func TestRetryIsAnswered(t *testing.T) {
 	t.Parallel()
 	eachVersion(t, func(t *testing.T, version int16) {
-		r := newRig(t)
-		first := r.dial(t)
-		pid := first.producerID()
-		req := produceRequest(version, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 3})
-		expect(t, "original", first.produce(req), []answerOf{{0, 0, 0}})
-		expect(t, "next", first.produce(produceRequest(version, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 3, count: 2})), []answerOf{{0, 0, 3}})
-		seen := r.countProduces()
-		expect(t, "retry", r.dial(t).produce(req), []answerOf{{0, 0, 0}})
-		expect(t, "requests that reached the broker", seen(), 0)
-		expect(t, "duplicates", r.Stats().Duplicates.Load(), 1)
+		r := NewRig(t)
+		first := r.Dial(t)
+		pid := first.ProducerID()
+		req := ProduceRequest(version, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 3})
+		Expect(t, "original", first.Produce(req), []Answer{{0, 0, 0}})
+		Expect(t, "next", first.Produce(ProduceRequest(version, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 3, Count: 2})), []Answer{{0, 0, 3}})
+		seen := r.CountProduces()
+		Expect(t, "retry", r.Dial(t).Produce(req), []Answer{{0, 0, 0}})
+		Expect(t, "requests that reached the broker", seen(), 0)
+		Expect(t, "duplicates", r.Stats().Duplicates.Load(), 1)
 	})
-}
-
-// countProduces counts the Produce requests that reach the broker from now on.
-func (r *rig) countProduces() func() int {
-	n := make(chan struct{}, 100)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		n <- struct{}{}
-		return nil, nil, false
-	})
-	return func() int { return len(n) }
 }
 
 // A request with new batches and duplicates is split. Its answer has every partition once, in
@@ -57,14 +47,14 @@ func (r *rig) countProduces() func() int {
 func TestMixedRequestIsSplitAndMerged(t *testing.T) {
 	t.Parallel()
 	eachVersion(t, func(t *testing.T, version int16) {
-		r := newRig(t)
-		c := r.dial(t)
-		pid := c.producerID()
-		c.produce(produceRequest(version, -1, testBatch{partition: 1, pid: pid, epoch: 0, first: 0, count: 3}))
-		got := c.produce(produceRequest(version, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}, testBatch{partition: 1, pid: pid, epoch: 0, first: 0, count: 3}, testBatch{partition: 2, pid: pid, epoch: 0, first: 0, count: 1}))
-		expect(t, "answers", got, []answerOf{{0, 0, 0}, {1, 0, 0}, {2, 0, 0}})
-		expect(t, "next of all", c.produce(produceRequest(version, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1}, testBatch{partition: 1, pid: pid, epoch: 0, first: 3, count: 1}, testBatch{partition: 2, pid: pid, epoch: 0, first: 1, count: 1})),
-			[]answerOf{{0, 0, 1}, {1, 0, 3}, {2, 0, 1}})
+		r := NewRig(t)
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		c.Produce(ProduceRequest(version, -1, Batch{Partition: 1, PID: pid, Epoch: 0, First: 0, Count: 3}))
+		got := c.Produce(ProduceRequest(version, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 1}, Batch{Partition: 1, PID: pid, Epoch: 0, First: 0, Count: 3}, Batch{Partition: 2, PID: pid, Epoch: 0, First: 0, Count: 1}))
+		Expect(t, "answers", got, []Answer{{0, 0, 0}, {1, 0, 0}, {2, 0, 0}})
+		Expect(t, "next of all", c.Produce(ProduceRequest(version, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 1, Count: 1}, Batch{Partition: 1, PID: pid, Epoch: 0, First: 3, Count: 1}, Batch{Partition: 2, PID: pid, Epoch: 0, First: 1, Count: 1})),
+			[]Answer{{0, 0, 1}, {1, 0, 3}, {2, 0, 1}})
 	})
 }
 
@@ -75,29 +65,29 @@ func TestRetryOfUnansweredBatch(t *testing.T) {
 	for name, closed := range map[string]bool{"connection goes on": false, "connection closed": true} {
 		for _, first := range []int32{0, 1} {
 			t.Run(fmt.Sprint(name, ", sequence ", first), func(t *testing.T) {
-				r := newRig(t)
-				c := r.dial(t)
-				pid := c.producerID()
+				r := NewRig(t)
+				c := r.Dial(t)
+				pid := c.ProducerID()
 				if first > 0 {
-					c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, count: 1}))
+					c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Count: 1}))
 				}
 				release := make(chan struct{})
-				r.holdProduce(release)
-				req := produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: first, count: 2})
-				original := c.send(req)
-				eventually(t, "the original is forwarded", func() bool { return r.Stats().Forwarded.Load() == uint64(first+1) })
+				r.HoldProduce(release)
+				req := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: first, Count: 2})
+				original := c.Send(req)
+				Eventually(t, "the original is forwarded", func() bool { return r.Stats().Forwarded.Load() == uint64(first+1) })
 				if closed {
-					c.conn.Close()
+					c.Conn.Close()
 				}
-				again := r.dial(t)
-				retry := again.send(req)
-				eventually(t, "the retry is forwarded", func() bool { return r.Stats().Forwarded.Load() == uint64(first+2) })
+				again := r.Dial(t)
+				retry := again.Send(req)
+				Eventually(t, "the retry is forwarded", func() bool { return r.Stats().Forwarded.Load() == uint64(first+2) })
 				close(release)
 				if !closed {
-					expect(t, "original", answersOf(c.receive(req, original)), []answerOf{{0, 0, int64(first)}})
+					Expect(t, "original", AnswersOf(c.Receive(req, original)), []Answer{{0, 0, int64(first)}})
 				}
-				expect(t, "retry", answersOf(again.receive(req, retry)), []answerOf{{0, 0, int64(first)}})
-				expect(t, "log end", again.end(0), int64(first)+2)
+				Expect(t, "retry", AnswersOf(again.Receive(req, retry)), []Answer{{0, 0, int64(first)}})
+				Expect(t, "log end", again.End(0), int64(first)+2)
 			})
 		}
 	}
@@ -110,37 +100,37 @@ func TestPipelinedBatchesGetTheBrokersAnswers(t *testing.T) {
 	for _, code := range []int16{6, 19} {
 		for _, known := range []bool{true, false} {
 			t.Run(fmt.Sprintf("error %d, known=%v", code, known), func(t *testing.T) {
-				r := newRig(t)
-				c := r.dial(t)
-				pid, first := c.producerID(), int32(0)
+				r := NewRig(t)
+				c := r.Dial(t)
+				pid, first := c.ProducerID(), int32(0)
 				if known {
-					c.produce(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
+					c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Count: 1}))
 					first = 1
 				}
 				refusing := true
-				r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-					r.broker.KeepControl()
-					return refusal(req, code), nil, refusing
+				r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+					r.Broker.KeepControl()
+					return Refusal(req, code), nil, refusing
 				})
 				send := func() (got []int16) {
 					var reqs []*kmsg.ProduceRequest
 					var ids []int32
 					for i := range int32(5) {
-						reqs = append(reqs, produceRequest(9, -1, testBatch{pid: pid, first: first + i, count: 1}))
-						ids = append(ids, c.send(reqs[i]))
+						reqs = append(reqs, ProduceRequest(9, -1, Batch{PID: pid, First: first + i, Count: 1}))
+						ids = append(ids, c.Send(reqs[i]))
 					}
 					for i := range reqs {
-						got = append(got, answersOf(c.receive(reqs[i], ids[i]))[0].code)
+						got = append(got, AnswersOf(c.Receive(reqs[i], ids[i]))[0].Code)
 					}
 					return got
 				}
 				for range 3 {
-					expect(t, "answers", send(), []int16{code, code, code, code, code})
+					Expect(t, "answers", send(), []int16{code, code, code, code, code})
 				}
-				expect(t, "log end", c.end(0), int64(first)) // the client was told that nothing is stored
+				Expect(t, "log end", c.End(0), int64(first)) // the client was told that nothing is stored
 				refusing = false
-				expect(t, "answers", send(), []int16{0, 0, 0, 0, 0})
-				expect(t, "log end", c.end(0), int64(first)+5)
+				Expect(t, "answers", send(), []int16{0, 0, 0, 0, 0})
+				Expect(t, "log end", c.End(0), int64(first)+5)
 			})
 		}
 	}
@@ -149,13 +139,13 @@ func TestPipelinedBatchesGetTheBrokersAnswers(t *testing.T) {
 // The first message of a partition is too large. Later ones must be stored.
 func TestFirstBatchIsTooLarge(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
-	reqs := []*kmsg.ProduceRequest{produceRequest(9, -1, testBatch{pid: pid, count: 1}), produceRequest(9, -1, testBatch{pid: pid, first: 0, count: 1}), produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})}
-	for i, want := range []answerOf{{0, 10, -1}, {0, 0, 0}, {0, 0, 1}} {
-		expect(t, "answer", c.produce(reqs[i]), []answerOf{want})
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 10), nil, true })
+	reqs := []*kmsg.ProduceRequest{ProduceRequest(9, -1, Batch{PID: pid, Count: 1}), ProduceRequest(9, -1, Batch{PID: pid, First: 0, Count: 1}), ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1})}
+	for i, want := range []Answer{{0, 10, -1}, {0, 0, 0}, {0, 0, 1}} {
+		Expect(t, "answer", c.Produce(reqs[i]), []Answer{want})
 	}
 }
 
@@ -163,90 +153,90 @@ func TestFirstBatchIsTooLarge(t *testing.T) {
 // the first batches are answered, nothing waits.
 func TestOnlyFirstBatchesAreWaitedFor(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
-	c := r.dial(t)
+	r := NewRig(t, func(c *proxy.Config) { c.GiveUp = time.Minute })
+	c := r.Dial(t)
 	both := func(first int32) *kmsg.ProduceRequest {
-		return produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}, testBatch{partition: 1, pid: 7, first: first, count: 1})
+		return ProduceRequest(9, -1, Batch{PID: 7, First: first, Count: 1}, Batch{Partition: 1, PID: 7, First: first, Count: 1})
 	}
-	c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))
+	c.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1}))
 	release := make(chan struct{})
-	r.holdProduce(release)
-	first := produceRequest(9, -1, testBatch{partition: 1, pid: 7, count: 1})
-	ids := []int32{c.send(first), c.send(both(1))}
-	eventually(t, "the request waits", func() bool { return r.Stats().Waits.Load() > 0 })
-	expect(t, "requests in flight", r.unanswered(), 1)
+	r.HoldProduce(release)
+	first := ProduceRequest(9, -1, Batch{Partition: 1, PID: 7, Count: 1})
+	ids := []int32{c.Send(first), c.Send(both(1))}
+	Eventually(t, "the request waits", func() bool { return r.Stats().Waits.Load() > 0 })
+	Expect(t, "requests in flight", r.Unanswered(), 1)
 	close(release)
-	c.receive(first, ids[0])
-	expect(t, "both", answersOf(c.receive(both(1), ids[1])), []answerOf{{0, 0, 1}, {1, 0, 1}})
+	c.Receive(first, ids[0])
+	Expect(t, "both", AnswersOf(c.Receive(both(1), ids[1])), []Answer{{0, 0, 1}, {1, 0, 1}})
 
 	release = make(chan struct{})
 	defer close(release)
-	r.holdProduce(release)
+	r.HoldProduce(release)
 	for i := range int32(5) {
-		c.send(both(2 + i))
+		c.Send(both(2 + i))
 	}
-	eventually(t, "five requests are in flight at once", func() bool { return r.unanswered() == 5 })
+	Eventually(t, "five requests are in flight at once", func() bool { return r.Unanswered() == 5 })
 }
 
 // Oncegate's own answers keep the order of the requests.
 func TestAnswersKeepTheOrderOfRequests(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	old := produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1})
-	c.produce(old)
-	next := produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1})
-	ids := []int32{c.send(next), c.send(old), c.send(old)}
-	expect(t, "new", answersOf(c.receive(next, ids[0])), []answerOf{{0, 0, 1}})
-	expect(t, "duplicate", answersOf(c.receive(old, ids[1])), []answerOf{{0, 0, 0}})
-	expect(t, "duplicate", answersOf(c.receive(old, ids[2])), []answerOf{{0, 0, 0}})
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	old := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 1})
+	c.Produce(old)
+	next := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 1, Count: 1})
+	ids := []int32{c.Send(next), c.Send(old), c.Send(old)}
+	Expect(t, "new", AnswersOf(c.Receive(next, ids[0])), []Answer{{0, 0, 1}})
+	Expect(t, "duplicate", AnswersOf(c.Receive(old, ids[1])), []Answer{{0, 0, 0}})
+	Expect(t, "duplicate", AnswersOf(c.Receive(old, ids[2])), []Answer{{0, 0, 0}})
 }
 
 // Old epochs and gaps are refused.
 func TestEpochsAndGaps(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 1, first: 0, count: 2}))
-	expect(t, "old epoch", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 2}))[0].code, 47)
-	expect(t, "gap", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 1, first: 9, count: 2}))[0].code, 45)
-	expect(t, "overlap", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 1, first: 1, count: 2}))[0].code, 45)
-	expect(t, "next", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 1, first: 2, count: 2})), []answerOf{{0, 0, 2}})
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 1, First: 0, Count: 2}))
+	Expect(t, "old epoch", c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 2}))[0].Code, 47)
+	Expect(t, "gap", c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 1, First: 9, Count: 2}))[0].Code, 45)
+	Expect(t, "overlap", c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 1, First: 1, Count: 2}))[0].Code, 45)
+	Expect(t, "next", c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 1, First: 2, Count: 2})), []Answer{{0, 0, 2}})
 }
 
 // Batches with acks=0 are forwarded unchanged, with and without a producer id.
 func TestAcksZero(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) { c.Stamp = false })
-	c := r.dial(t)
-	pid := c.producerID()
-	c.send(produceRequest(9, 0, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
-	c.send(produceRequest(9, 0, testBatch{partition: 1, pid: -1, epoch: -1, first: -1, count: 1}))
-	req := produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1})
-	expect(t, "the same batch again", c.produce(req), []answerOf{{0, 0, 0}})
-	expect(t, "the other partition", c.produce(produceRequest(9, -1, testBatch{partition: 1, pid: -1, epoch: -1, first: -1, count: 1}))[0].offset, 1)
+	r := NewRig(t, func(c *proxy.Config) { c.Stamp = false })
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	c.Send(ProduceRequest(9, 0, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 1}))
+	c.Send(ProduceRequest(9, 0, Batch{Partition: 1, PID: -1, Epoch: -1, First: -1, Count: 1}))
+	req := ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 1})
+	Expect(t, "the same batch again", c.Produce(req), []Answer{{0, 0, 0}})
+	Expect(t, "the other partition", c.Produce(ProduceRequest(9, -1, Batch{Partition: 1, PID: -1, Epoch: -1, First: -1, Count: 1}))[0].Offset, 1)
 }
 
 // If the connection to the broker breaks after the append, Oncegate itself sends the batch
 // again. The client gets one answer, and the log holds the batch once.
 func TestUpstreamConnectionIsRepaired(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	cut := newCutter(t, broker.ListenAddrs()[0])
+	broker := NewBroker(t)
+	cut := NewCutter(t, broker.ListenAddrs()[0])
 	// kfake advertises its own address. So the cutter is only between the proxy and the
 	// bootstrap address.
-	r := newRigBefore(t, broker, []string{cut.addr})
-	r.addr = r.Addr().String()
-	c := r.dial(t)
-	pid := c.producerID()
-	cut.nextAnswers(3)
+	r := NewRigBefore(t, broker, []string{cut.Addr})
+	r.BrokerAddr = r.Addr().String()
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	cut.NextAnswers(3)
 	for i := range int32(6) {
-		expect(t, "answer", c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: i, count: 1})), []answerOf{{0, 0, int64(i)}})
+		Expect(t, "answer", c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: i, Count: 1})), []Answer{{0, 0, int64(i)}})
 	}
-	if r.Stats().Resent.Load() < 3 || cut.count() < 3 {
-		t.Errorf("%d requests were sent again after %d cuts, want at least 3 of both", r.Stats().Resent.Load(), cut.count())
+	if r.Stats().Resent.Load() < 3 || count(cut) < 3 {
+		t.Errorf("%d requests were sent again after %d cuts, want at least 3 of both", r.Stats().Resent.Load(), count(cut))
 	}
 }
 
@@ -254,9 +244,9 @@ func TestUpstreamConnectionIsRepaired(t *testing.T) {
 // reaches the broker later, even if it must not be sent twice.
 func TestSentWhileTheBrokerIsAway(t *testing.T) {
 	t.Parallel()
-	for name, other := range map[string]kmsg.Request{"a question": kmsg.NewPtrListGroupsRequest(), "acks=0": produceRequest(9, 0, plain(1, "z", 7))} {
+	for name, other := range map[string]kmsg.Request{"a question": kmsg.NewPtrListGroupsRequest(), "acks=0": ProduceRequest(9, 0, Plain(1, "z", 7))} {
 		t.Run(name, func(t *testing.T) {
-			broker := newBroker(t)
+			broker := NewBroker(t)
 			listen := func(addr string) *faults.Proxy {
 				p, err := faults.Listen(addr, broker.ListenAddrs()[0], &faults.Plan{})
 				if err != nil {
@@ -266,29 +256,29 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 				return p
 			}
 			way := listen(fake.UnusedAddr(t))
-			r := newRigBefore(t, broker, []string{way.Addr()})
-			r.addr = r.Addr().String()
-			c := r.dial(t)
+			r := NewRigBefore(t, broker, []string{way.Addr()})
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
 			release := make(chan struct{})
-			held := r.holdProduce(release)
-			req := produceRequest(9, 1, plain(0, "a", 7))
-			ids := []int32{c.send(req)}
+			held := r.HoldProduce(release)
+			req := ProduceRequest(9, 1, Plain(0, "a", 7))
+			ids := []int32{c.Send(req)}
 			<-held
 			way.Close()
-			r.logged(t, "the upstream connection broke")
-			ids = append(ids, c.send(other))
-			eventually(t, "Oncegate has read it", func() bool {
-				return r.sum(func(s *session) int { return s.Counts().Unsent }) > 0
+			r.Logged(t, "the upstream connection broke")
+			ids = append(ids, c.Send(other))
+			Eventually(t, "Oncegate has read it", func() bool {
+				return r.Sum(func(s *Session) int { return s.Counts().Unsent }) > 0
 			})
 			close(release)
 			listen(way.Addr())
-			expect(t, "answer", answersOf(c.receive(req, ids[0])), []answerOf{{0, 0, 0}})
+			Expect(t, "answer", AnswersOf(c.Receive(req, ids[0])), []Answer{{0, 0, 0}})
 			if name == "acks=0" {
-				eventually(t, "it is stored", func() bool { return c.end(1) == 1 })
+				Eventually(t, "it is stored", func() bool { return c.End(1) == 1 })
 			} else {
-				c.receive(other, ids[1])
+				c.Receive(other, ids[1])
 			}
-			expect(t, "the next", c.produce(produceRequest(9, 1, plain(0, "b", 7))), []answerOf{{0, 0, 1}})
+			Expect(t, "the next", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 7))), []Answer{{0, 0, 1}})
 		})
 	}
 }
@@ -296,64 +286,64 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 // Clients keep trying while a broker is down. The log has only one warning about it.
 func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	way, err := faults.Listen(fake.UnusedAddr(t), broker.ListenAddrs()[0], &faults.Plan{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRigBefore(t, broker, []string{way.Addr()})
-	r.addr = r.Addr().String()
+	r := NewRigBefore(t, broker, []string{way.Addr()})
+	r.BrokerAddr = r.Addr().String()
 	way.Close()
 	for range 3 {
-		c := r.dial(t)
-		c.send(kmsg.NewPtrApiVersionsRequest())
-		c.mustBeClosed()
+		c := r.Dial(t)
+		c.Send(kmsg.NewPtrApiVersionsRequest())
+		c.MustBeClosed()
 	}
 	const text = "can't connect to the broker; closed the client's connection"
-	eventually(t, "all attempts are logged", func() bool { return r.logs.FilterMessage(text).Len() == 3 })
-	expect(t, "warnings", r.logs.FilterMessage(text).FilterLevelExact(zap.WarnLevel).Len(), 1)
+	Eventually(t, "all attempts are logged", func() bool { return r.Logs.FilterMessage(text).Len() == 3 })
+	Expect(t, "warnings", r.Logs.FilterMessage(text).FilterLevelExact(zap.WarnLevel).Len(), 1)
 }
 
 // If Oncegate gives up on a silent broker, an idempotent client only sees its connection end.
 // TestLeaderDiesBeforeItAnswers says why.
 func TestSilentUpstreamIsGivenUp(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
+	InBubble(t, func(t *testing.T, b *Bubble) {
 		release := make(chan struct{})
 		t.Cleanup(func() { close(release) }) // once the broker is closed
-		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-		c := r.dial(t)
-		pid := c.producerID()
-		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
-			fake.Hold(r.broker, release)
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
+			fake.Hold(r.Broker, release)
 			return nil, nil, false
 		})
-		c.send(produceRequest(9, -1, testBatch{pid: pid, count: 1}))
-		c.sendQuietly(produceRequest(9, -1, testBatch{pid: pid, first: 1, count: 1})) // it waits for the first
-		r.needMemory(t)
-		c.mustBeClosed()
+		c.Send(ProduceRequest(9, -1, Batch{PID: pid, Count: 1}))
+		c.SendQuietly(ProduceRequest(9, -1, Batch{PID: pid, First: 1, Count: 1})) // it waits for the first
+		r.NeedMemory(t)
+		c.MustBeClosed()
 	})
 }
 
 // A slow broker does not count as silent, however long its queue is.
 func TestSlowBrokerIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig(func(c *Config) { c.GiveUp = 400 * time.Millisecond })
-		c := r.dial(t)
-		pid := c.producerID()
-		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 400 * time.Millisecond })
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			time.Sleep(150 * time.Millisecond)
 			return nil, nil, false
 		})
 		var ids []int32
 		for i := range int32(8) {
-			ids = append(ids, c.send(produceRequest(9, -1, testBatch{partition: i % 2, pid: pid, first: i / 2, count: 1})))
+			ids = append(ids, c.Send(ProduceRequest(9, -1, Batch{Partition: i % 2, PID: pid, First: i / 2, Count: 1})))
 		}
 		for i, id := range ids {
-			expect(t, fmt.Sprint("answer ", i), answersOf(c.receive(produceRequest(9, -1), id)), []answerOf{{int32(i % 2), 0, int64(i / 2)}})
+			Expect(t, fmt.Sprint("answer ", i), AnswersOf(c.Receive(ProduceRequest(9, -1), id)), []Answer{{int32(i % 2), 0, int64(i / 2)}})
 		}
 	})
 }
@@ -362,50 +352,50 @@ func TestSlowBrokerIsWaitedFor(t *testing.T) {
 // its answer, and get no error.
 func TestFirstBatchInASlowQueue(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig(func(c *Config) { c.GiveUp = 700 * time.Millisecond })
-		c := r.dial(t)
-		r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 700 * time.Millisecond })
+		c := r.Dial(t)
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			time.Sleep(50 * time.Millisecond)
 			return nil, nil, false
 		})
 		const others = 16
 		for pid := range int64(others) {
-			c.send(produceRequest(9, -1, testBatch{partition: 1, pid: pid, count: 1}))
+			c.Send(ProduceRequest(9, -1, Batch{Partition: 1, PID: pid, Count: 1}))
 		}
 		for first := range int32(3) {
-			c.send(produceRequest(9, -1, testBatch{pid: 7, first: first, count: 1}))
+			c.Send(ProduceRequest(9, -1, Batch{PID: 7, First: first, Count: 1}))
 		}
-		var got []answerOf
-		for id := range c.next {
-			got = append(got, answersOf(c.receive(produceRequest(9, -1), id+1))...)
+		var got []Answer
+		for id := range c.Next {
+			got = append(got, AnswersOf(c.Receive(ProduceRequest(9, -1), id+1))...)
 		}
-		expect(t, "answers", got[others:], []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
+		Expect(t, "answers", got[others:], []Answer{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}})
 	})
 }
 
 // A batch must not keep its memory from others behind a request that a silent broker does not answer.
 func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
+	InBubble(t, func(t *testing.T, b *Bubble) {
 		release := make(chan struct{})
 		t.Cleanup(func() { close(release) }) // once the broker is closed
-		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-		c := r.dial(t)
-		pid := c.producerID()
-		r.broker.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
-			fake.Hold(r.broker, release)
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.Dial(t)
+		pid := c.ProducerID()
+		r.Broker.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
+			fake.Hold(r.Broker, release)
 			return nil, nil, false
 		})
 		question := kmsg.NewPtrListOffsetsRequest()
 		question.Version = 4
-		c.produce(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 0, count: 1}))
-		c.send(question)
-		c.send(produceRequest(9, -1, testBatch{partition: 0, pid: pid, epoch: 0, first: 1, count: 1}))
-		r.needMemory(t)
-		c.mustBeClosed()
+		c.Produce(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 0, Count: 1}))
+		c.Send(question)
+		c.Send(ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, Epoch: 0, First: 1, Count: 1}))
+		r.NeedMemory(t)
+		c.MustBeClosed()
 	})
 }
 
@@ -413,19 +403,19 @@ func TestSilentUpstreamIsGivenUpBehindAQuestion(t *testing.T) {
 // would answer it. It is counted, and logged once per producer.
 func TestReusedSequence(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	c.produce(produceRequest(9, -1, testBatch{pid: pid, values: "a"}))
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Values: "a"}))
 	for range 2 {
-		expect(t, "other content", c.produce(produceRequest(9, -1, testBatch{pid: pid, values: "b"})), []answerOf{{0, 0, 0}})
+		Expect(t, "other content", c.Produce(ProduceRequest(9, -1, Batch{PID: pid, Values: "b"})), []Answer{{0, 0, 0}})
 	}
-	expect(t, "counted", r.Stats().Reused.Load(), 2)
-	logged := r.logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(e.Message, "sequence reused") }).All()
+	Expect(t, "counted", r.Stats().Reused.Load(), 2)
+	logged := r.Logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(e.Message, "sequence reused") }).All()
 	if len(logged) != 1 {
 		t.Fatalf("logged %d times", len(logged))
 	}
-	for field, want := range map[string]any{"client_id": "test", "topic": testTopic, "partition": int32(0), "producer_id": pid} {
+	for field, want := range map[string]any{"client_id": "test", "topic": Topic, "partition": int32(0), "producer_id": pid} {
 		if got := logged[0].ContextMap()[field]; got != want {
 			t.Errorf("%s is %v in the log, want %v", field, got, want)
 		}
@@ -436,17 +426,17 @@ func TestReusedSequence(t *testing.T) {
 // before Oncegate has written its own answer to the first.
 func TestPipelinedDuplicateBeforeNew(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
-	old := produceRequest(9, -1, testBatch{pid: pid, count: 1})
-	c.produce(old)
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
+	old := ProduceRequest(9, -1, Batch{PID: pid, Count: 1})
+	c.Produce(old)
 	for i := range int32(300) {
-		next := produceRequest(9, -1, testBatch{pid: pid, first: i + 1, count: 1})
-		repeated := produceRequest(9, -1, testBatch{pid: pid, first: i, count: 1})
-		ids := []int32{c.send(repeated), c.send(next)}
-		expect(t, "duplicate", answersOf(c.receive(repeated, ids[0])), []answerOf{{0, 0, int64(i)}})
-		expect(t, "new", answersOf(c.receive(next, ids[1])), []answerOf{{0, 0, int64(i + 1)}})
+		next := ProduceRequest(9, -1, Batch{PID: pid, First: i + 1, Count: 1})
+		repeated := ProduceRequest(9, -1, Batch{PID: pid, First: i, Count: 1})
+		ids := []int32{c.Send(repeated), c.Send(next)}
+		Expect(t, "duplicate", AnswersOf(c.Receive(repeated, ids[0])), []Answer{{0, 0, int64(i)}})
+		Expect(t, "new", AnswersOf(c.Receive(next, ids[1])), []Answer{{0, 0, int64(i + 1)}})
 	}
 }
 
@@ -454,15 +444,17 @@ func TestPipelinedDuplicateBeforeNew(t *testing.T) {
 // recognise the second copy. Instead, Oncegate closes the client's connection.
 func TestUntrackedBatchIsNotSentAgain(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
-	cut := newCutter(t, broker.ListenAddrs()[0])
-	r := newRigBefore(t, broker, []string{cut.addr}, func(c *Config) { c.Stamp = false })
-	r.addr = r.Addr().String()
-	c := r.dial(t)
-	c.producerID() // so that there is a connection
-	cut.nextAnswers(1)
-	c.send(produceRequest(9, -1, plain(0, "a", 7)))
-	c.mustBeClosed()
-	expect(t, "sent again", r.Stats().Resent.Load(), 0)
-	expect(t, "log end", r.dial(t).end(0), 1)
+	broker := NewBroker(t)
+	cut := NewCutter(t, broker.ListenAddrs()[0])
+	r := NewRigBefore(t, broker, []string{cut.Addr}, func(c *proxy.Config) { c.Stamp = false })
+	r.BrokerAddr = r.Addr().String()
+	c := r.Dial(t)
+	c.ProducerID() // so that there is a connection
+	cut.NextAnswers(1)
+	c.Send(ProduceRequest(9, -1, Plain(0, "a", 7)))
+	c.MustBeClosed()
+	Expect(t, "sent again", r.Stats().Resent.Load(), 0)
+	Expect(t, "log end", r.Dial(t).End(0), 1)
 }
+
+func count(c *Cutter) int32 { return c.Done.Load() }

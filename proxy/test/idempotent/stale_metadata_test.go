@@ -1,4 +1,4 @@
-package proxy
+package idempotent_test
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // lag makes a broker say that it doesn't know the topic.
@@ -50,7 +51,7 @@ func newLag(broker *kfake.Cluster) *lag {
 			return nil, nil, false
 		}
 		id := req.(*kmsg.ProduceRequest).Topics[0].TopicID
-		resp := refusal(req, code(id)).(*kmsg.ProduceResponse)
+		resp := Refusal(req, code(id)).(*kmsg.ProduceResponse)
 		resp.Topics[0].TopicID = id
 		return resp, nil, true
 	})
@@ -76,7 +77,7 @@ func TestRetryWhileTopicIsUnknown(t *testing.T) {
 }
 
 func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempotent bool) {
-	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic)}
+	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, Topic)}
 	if login {
 		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", "root", "cherry"))
 	}
@@ -85,65 +86,65 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
-	cut, l := newCutter(t, broker.ListenAddrs()[0]), newLag(broker)
-	r := newRigBefore(t, broker, []string{cut.addr})
-	r.addr = r.Addr().String()
-	dial := func() *testClient {
+	cut, l := NewCutter(t, broker.ListenAddrs()[0]), newLag(broker)
+	r := NewRigBefore(t, broker, []string{cut.Addr})
+	r.BrokerAddr = r.Addr().String()
+	dial := func() *Client {
 		if login {
-			return r.dial(t).as("root", "cherry")
+			return r.Dial(t).As("root", "cherry")
 		}
-		return r.dial(t)
+		return r.Dial(t)
 	}
 	c := dial()
 	if by == "id" {
 		m := kmsg.NewPtrMetadataRequest()
 		m.Version = 12
-		c.ask(m)
+		c.Ask(m)
 	}
-	pid, unknown := c.producerID(), int16(dedup.CodeUnknownTopicOrPartition)
+	pid, unknown := c.ProducerID(), int16(dedup.CodeUnknownTopicOrPartition)
 	request := func(first int32, values string) *kmsg.ProduceRequest {
-		b := plain(0, values, 7)
+		b := Plain(0, values, 7)
 		if idempotent {
-			b.pid, b.epoch, b.first = pid, 0, first
+			b.PID, b.Epoch, b.First = pid, 0, first
 		}
-		req := produceRequest(9, -1, b)
+		req := ProduceRequest(9, -1, b)
 		if by != "name" {
-			req.Version, req.Topics[0].TopicID = ownids.NamesByID, broker.TopicInfo(testTopic).TopicID
+			req.Version, req.Topics[0].TopicID = ownids.NamesByID, broker.TopicInfo(Topic).TopicID
 		}
 		return req
 	}
 	if by != "name" {
 		unknown = dedup.CodeUnknownTopicID
 	}
-	expect(t, "first", c.produce(request(0, "x")), []answerOf{{0, 0, 0}})
+	Expect(t, "first", c.Produce(request(0, "x")), []Answer{{0, 0, 0}})
 
 	retry := request(1, "ab")
 	l.produce.Store(2)
-	cut.nextAnswers(1)
+	cut.NextAnswers(1)
 	if login || idempotent {
-		c.send(retry)
-		c.mustBeClosed()
+		c.Send(retry)
+		c.MustBeClosed()
 	} else {
-		expect(t, "Oncegate's own retry", c.produce(retry)[0].code, unknown)
+		Expect(t, "Oncegate's own retry", c.Produce(retry)[0].Code, unknown)
 	}
 	l.metadata.Store(unknownTo != "Produce")
 	if unknownTo == "Metadata" { // the broker learns of the topic right after each question
 		l.produce.Store(0)
 	}
 	c = dial()
-	got := c.produce(retry)
-	if got[0].code != wire.None {
-		expect(t, "retry", got[0].code, unknown)
+	got := c.Produce(retry)
+	if got[0].Code != wire.None {
+		Expect(t, "retry", got[0].Code, unknown)
 		l.metadata.Store(false)
 		l.produce.Store(0)
-		got = c.produce(retry)
-		if idempotent && got[0].code == wire.RequestTimedOut { // it may be held back once
-			got = c.produce(retry)
+		got = c.Produce(retry)
+		if idempotent && got[0].Code == wire.RequestTimedOut { // it may be held back once
+			got = c.Produce(retry)
 		}
 	}
-	expect(t, "last retry", got, []answerOf{{0, 0, 1}})
+	Expect(t, "last retry", got, []Answer{{0, 0, 1}})
 	l.metadata.Store(false)
 	l.produce.Store(0)
-	expect(t, "equal records", c.produce(request(3, "ab")), []answerOf{{0, 0, 3}})
-	expect(t, "log end", c.end(0), 5)
+	Expect(t, "equal records", c.Produce(request(3, "ab")), []Answer{{0, 0, 3}})
+	Expect(t, "log end", c.End(0), 5)
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"sync/atomic"
@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -18,9 +20,9 @@ func TestBacklogWithoutAcksOutlivesABreak(t *testing.T) {
 	for name, comesBack := range map[string]bool{"the broker is there": true, "it is gone": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			broker, release := newBroker(t), make(chan struct{})
+			broker, release := NewBroker(t), make(chan struct{})
 			var produces atomic.Int32
-			addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+			addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 				if !comesBack && produces.Load() > 0 {
 					x.Cut()
 					return
@@ -33,24 +35,24 @@ func TestBacklogWithoutAcksOutlivesABreak(t *testing.T) {
 				}
 				x.Answer(answer)
 			}))
-			r := newRigBefore(t, broker, []string{addr}, byHeader, func(c *Config) {
+			r := NewRigBefore(t, broker, []string{addr}, ByHeader, func(c *proxy.Config) {
 				if !comesBack {
 					c.GiveUp = 100 * time.Millisecond
 				}
 			})
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			c.tell("a", "b", "a", "c")
-			eventually(t, "the broker has the first one", func() bool { return produces.Load() == 1 })
-			s := r.theSession(t)
-			c.conn.Close()
-			eventually(t, "the end is noticed", s.Client().Gone.Load)
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			tell(c, "a", "b", "a", "c")
+			Eventually(t, "the broker has the first one", func() bool { return produces.Load() == 1 })
+			s := r.TheSession(t)
+			c.Conn.Close()
+			Eventually(t, "the end is noticed", s.Client().Gone.Load)
 			close(release)
-			r.awaitSessions(t, 0)
+			r.AwaitSessions(t, 0)
 			if comesBack {
-				expect(t, "log", r.readPartition(t), "abc")
+				Expect(t, "log", readPartition(r, t), "abc")
 			} else {
-				r.logged(t, "that were not written yet are lost")
+				r.Logged(t, "that were not written yet are lost")
 			}
 		})
 	}
@@ -59,27 +61,27 @@ func TestBacklogWithoutAcksOutlivesABreak(t *testing.T) {
 // The connection breaks between two requests, while the second is on its way.
 func TestBreakBetweenRequestsWithoutAcks(t *testing.T) {
 	t.Parallel()
-	broker, release := newBroker(t), make(chan struct{})
+	broker, release := NewBroker(t), make(chan struct{})
 	var produces atomic.Int32
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Pass(); x.Key == kmsg.Produce && produces.Add(1) == 1 {
 			<-release
 			x.Cut()
 		}
 	}))
-	r := newRigBefore(t, broker, []string{addr}, byHeader)
-	r.addr = r.Addr().String()
-	c := r.dial(t)
+	r := NewRigBefore(t, broker, []string{addr}, ByHeader)
+	r.BrokerAddr = r.Addr().String()
+	c := r.Dial(t)
 	var frames []byte
-	for _, req := range singles(0, -1, "a b") {
-		frames = append(frames, tap.Prefixed(wire.AppendRequest(nil, 1, c.name, req))...)
+	for _, req := range Singles(0, -1, "a b") {
+		frames = append(frames, tap.Prefixed(wire.AppendRequest(nil, 1, c.Name, req))...)
 	}
-	c.conn.Write(frames[:len(frames)-1])
-	eventually(t, "the first one is stored", func() bool { return r.Stats().Stamped.Load() == 1 && r.keys.Stats().Stored == 1 })
-	s := r.theSession(t)
+	c.Conn.Write(frames[:len(frames)-1])
+	Eventually(t, "the first one is stored", func() bool { return r.Stats().Stamped.Load() == 1 && r.Keys.Stats().Stored == 1 })
+	s := r.TheSession(t)
 	close(release)
-	eventually(t, "the break is handled", func() bool { return s.Client().Uplinks.Load() > 1 || s.Client().Ctx.Err() != nil })
-	c.conn.Write(frames[len(frames)-1:])
-	c.caughtUp()
-	expect(t, "log", r.readPartition(t), "ab")
+	Eventually(t, "the break is handled", func() bool { return s.Client().Uplinks.Load() > 1 || s.Client().Ctx.Err() != nil })
+	c.Conn.Write(frames[len(frames)-1:])
+	c.CaughtUp()
+	Expect(t, "log", readPartition(r, t), "ab")
 }

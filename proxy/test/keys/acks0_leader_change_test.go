@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"strings"
@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
@@ -18,29 +20,29 @@ import (
 // connection stays behind that. Its other partitions, and other clients, don't wait.
 func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 	t.Parallel()
-	r := newStrictRig(t, 1<<20)
+	r := NewStrictRig(t, 1<<20)
 	var held atomic.Bool
 	release := make(chan struct{})
-	refuseOnce(r, wire.NotLeaderOrFollower)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+	RefuseOnce(r, wire.NotLeaderOrFollower)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if !held.Swap(true) {
-			fake.Hold(r.broker, release)
+			fake.Hold(r.Broker, release)
 		}
 		return nil, nil, false
 	})
-	r.dial(t).burst(singles(0, -1, "a b")...)
-	eventually(t, "the backlog is on its way to the new leader", held.Load)
+	r.Dial(t).Burst(Singles(0, -1, "a b")...)
+	Eventually(t, "the backlog is on its way to the new leader", held.Load)
 
-	newer, beside, other := r.dial(t), r.dial(t), r.dial(t)
-	newer.tell("c")
-	beside.send(produceRequest(9, 0, lettered(1, "x")))
-	beside.caughtUp()
-	other.name = "another client"
-	other.tell("z")
-	other.caughtUp()
+	newer, beside, other := r.Dial(t), r.Dial(t), r.Dial(t)
+	tell(newer, "c")
+	beside.Send(ProduceRequest(9, 0, Lettered(1, "x")))
+	beside.CaughtUp()
+	other.Name = "another client"
+	tell(other, "z")
+	other.CaughtUp()
 	close(release)
-	newer.caughtUp()
-	expect(t, "log", r.readPartition(t), "zabc")
+	newer.CaughtUp()
+	Expect(t, "log", readPartition(r.Rig, t), "zabc")
 }
 
 // The former leader says that it is none, before or after it has stored a joined batch. One of its records has
@@ -49,10 +51,10 @@ func TestBatchWithoutAcksFollowsItsLeader(t *testing.T) {
 	t.Parallel()
 	for _, words := range []string{"a Xb c", "a b c"} {
 		for _, appended := range []bool{false, true} {
-			for _, keep := range []func(*Config){byHeader, sharing(t, redis.Start(t))} {
-				broker := newBroker(t)
+			for _, keep := range []func(*proxy.Config){ByHeader, Sharing(t, redis.Start(t))} {
+				broker := NewBroker(t)
 				var moved atomic.Bool
-				addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+				addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 					var asked wire.Produce
 					if x.Key != kmsg.Produce || asked.Peek(x.Request) != nil || moved.Swap(true) {
 						x.Pass()
@@ -65,13 +67,13 @@ func TestBatchWithoutAcksFollowsItsLeader(t *testing.T) {
 						return wire.PartitionAnswer{ErrorCode: wire.NotLeaderOrFollower, BaseOffset: -1}
 					}))
 				}))
-				r := newRigThrough(t, broker, addr, keep, func(c *Config) { c.GiveUp = time.Minute })
-				c := r.dial(t)
-				c.burst(singles(0, -1, words)...)
-				c.mustBeClosed()
-				eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
-				expect(t, "log", r.values(t), strings.ReplaceAll(words, " ", ""))
-				expect(t, "records that count as left out", r.Stats().KeysLeftOut.Load(), 0)
+				r := NewRigThrough(t, broker, addr, keep, func(c *proxy.Config) { c.GiveUp = time.Minute })
+				c := r.Dial(t)
+				c.Burst(Singles(0, -1, words)...)
+				c.MustBeClosed()
+				Eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+				Expect(t, "log", r.Values(t), strings.ReplaceAll(words, " ", ""))
+				Expect(t, "records that count as left out", r.Stats().KeysLeftOut.Load(), 0)
 			}
 		}
 	}

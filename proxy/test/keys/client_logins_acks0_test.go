@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"io"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Keys work with acks=0. A user that may not write loses its connection, as with Kafka.
@@ -16,14 +17,14 @@ func TestOwnLoginsWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
 		r := start(t)
-		r.loseAnswer("both", lettered(0, "ab"))
+		r.loseAnswer("both", Lettered(0, "ab"))
 		c := r.login("both")
-		c.tell("bc", "cd", "a")
-		c.caughtUp()
+		tell(c, "bc", "cd", "a")
+		c.CaughtUp()
 		for _, letters := range []string{"a", "x"} {
 			c = r.login("reader")
-			c.tell(letters)
-			c.mustBeClosed()
+			tell(c, letters)
+			c.MustBeClosed()
 		}
 		r.holds("abcd", "", 0)
 	})
@@ -37,18 +38,18 @@ func TestOwnLoginWithoutAnswersAtAFormerLeader(t *testing.T) {
 	for _, before := range []string{"a", ""} { // the broker's word comes for a write, or for the question before the first
 		r := newLoginsRig(t).anew()
 		c := r.login("both")
-		c.tell(strings.Fields(before)...)
-		c.caughtUp()
+		tell(c, strings.Fields(before)...)
+		c.CaughtUp()
 		r.move(0, 1)
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			return nil, io.EOF, req.(*kmsg.ProduceRequest).Acks == 0
 		})
 		// Requests of different versions are not joined.
-		c.burst(produceRequest(9, 0, lettered(0, "b")), produceRequest(8, 0, lettered(0, "c"), lettered(1, "x")), produceRequest(9, 0, lettered(1, "y")))
-		c.mustBeClosed()
-		eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+		c.Burst(ProduceRequest(9, 0, Lettered(0, "b")), ProduceRequest(8, 0, Lettered(0, "c"), Lettered(1, "x")), ProduceRequest(9, 0, Lettered(1, "y")))
+		c.MustBeClosed()
+		Eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
 		r.holds(before, "xy", 0)
-		r.saidOnce(t, "messages with acks=0 can be lost", "acks=all")
+		r.SaidOnce(t, "messages with acks=0 can be lost", "acks=all")
 	}
 }
 
@@ -57,17 +58,17 @@ func TestNoClaimsAfterTheRightIsGone(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t)
 	c := r.login("writer")
-	expect(t, "first", c.produce(produceRequest(9, 1, lettered(0, "a")))[0].code, 0)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Lettered(0, "a")))[0].Code, 0)
 	r.revoke("writer")
 	var withRecords atomic.Int32
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		if len(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) > 0 {
 			withRecords.Add(1)
 		}
 		return nil, nil, false
 	})
 	for _, letters := range []string{"b", "c", "d"} {
-		expect(t, letters, c.produce(produceRequest(9, 1, lettered(0, letters)))[0].code, wire.TopicAuthorizationFailed)
+		Expect(t, letters, c.Produce(ProduceRequest(9, 1, Lettered(0, letters)))[0].Code, wire.TopicAuthorizationFailed)
 	}
-	expect(t, "batches in slots", withRecords.Load(), 1)
+	Expect(t, "batches in slots", withRecords.Load(), 1)
 }

@@ -1,10 +1,11 @@
-package proxy
+package keys_test
 
 import (
 	"bytes"
 	"sync/atomic"
 	"testing"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -22,11 +23,11 @@ func TestAbandonedSlotIsCountedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { way.Close() })
-	r := newLoginsRig(t, sharing(t, &redis.Server{Addr: way.Addr().String()}))
-	r.loseAnswer("writer", lettered(0, "ab"))
+	r := newLoginsRig(t, Sharing(t, &redis.Server{Addr: way.Addr().String()}))
+	r.loseAnswer("writer", Lettered(0, "ab"))
 	r.move(0, 1)
 	late.Store(true)
-	expect(t, "the retry", r.write("both", lettered(1, "b")).code, 0)
-	expect(t, "the news was late", !late.Load(), true)
+	Expect(t, "the retry", r.write("both", Lettered(1, "b")).Code, 0)
+	Expect(t, "the news was late", !late.Load(), true)
 	r.holds("ab", "b", 1)
 }

@@ -1,18 +1,22 @@
-package proxy
+package keys_test
 
-import "testing"
+import (
+	"testing"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+)
 
 // A batch is damaged on its way. Its new records must not get a new checksum, and must not be taken
 // for stored ones.
 func TestDamagedKeyedBatch(t *testing.T) {
 	t.Parallel()
-	c := newKeyedRig(t).dial(t)
-	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", recent)))[0].code, 0)
+	c := NewKeyedRig(t).Dial(t)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, 0)
 	for _, damage := range []byte("ax") {
-		req := produceRequest(9, 1, plain(0, "ab", recent))
+		req := ProduceRequest(9, 1, Plain(0, "ab", Recent))
 		b := req.Topics[0].Partitions[0].Records
 		b[len(b)-2] = damage // the last value
-		expect(t, "damaged", c.produce(req)[0].code, 2)
+		Expect(t, "damaged", c.Produce(req)[0].Code, 2)
 	}
-	expect(t, "log end", c.end(0), 1)
+	Expect(t, "log end", c.End(0), 1)
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"testing"
@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A record of an aborted transaction was never stored, so it must be stored when it comes again.
@@ -14,8 +16,8 @@ import (
 func TestTransactionsHaveNoKeys(t *testing.T) {
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
-		r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = observe })
-		client := r.client(t, kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
+		client := r.Client(t, kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
 			if err := client.BeginTransaction(); err != nil {
 				t.Fatal(err)
@@ -27,20 +29,20 @@ func TestTransactionsHaveNoKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		expect(t, "records and markers in the log", r.direct(t).end(0), 4)
-		expect(t, "repeated", r.Stats().KeysRepeated.Load(), 0)
-		expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
+		Expect(t, "records and markers in the log", r.Direct(t).End(0), 4)
+		Expect(t, "repeated", r.Stats().KeysRepeated.Load(), 0)
+		Expect(t, "records without a key", r.Stats().Keyless.Load(), 2)
 	}
 }
 
 // Messages with acks=0 are counted like others.
 func TestUnansweredMessagesAreCounted(t *testing.T) {
 	t.Parallel()
-	r := newKeyedRig(t)
-	c := r.dial(t)
-	c.send(produceRequest(9, 0, plain(0, "aa", recent)))
-	expect(t, "log end", c.end(0), 1)
-	expect(t, "left out, and without a key", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Keyless.Load()}, []uint64{1, 0})
+	r := NewKeyedRig(t)
+	c := r.Dial(t)
+	c.Send(ProduceRequest(9, 0, Plain(0, "aa", Recent)))
+	Expect(t, "log end", c.End(0), 1)
+	Expect(t, "left out, and without a key", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Keyless.Load()}, []uint64{1, 0})
 }
 
 // The files also hold keys whose window is over. After a restart, they must not count as dropped for
@@ -48,15 +50,15 @@ func TestUnansweredMessagesAreCounted(t *testing.T) {
 func TestOldKeysAreNotDroppedAtARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	small := func(c *Config) {
+	small := func(c *proxy.Config) {
 		keysIn(dir)(c)
 		c.Keys.Window, c.Keys.Bytes = time.Millisecond, 3*keys.KeyBytes
 	}
-	r := newRig(t, small)
-	expect(t, "first", r.insist(t, plain(0, "ab", recent)).code, 0)
+	r := NewRig(t, small)
+	Expect(t, "first", r.Insist(t, Plain(0, "ab", Recent)).Code, 0)
 	time.Sleep(time.Second) // the files know times to the second
-	eventually(t, "their window is over", func() bool { return r.KeyStats().Stored == 0 })
-	expect(t, "second", r.insist(t, plain(0, "cd", recent)).code, 0)
-	r.keys.Close()
-	expect(t, "dropped", newRigBefore(t, r.broker, r.broker.ListenAddrs(), small).KeyStats().Dropped, 0)
+	Eventually(t, "their window is over", func() bool { return r.KeyStats().Stored == 0 })
+	Expect(t, "second", r.Insist(t, Plain(0, "cd", Recent)).Code, 0)
+	r.Keys.Close()
+	Expect(t, "dropped", NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), small).KeyStats().Dropped, 0)
 }

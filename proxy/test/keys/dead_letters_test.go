@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
@@ -14,6 +14,8 @@ import (
 	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
@@ -22,11 +24,11 @@ import (
 
 const deadTopic = "left-out"
 
-func withDeadLetters(c *Config) { c.Keys.Rules[0].Parts += records.DeadLetter + deadTopic }
+func withDeadLetters(c *proxy.Config) { c.Keys.Rules[0].Parts += records.DeadLetter + deadTopic }
 
 // lettersRig is a rig whose rule has a dead-letter topic.
 type lettersRig struct {
-	*rig
+	*Rig
 	t *testing.T
 	// refuses makes the broker refuse dead letters. writes counts the requests with them.
 	refuses *atomic.Bool
@@ -35,27 +37,27 @@ type lettersRig struct {
 
 // withEachStore runs a test with keys in memory, and with a shared store. other is another Oncegate with the same
 // keys: the same one, if they are in memory.
-func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *rig)) {
+func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Rig)) {
 	for _, name := range []string{"memory", "shared"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			store := byHeader
+			store := ByHeader
 			if name == "shared" {
-				store = sharing(t, redis.Start(t))
+				store = Sharing(t, redis.Start(t))
 			}
-			r := lettersRig{newRig(t, store, withDeadLetters), t, new(atomic.Bool), new(atomic.Int32)}
-			audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 2, nil)
-			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-				r.broker.KeepControl()
+			r := lettersRig{NewRig(t, store, withDeadLetters), t, new(atomic.Bool), new(atomic.Int32)}
+			audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 2, nil)
+			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				r.Broker.KeepControl()
 				if !hasLetters(req) {
 					return nil, nil, false
 				}
 				r.writes.Add(1)
-				return refusal(req, kerr.TopicAuthorizationFailed.Code), nil, r.refuses.Load()
+				return Refusal(req, kerr.TopicAuthorizationFailed.Code), nil, r.refuses.Load()
 			})
-			other := r.rig
+			other := r.Rig
 			if name == "shared" {
-				other = newRigBefore(t, r.broker, r.broker.ListenAddrs(), store, withDeadLetters)
+				other = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), store, withDeadLetters)
 			}
 			test(t, r, other)
 		})
@@ -67,15 +69,15 @@ func hasLetters(req kmsg.Request) bool {
 }
 
 // messages returns a batch with a record for each letter in values, and each word in ids.
-func messages(partition int32, values, ids string) testBatch {
-	b := plain(partition, values, recent)
-	b.ids = ids
+func messages(partition int32, values, ids string) Batch {
+	b := Plain(partition, values, Recent)
+	b.IDs = ids
 	return b
 }
 
 func (r lettersRig) entries(topic string) []audit.Entry {
 	r.t.Helper()
-	return audited.ReadAll(r.t, audited.Open(r.t, audited.Client(r.t, r.broker), topic, audit.Selection{}))
+	return audited.ReadAll(r.t, audited.Open(r.t, audited.Client(r.t, r.Broker), topic, audit.Selection{}))
 }
 
 // values returns the values in a topic, sorted.
@@ -92,7 +94,7 @@ func (r lettersRig) values(topic string) string {
 // keeps fails unless each value is in one of the two topics.
 func (r lettersRig) keeps(values string) {
 	r.t.Helper()
-	stored, dead := r.values(testTopic), r.values(deadTopic)
+	stored, dead := r.values(Topic), r.values(deadTopic)
 	for _, v := range values {
 		if !strings.ContainsRune(stored+dead, v) {
 			r.t.Errorf("%c is lost: the topic has %q, the dead-letter topic %q", v, stored, dead)
@@ -102,25 +104,25 @@ func (r lettersRig) keeps(values string) {
 
 func TestDeadLettersOfEachKindOfRepeat(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
-		c := r.dial(t)
-		send := func(b testBatch) { expect(t, b.values, c.produce(produceRequest(9, 1, b))[0].code, 0) }
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+		c := r.Dial(t)
+		send := func(b Batch) { Expect(t, b.Values, c.Produce(ProduceRequest(9, 1, b))[0].Code, 0) }
 		send(messages(0, "ab", "1 2"))
-		expect(t, "writes without a repeat", r.writes.Load(), 0)
+		Expect(t, "writes without a repeat", r.writes.Load(), 0)
 		send(messages(1, "CD", "2 1"))    // all are known
 		send(messages(1, "eFg", "3 1 -")) // one is
 		send(messages(1, "hI", "4 4"))    // within a batch
 		idempotent := messages(1, "Jk", "1 -")
-		idempotent.pid, idempotent.epoch, idempotent.first = c.producerID(), 0, 0
+		idempotent.PID, idempotent.Epoch, idempotent.First = c.ProducerID(), 0, 0
 		send(idempotent)
-		expect(t, "topic", r.values(testTopic), "abeghk")
+		Expect(t, "topic", r.values(Topic), "abeghk")
 		var told []string
 		for _, e := range r.entries(deadTopic) {
 			l, _ := deadletter.Unwrap(e.Record())
 			told = append(told, fmt.Sprintf("%s id %s first %d/%d %t", l.Value, l.Headers[0].Value, l.FirstPartition, l.FirstOffset, l.Differs))
-			expect(t, "origin", []any{l.Topic, l.Partition, l.Rule, l.Timestamp, e.Timestamp, len(l.Headers)}, []any{testTopic, 1, "orders header:id", recent, recent, 1})
+			Expect(t, "origin", []any{l.Topic, l.Partition, l.Rule, l.Timestamp, e.Timestamp, len(l.Headers)}, []any{Topic, 1, "orders header:id", Recent, Recent, 1})
 		}
-		expect(t, "letters", told, []string{"C id 2 first 0/1 true", "D id 1 first 0/0 true", "F id 1 first 0/0 true", "I id 4 first 1/-1 true", "J id 1 first 0/0 true"})
+		Expect(t, "letters", told, []string{"C id 2 first 0/1 true", "D id 1 first 0/0 true", "F id 1 first 0/0 true", "I id 4 first 1/-1 true", "J id 1 first 0/0 true"})
 	})
 }
 
@@ -129,17 +131,17 @@ func TestDeadLettersOfJoinedRequests(t *testing.T) {
 	t.Parallel()
 	for _, acks := range []int16{0, 1} {
 		t.Run(fmt.Sprint("acks=", acks), func(t *testing.T) {
-			withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+			withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
 				const values = "abcdefghijklmnopqrstuvwxyz"
 				var all []*kmsg.ProduceRequest
 				for i, v := range values {
-					all = append(all, produceRequest(9, acks, messages(0, string(v), fmt.Sprint(i%5))))
+					all = append(all, ProduceRequest(9, acks, messages(0, string(v), fmt.Sprint(i%5))))
 				}
-				for _, got := range r.dial(t).burst(append(all, produceRequest(9, 1, messages(0, "!", "last")))...) {
-					expect(t, "code", got[0].code, 0)
+				for _, got := range r.Dial(t).Burst(append(all, ProduceRequest(9, 1, messages(0, "!", "last")))...) {
+					Expect(t, "code", got[0].Code, 0)
 				}
-				expect(t, "topic", r.values(testTopic), "!abcde")
-				expect(t, "dead letters", r.values(deadTopic), values[5:])
+				Expect(t, "topic", r.values(Topic), "!abcde")
+				Expect(t, "dead letters", r.values(deadTopic), values[5:])
 			})
 		})
 	}
@@ -148,12 +150,12 @@ func TestDeadLettersOfJoinedRequests(t *testing.T) {
 // The batches of a request don't wait for their letters one after the other.
 func TestDeadLettersOfARequestWaitTogether(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
-		c := r.dial(t)
-		c.produce(produceRequest(9, 1, messages(0, "aB", "1 1")))
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+		c := r.Dial(t)
+		c.Produce(ProduceRequest(9, 1, messages(0, "aB", "1 1")))
 		wait.Until(t, "the letters of four partitions share a write", func() bool {
 			before := r.writes.Load()
-			c.produce(produceRequest(9, 1, messages(0, "C", "1"), messages(1, "D", "1"), messages(2, "E", "1"), messages(3, "F", "1")))
+			c.Produce(ProduceRequest(9, 1, messages(0, "C", "1"), messages(1, "D", "1"), messages(2, "E", "1"), messages(3, "F", "1")))
 			return r.writes.Load() == before+1
 		})
 	})
@@ -163,32 +165,32 @@ func TestDeadLettersOfARequestWaitTogether(t *testing.T) {
 // producer fail, too: their success would count for the earlier one.
 func TestDeadLettersFail(t *testing.T) {
 	t.Parallel()
-	for _, failing := range []testBatch{messages(0, "B", "1"), messages(0, "Bc", "1 2")} {
+	for _, failing := range []Batch{messages(0, "B", "1"), messages(0, "Bc", "1 2")} {
 		for _, idempotent := range []bool{false, true} {
-			t.Run(fmt.Sprint(failing.values, idempotent), func(t *testing.T) {
-				withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
-					c := r.dial(t)
-					all := []testBatch{messages(0, "a", "1"), failing, messages(0, "d", "3")}
+			t.Run(fmt.Sprint(failing.Values, idempotent), func(t *testing.T) {
+				withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+					c := r.Dial(t)
+					all := []Batch{messages(0, "a", "1"), failing, messages(0, "d", "3")}
 					if idempotent {
-						pid, next := c.producerID(), int32(0)
+						pid, next := c.ProducerID(), int32(0)
 						for i := range all {
-							all[i].pid, all[i].epoch, all[i].first = pid, 0, next
-							next += int32(len(all[i].values))
+							all[i].PID, all[i].Epoch, all[i].First = pid, 0, next
+							next += int32(len(all[i].Values))
 						}
 					}
-					send := func(i int) int16 { return c.produce(produceRequest(9, -1, all[i]))[0].code }
+					send := func(i int) int16 { return c.Produce(ProduceRequest(9, -1, all[i]))[0].Code }
 					r.refuses.Store(true)
-					expect(t, "without a repeat", send(0), 0)
-					expect(t, "with one", send(1), wire.RequestTimedOut)
+					Expect(t, "without a repeat", send(0), 0)
+					Expect(t, "with one", send(1), wire.RequestTimedOut)
 					if idempotent && send(2) == 0 {
 						t.Error("the next batch has got a success")
 					}
-					expect(t, "topic", r.values(testTopic), "a")
-					r.logged(t, "can't write to a dead-letter topic")
+					Expect(t, "topic", r.values(Topic), "a")
+					r.Logged(t, "can't write to a dead-letter topic")
 					r.refuses.Store(false)
-					expect(t, "retry", send(1), 0)
-					expect(t, "next", send(2), 0)
-					expect(t, "topic", r.values(testTopic), "a"+failing.values[1:]+"d")
+					Expect(t, "retry", send(1), 0)
+					Expect(t, "next", send(2), 0)
+					Expect(t, "topic", r.values(Topic), "a"+failing.Values[1:]+"d")
 					r.keeps("B")
 				})
 			})
@@ -199,11 +201,11 @@ func TestDeadLettersFail(t *testing.T) {
 // A client with acks=0 would not send the batch again. So its repeats are stored.
 func TestDeadLettersFailWithoutAcks(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
 		r.refuses.Store(true)
-		r.dial(t).burst(produceRequest(9, 1, messages(0, "a", "1")))
-		r.dial(t).burst(produceRequest(9, 0, messages(0, "Bc", "1 2")), produceRequest(9, 1, messages(1, "d", "3")))
-		expect(t, "topic", r.values(testTopic), "Bacd")
+		r.Dial(t).Burst(ProduceRequest(9, 1, messages(0, "a", "1")))
+		r.Dial(t).Burst(ProduceRequest(9, 0, messages(0, "Bc", "1 2")), ProduceRequest(9, 1, messages(1, "d", "3")))
+		Expect(t, "topic", r.values(Topic), "Bacd")
 	})
 }
 
@@ -211,15 +213,15 @@ func TestDeadLettersFailWithoutAcks(t *testing.T) {
 func TestDeadLetterOfAMessageInAnOldSlot(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	for _, store := range []func(*Config){byHeader, sharing(t, server)} {
+	for _, store := range []func(*proxy.Config){ByHeader, Sharing(t, server)} {
 		for partition := range int32(2) {
-			lying, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, store, withDeadLetters)
-			r := lettersRig{rig: lying, t: t}
-			audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 1, nil)
-			l.once()
-			expect(t, "first", r.dial(t).produce(produceRequest(9, 1, messages(0, "a", "1")))[0].code, 7)
-			expect(t, "second", r.insist(t, messages(partition, "B", "1")).code, 0)
-			expect(t, "topics", []string{r.values(testTopic), r.values(deadTopic)}, []string{"a", "B"})
+			lying, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, store, withDeadLetters)
+			r := lettersRig{Rig: lying, t: t}
+			audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
+			l.Once()
+			Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, 7)
+			Expect(t, "second", r.Insist(t, messages(partition, "B", "1")).Code, 0)
+			Expect(t, "topics", []string{r.values(Topic), r.values(deadTopic)}, []string{"a", "B"})
 		}
 	}
 }
@@ -229,28 +231,28 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 	t.Parallel()
 	for _, fails := range []bool{false, true} {
 		t.Run(fmt.Sprint("fails=", fails), func(t *testing.T) {
-			withEachStore(t, func(t *testing.T, r lettersRig, other *rig) {
+			withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
 				underWay, goOn := make(chan struct{}), make(chan struct{})
 				var requests atomic.Int32
-				r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+				r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 					if requests.Add(1) == 1 {
 						close(underWay)
-						fake.Hold(r.broker, goOn)
+						fake.Hold(r.Broker, goOn)
 					}
 					return nil, nil, false
 				})
-				c, late := r.dial(t), produceRequest(9, 1, messages(0, "a", "1"))
-				id := c.send(late)
+				c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "a", "1"))
+				id := c.Send(late)
 				<-underWay
-				expect(t, "the rival", other.insist(t, messages(0, "B", "1")).code, 0)
+				Expect(t, "the rival", other.Insist(t, messages(0, "B", "1")).Code, 0)
 				r.refuses.Store(fails)
 				close(goOn)
 				if fails {
-					c.mustBeClosed()
+					c.MustBeClosed()
 					return
 				}
-				expect(t, "the owner", answersOf(c.receive(late, id))[0].code, 0)
-				expect(t, "topic", r.values(testTopic), "B")
+				Expect(t, "the owner", AnswersOf(c.Receive(late, id))[0].Code, 0)
+				Expect(t, "topic", r.values(Topic), "B")
 				r.keeps("a")
 			})
 		})
@@ -260,31 +262,31 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 // The owner first has to fill an old slot. A rival overtakes its last turn.
 func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, other *rig) {
+	withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
 		underWay, goOn := make(chan struct{}), make(chan struct{})
 		var requests atomic.Int32
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			if hasLetters(req) {
 				return nil, nil, false
 			}
 			switch requests.Add(1) {
 			case 1:
-				return refusal(req, wire.RequestTimedOut), nil, true
+				return Refusal(req, wire.RequestTimedOut), nil, true
 			case 3:
 				close(underWay)
-				fake.Hold(r.broker, goOn)
+				fake.Hold(r.Broker, goOn)
 			}
 			return nil, nil, false
 		})
-		expect(t, "the old slot", r.dial(t).produce(produceRequest(9, 1, messages(0, "x", "1")))[0].code, wire.RequestTimedOut)
-		c, late := r.dial(t), produceRequest(9, 1, messages(0, "xa", "1 2"))
-		id := c.send(late)
+		Expect(t, "the old slot", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "x", "1")))[0].Code, wire.RequestTimedOut)
+		c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "xa", "1 2"))
+		id := c.Send(late)
 		<-underWay
-		expect(t, "the rival", other.insist(t, messages(0, "B", "2")).code, 0)
+		Expect(t, "the rival", other.Insist(t, messages(0, "B", "2")).Code, 0)
 		close(goOn)
-		expect(t, "the owner", answersOf(c.receive(late, id))[0].code, 0)
-		expect(t, "topic", r.values(testTopic), "Bx")
+		Expect(t, "the owner", AnswersOf(c.Receive(late, id))[0].Code, 0)
+		Expect(t, "topic", r.values(Topic), "Bx")
 		r.keeps("a")
 	})
 }
@@ -292,22 +294,22 @@ func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 // A rival has filled a producer's first slot, and Oncegate was killed before it answered the producer.
 func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	t.Parallel()
-	r := lettersRig{rig: newRig(t, byHeader, withDeadLetters), t: t}
-	audited.CreateTopic(t, audited.Client(t, r.broker), deadTopic, 1, nil)
-	direct, b := r.direct(t), messages(0, "B", "1")
-	b.pid, b.epoch, b.first = direct.producerID(), 0, 0
-	expect(t, "the rival", direct.produce(produceRequest(9, -1, b))[0].code, 0)
-	b.values = "a"
-	expect(t, "the retry", r.insist(t, b).code, 0)
+	r := lettersRig{Rig: NewRig(t, ByHeader, withDeadLetters), t: t}
+	audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
+	direct, b := r.Direct(t), messages(0, "B", "1")
+	b.PID, b.Epoch, b.First = direct.ProducerID(), 0, 0
+	Expect(t, "the rival", direct.Produce(ProduceRequest(9, -1, b))[0].Code, 0)
+	b.Values = "a"
+	Expect(t, "the retry", r.Insist(t, b).Code, 0)
 	r.keeps("aB")
 }
 
 // The rival is in the same request.
 func TestDeadLettersOfOneIDInTwoPartitions(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, _ *rig) {
-		got := r.dial(t).produce(produceRequest(9, 1, messages(0, "a", "1"), messages(1, "B", "1")))
-		expect(t, "codes", []int16{got[0].code, got[1].code}, []int16{0, 0})
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+		got := r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1"), messages(1, "B", "1")))
+		Expect(t, "codes", []int16{got[0].Code, got[1].Code}, []int16{0, 0})
 		r.keeps("aB")
 	})
 }
@@ -316,10 +318,10 @@ func TestDeadLettersOfOneIDInTwoPartitions(t *testing.T) {
 func TestDeadLettersNeedTheClientsRight(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t, withDeadLetters)
-	expect(t, "code", r.write("reader", messages(0, "aB", "1 1")).code, wire.TopicAuthorizationFailed)
-	expect(t, "without a repeat", r.write("both", messages(0, "a", "1")).code, 0)
-	expect(t, "without a user of Oncegate's", r.write("both", messages(0, "B", "1")).code, wire.RequestTimedOut)
-	logged := r.logs.FilterMessageSnippet("can't write to a dead-letter topic").All()
+	Expect(t, "code", r.write("reader", messages(0, "aB", "1 1")).Code, wire.TopicAuthorizationFailed)
+	Expect(t, "without a repeat", r.write("both", messages(0, "a", "1")).Code, 0)
+	Expect(t, "without a user of Oncegate's", r.write("both", messages(0, "B", "1")).Code, wire.RequestTimedOut)
+	logged := r.Logs.FilterMessageSnippet("can't write to a dead-letter topic").All()
 	if len(logged) != 1 || !strings.Contains(fmt.Sprint(logged[0].ContextMap()), "set UPSTREAM_SASL_MECHANISM") {
 		t.Errorf("the log has %v", logged)
 	}

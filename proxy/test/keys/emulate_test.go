@@ -1,8 +1,10 @@
-package proxy
+package keys_test
 
 import (
 	"testing"
 	"time"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The
@@ -13,12 +15,12 @@ func TestKeysAfterAKillWithoutIdempotence(t *testing.T) {
 	for again, ifStored := range map[string]string{"ab": "ab", "abc": "abc", "ac": "abc"} {
 		for stored, want := range map[bool]string{true: ifStored, false: again} {
 			dir := t.TempDir()
-			first, c, handled := newUnanswered(t, []bool{stored}, keysIn(dir), withoutIdempotence)
-			c.send(produceRequest(9, 1, plain(0, "ab", recent-time.Minute.Milliseconds())))
-			eventually(t, "it is sent", handled)
-			second, _ := killed(t, first.broker, dir, withoutIdempotence)
-			expect(t, "again", second.insist(t, plain(0, again, recent)).code, 0)
-			expect(t, "log", second.values(t), want)
+			first, c, handled := NewUnanswered(t, []bool{stored}, keysIn(dir), WithoutIdempotence)
+			c.Send(ProduceRequest(9, 1, Plain(0, "ab", Recent-time.Minute.Milliseconds())))
+			Eventually(t, "it is sent", handled)
+			second, _ := killed(t, first.Broker, dir, WithoutIdempotence)
+			Expect(t, "again", second.Insist(t, Plain(0, again, Recent)).Code, 0)
+			Expect(t, "log", second.Values(t), want)
 		}
 	}
 }

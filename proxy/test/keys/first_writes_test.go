@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -40,7 +42,7 @@ func (c meteredConn) Write(p []byte) (int, error) {
 }
 
 // newMeteredRig starts a proxy with a rule before a broker in a bubble.
-func newMeteredRig(b *bubble, broker *kfake.Cluster) (*rig, *meter) {
+func newMeteredRig(b *Bubble, broker *kfake.Cluster) (*Rig, *meter) {
 	m := &meter{requests: make(map[kmsg.Key]int)}
 	broker.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		m.mu.Lock()
@@ -49,14 +51,14 @@ func newMeteredRig(b *bubble, broker *kfake.Cluster) (*rig, *meter) {
 		return nil, nil, false
 	})
 	dial := func(_ context.Context, addr string) (net.Conn, error) {
-		conn, err := b.dial(addr)
+		conn, err := b.Dial(addr)
 		if err != nil {
 			return nil, err
 		}
 		return meteredConn{conn, &m.bytes}, nil
 	}
 	up := upstream.Config{Brokers: broker.ListenAddrs()[:1], Network: dial}
-	return startRig(b.t, up, broker, byHeader, func(c *Config) { c.Network = b.listen }), m
+	return StartRig(b.T, up, broker, ByHeader, func(c *proxy.Config) { c.Network = b.Listen }), m
 }
 
 // atMost checks the number of requests of a kind.
@@ -72,26 +74,26 @@ func (m *meter) atMost(t *testing.T, key kmsg.Key, limit int) {
 // fewMetadata is enough Metadata requests for the start of a proxy, its connections, and their first topic.
 const fewMetadata = 8
 
-func newWideBroker(b *bubble, partitions int32, opts ...kfake.Opt) *kfake.Cluster {
-	listen := kfake.ListenFn(func(_, addr string) (net.Listener, error) { return b.listen(addr) })
-	return fake.Start(b.t, append([]kfake.Opt{kfake.SeedTopics(partitions, testTopic), listen}, opts...)...)
+func newWideBroker(b *Bubble, partitions int32, opts ...kfake.Opt) *kfake.Cluster {
+	listen := kfake.ListenFn(func(_, addr string) (net.Listener, error) { return b.Listen(addr) })
+	return fake.Start(b.T, append([]kfake.Opt{kfake.SeedTopics(partitions, Topic), listen}, opts...)...)
 }
 
 // inEach returns a batch for each partition. A letter and the partition make each record's id.
-func (p idempotent) inEach(partitions, first int32, letter rune) (all []testBatch) {
+func inEach(p Idempotent, partitions, first int32, letter rune) (all []Batch) {
 	for partition := range partitions {
-		b := p.batch(first, string(letter))
-		b.partition, b.ids = partition, string([]rune{letter, 0x100 + partition})
+		b := p.Batch(first, string(letter))
+		b.Partition, b.IDs = partition, string([]rune{letter, 0x100 + partition})
 		all = append(all, b)
 	}
 	return all
 }
 
-func (c *testClient) mustStore(offset int64, all ...testBatch) {
-	c.t.Helper()
-	for _, got := range c.produce(produceRequest(9, -1, all...)) {
-		if got.code != 0 || got.offset != offset {
-			c.t.Fatalf("the answer is %+v, want offset %d", got, offset)
+func mustStore(c *Client, offset int64, all ...Batch) {
+	c.T.Helper()
+	for _, got := range c.Produce(ProduceRequest(9, -1, all...)) {
+		if got.Code != 0 || got.Offset != offset {
+			c.T.Fatalf("the answer is %+v, want offset %d", got, offset)
 		}
 	}
 }
@@ -104,11 +106,11 @@ func TestColdPartitionsAreAskedForAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bytes := make(map[int32]int64)
 			for _, partitions := range []int32{50, 200} {
-				inBubble(t, func(t *testing.T, b *bubble) {
+				InBubble(t, func(t *testing.T, b *Bubble) {
 					r, m := newMeteredRig(b, newWideBroker(b, partitions))
-					c := r.dial(t)
-					for all := (idempotent{pid: -1, epoch: -1}).inEach(partitions, -1, 'a'); len(all) > 0; all = all[perRequest:] {
-						c.mustStore(0, all[:perRequest]...)
+					c := r.Dial(t)
+					for all := inEach((Idempotent{PID: -1, Epoch: -1}), partitions, -1, 'a'); len(all) > 0; all = all[perRequest:] {
+						mustStore(c, 0, all[:perRequest]...)
 					}
 					m.atMost(t, kmsg.ListOffsets, 1)
 					m.atMost(t, kmsg.Metadata, fewMetadata)
@@ -128,23 +130,23 @@ func TestColdPartitionsOfAFormerLeader(t *testing.T) {
 	t.Parallel()
 	bytes := make(map[int32]int64)
 	for _, partitions := range []int32{50, 200} {
-		inBubble(t, func(t *testing.T, b *bubble) {
+		InBubble(t, func(t *testing.T, b *Bubble) {
 			broker := newWideBroker(b, partitions, kfake.NumBrokers(2))
 			moveAll := func(to int32) {
 				for partition := range partitions {
-					expect(t, "moving a partition", broker.MoveTopicPartition(testTopic, partition, to), nil)
+					Expect(t, "moving a partition", broker.MoveTopicPartition(Topic, partition, to), nil)
 				}
 			}
 			moveAll(0)
 			r, m := newMeteredRig(b, broker)
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			all := idempotent{pid: -1, epoch: -1}.inEach(partitions, -1, 'a')
-			c.mustStore(0, all[0])
-			r.forgetEnds()
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			all := inEach(Idempotent{PID: -1, Epoch: -1}, partitions, -1, 'a')
+			mustStore(c, 0, all[0])
+			forgetEnds(r)
 			moveAll(1)
 			for _, one := range all[1:] {
-				expect(t, "answer", c.produce(produceRequest(9, -1, one))[0].code, 6)
+				Expect(t, "answer", c.Produce(ProduceRequest(9, -1, one))[0].Code, 6)
 			}
 			m.atMost(t, kmsg.Metadata, 2*fewMetadata)
 			bytes[partitions] = m.bytes.Load()
@@ -156,9 +158,9 @@ func TestColdPartitionsOfAFormerLeader(t *testing.T) {
 }
 
 // forgetEnds lets two idle minutes pass for the end offsets.
-func (r *rig) forgetEnds() {
+func forgetEnds(r *Rig) {
 	for i := range 2 {
-		r.keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
+		r.Keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
 	}
 }
 
@@ -166,23 +168,23 @@ func (r *rig) forgetEnds() {
 // Each partition's retry is recognised, though a record was left out before.
 func TestProducersAreRecalledAtOnce(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
+	InBubble(t, func(t *testing.T, b *Bubble) {
 		const partitions = 100
 		broker := newWideBroker(b, partitions)
-		c := b.newRigBefore(broker, broker.ListenAddrs(), byHeader).dial(t)
-		p := idempotent{pid: c.producerID()}
-		c.mustStore(0, p.inEach(partitions, 0, 'a')...)
-		c.mustStore(0, p.inEach(partitions, 1, 'a')...)
-		c.mustStore(1, p.inEach(partitions, 2, 'b')...)
+		c := b.NewRigBefore(broker, broker.ListenAddrs(), ByHeader).Dial(t)
+		p := Idempotent{PID: c.ProducerID()}
+		mustStore(c, 0, inEach(p, partitions, 0, 'a')...)
+		mustStore(c, 0, inEach(p, partitions, 1, 'a')...)
+		mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
 
 		r, m := newMeteredRig(b, broker)
-		c = r.dial(t)
-		c.mustStore(1, p.inEach(partitions, 2, 'b')...)
+		c = r.Dial(t)
+		mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
 		m.atMost(t, kmsg.DescribeProducers, 1)
 		m.atMost(t, kmsg.ListOffsets, 5) // the ends, three to find the last batches, and the starts for Oncegate's own answers
 		m.atMost(t, kmsg.Fetch, 2)       // the last batches, and who sets the topic's timestamps
 		m.atMost(t, kmsg.Produce, 0)
-		c.mustStore(2, p.inEach(partitions, 3, 'c')...)
+		mustStore(c, 2, inEach(p, partitions, 3, 'c')...)
 		m.atMost(t, kmsg.Metadata, fewMetadata)
 	})
 }

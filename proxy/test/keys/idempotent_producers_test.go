@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"strings"
@@ -9,42 +9,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
-// idempotent is a producer with a producer id. Each letter is a message. A small one is also its id,
-// and a capital has none.
-type idempotent struct {
-	pid   int64
-	epoch int16
-}
-
-func (p idempotent) batch(first int32, letters string) testBatch {
-	b := plain(0, letters, recent)
-	b.pid, b.epoch, b.first = p.pid, p.epoch, first
-	if letters >= "a" {
-		for _, v := range letters {
-			b.ids += string(v) + " "
-		}
-	}
-	return b
-}
-
 // withoutMemory starts another proxy before the same broker, as after a kill without STATE_DIR.
-func (r *rig) withoutMemory(t *testing.T) *rig {
+func withoutMemory(r *Rig, t *testing.T) *Rig {
 	t.Helper()
-	return newRigBefore(t, r.broker, r.broker.ListenAddrs(), byHeader)
+	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader)
 }
 
 // holdOne keeps the next Produce request from the broker until release is called. Other connections
 // go on.
-func (r *rig) holdOne() (held <-chan struct{}, release func()) {
+func holdOne(r *Rig) (held <-chan struct{}, release func()) {
 	arrived, goOn := make(chan struct{}), make(chan struct{})
 	var holds atomic.Bool
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if !holds.Swap(true) {
 			close(arrived)
-			fake.Hold(r.broker, goOn)
+			fake.Hold(r.Broker, goOn)
 		}
 		return nil, nil, false
 	})
@@ -68,21 +51,21 @@ func TestIdempotentProducerAcrossAKill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, byHeader)
-			p := idempotent{pid: r.dial(t).producerID()}
-			var all []testBatch
+			r := NewRig(t, ByHeader)
+			p := Idempotent{PID: r.Dial(t).ProducerID()}
+			var all []Batch
 			first := int32(0)
 			for _, letters := range c.batches {
-				all, first = append(all, p.batch(first, letters)), first+int32(len(letters))
+				all, first = append(all, p.Batch(first, letters)), first+int32(len(letters))
 			}
 			for _, b := range all[:len(all)-1] {
-				expect(t, "before", r.insist(t, b).code, 0)
+				Expect(t, "before", r.Insist(t, b).Code, 0)
 			}
-			r = r.withoutMemory(t)
+			r = withoutMemory(r, t)
 			for _, b := range all[c.retried:] {
-				expect(t, "after", r.insist(t, b).code, 0)
+				Expect(t, "after", r.Insist(t, b).Code, 0)
 			}
-			expect(t, "log", r.values(t), c.want)
+			Expect(t, "log", r.Values(t), c.want)
 		})
 	}
 }
@@ -90,18 +73,18 @@ func TestIdempotentProducerAcrossAKill(t *testing.T) {
 // The messages have no timestamps, so the log can't be searched by time.
 func TestIdempotentProducerWithoutTimestamps(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	p := idempotent{pid: r.dial(t).producerID()}
+	r := NewRig(t, ByHeader)
+	p := Idempotent{PID: r.Dial(t).ProducerID()}
 	send := func(first int32, letters string) {
-		b := p.batch(first, letters)
-		b.timestamp = -1
-		expect(t, letters, r.insist(t, b).code, 0)
+		b := p.Batch(first, letters)
+		b.Timestamp = -1
+		Expect(t, letters, r.Insist(t, b).Code, 0)
 	}
 	send(0, "ab")
 	send(2, "ac")
-	r = r.withoutMemory(t)
+	r = withoutMemory(r, t)
 	send(2, "ac")
-	expect(t, "log", r.values(t), "abc")
+	Expect(t, "log", r.Values(t), "abc")
 }
 
 // A batch of the killed process reaches the broker only after its retry.
@@ -114,20 +97,20 @@ func TestIdempotentBatchInFlightAtAKill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, byHeader)
-			old := r.dial(t)
-			p := idempotent{pid: old.producerID()}
+			r := NewRig(t, ByHeader)
+			old := r.Dial(t)
+			p := Idempotent{PID: old.ProducerID()}
 			for first, letters := range []string{"a", c.second} {
-				expect(t, "before", old.produce(produceRequest(9, -1, p.batch(int32(first), letters)))[0].code, 0)
+				Expect(t, "before", old.Produce(ProduceRequest(9, -1, p.Batch(int32(first), letters)))[0].Code, 0)
 			}
-			held, release := r.holdOne()
-			late := produceRequest(9, -1, p.batch(2, c.late))
-			id := old.send(late)
+			held, release := holdOne(r)
+			late := ProduceRequest(9, -1, p.Batch(2, c.late))
+			id := old.Send(late)
 			<-held
-			expect(t, "the retry", r.withoutMemory(t).insist(t, p.batch(2, c.late)).code, 0)
+			Expect(t, "the retry", withoutMemory(r, t).Insist(t, p.Batch(2, c.late)).Code, 0)
 			release()
-			old.receive(late, id)
-			expect(t, "log", r.values(t), c.want)
+			old.Receive(late, id)
+			Expect(t, "log", r.Values(t), c.want)
 		})
 	}
 }
@@ -135,75 +118,75 @@ func TestIdempotentBatchInFlightAtAKill(t *testing.T) {
 // Oncegate's user may not read the topic. Kafka still recognises the retries.
 func TestIdempotentProducerWithoutTheRightToRead(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	r.broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r := NewRig(t, ByHeader)
+	r.Broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
+		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 		return resp, nil, true
 	})
-	p := idempotent{pid: r.dial(t).producerID()}
-	expect(t, "before", []int16{r.insist(t, p.batch(0, "a")).code, r.insist(t, p.batch(1, "X")).code}, []int16{0, 0})
-	r = r.withoutMemory(t)
-	expect(t, "after", []int16{r.insist(t, p.batch(1, "X")).code, r.insist(t, p.batch(2, "X")).code}, []int16{0, 0})
-	expect(t, "log", r.values(t), "aXX")
-	r.logged(t, "can't read what an idempotent producer has stored before Oncegate started")
+	p := Idempotent{PID: r.Dial(t).ProducerID()}
+	Expect(t, "before", []int16{r.Insist(t, p.Batch(0, "a")).Code, r.Insist(t, p.Batch(1, "X")).Code}, []int16{0, 0})
+	r = withoutMemory(r, t)
+	Expect(t, "after", []int16{r.Insist(t, p.Batch(1, "X")).Code, r.Insist(t, p.Batch(2, "X")).Code}, []int16{0, 0})
+	Expect(t, "log", r.Values(t), "aXX")
+	r.Logged(t, "can't read what an idempotent producer has stored before Oncegate started")
 }
 
 // A key is pending in a slot of the producer's, and the producer begins a new epoch. Kafka lets nobody
 // fill that slot any more, so the record gets another one at once.
 func TestPendingKeyOfAnOldEpoch(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	c := r.dial(t)
-	p := idempotent{pid: c.producerID()}
-	r.refuseNext(wire.RequestTimedOut)
-	expect(t, "no success", c.produce(produceRequest(9, -1, p.batch(0, "a")))[0].code, wire.RequestTimedOut)
-	p.epoch++
-	expect(t, "a new epoch", c.produce(produceRequest(9, -1, p.batch(0, "b")))[0].code, 0)
-	expect(t, "again", r.insist(t, p.batch(1, "a")).code, 0)
-	expect(t, "log", r.values(t), "ba")
-	expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 0)
+	r := NewRig(t, ByHeader)
+	c := r.Dial(t)
+	p := Idempotent{PID: c.ProducerID()}
+	refuseNext(r, wire.RequestTimedOut)
+	Expect(t, "no success", c.Produce(ProduceRequest(9, -1, p.Batch(0, "a")))[0].Code, wire.RequestTimedOut)
+	p.Epoch++
+	Expect(t, "a new epoch", c.Produce(ProduceRequest(9, -1, p.Batch(0, "b")))[0].Code, 0)
+	Expect(t, "again", r.Insist(t, p.Batch(1, "a")).Code, 0)
+	Expect(t, "log", r.Values(t), "ba")
+	Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 0)
 }
 
 // Once a record was left out, messages without a key need STATE_DIR. The log says so. New records
 // don't count as duplicates, though they are read back.
 func TestProducerOutOfStepIsNamed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	p := idempotent{pid: r.dial(t).producerID()}
+	r := NewRig(t, ByHeader)
+	p := Idempotent{PID: r.Dial(t).ProducerID()}
 	for first, letters := range []string{"a", "a", "X"} {
-		expect(t, letters, r.insist(t, p.batch(int32(first), letters)).code, 0)
+		Expect(t, letters, r.Insist(t, p.Batch(int32(first), letters)).Code, 0)
 	}
-	expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
-	r.logged(t, "a retry of its messages without an id can be stored twice")
-	r.saidOnce(t, "if Oncegate is restarted without enforce", "STATE_DIR")
+	Expect(t, "left out", []uint64{r.Stats().KeysLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
+	r.Logged(t, "a retry of its messages without an id can be stored twice")
+	r.SaidOnce(t, "if Oncegate is restarted without enforce", "STATE_DIR")
 }
 
 // A producer's records have old timestamps, as in a backfill. To find its batches, Oncegate reads only
 // the end of the partition.
 func TestLittleIsReadForOldTimestamps(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	direct := r.direct(t)
+	r := NewRig(t, ByHeader)
+	direct := r.Direct(t)
 	for range 20 {
-		direct.produce(produceRequest(9, 1, plain(0, strings.Repeat("z", 1000), recent)))
+		direct.Produce(ProduceRequest(9, 1, Plain(0, strings.Repeat("z", 1000), Recent)))
 	}
-	p := idempotent{pid: r.dial(t).producerID()}
-	send := func(r *rig, first int32, letters string) {
-		b := p.batch(first, letters)
-		b.timestamp -= time.Hour.Milliseconds()
-		expect(t, letters, r.insist(t, b).code, 0)
+	p := Idempotent{PID: r.Dial(t).ProducerID()}
+	send := func(r *Rig, first int32, letters string) {
+		b := p.Batch(first, letters)
+		b.Timestamp -= time.Hour.Milliseconds()
+		Expect(t, letters, r.Insist(t, b).Code, 0)
 	}
 	send(r, 0, "a")
 	var early atomic.Bool
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		if r.broker.KeepControl(); req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < 19_000 {
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if r.Broker.KeepControl(); req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < 19_000 {
 			early.Store(true)
 		}
 		return nil, nil, false
 	})
-	send(r.withoutMemory(t), 1, "ab")
-	expect(t, "log end", direct.end(0), 20_002)
-	expect(t, "the beginning was read", early.Load(), false)
+	send(withoutMemory(r, t), 1, "ab")
+	Expect(t, "log end", direct.End(0), 20_002)
+	Expect(t, "the beginning was read", early.Load(), false)
 }

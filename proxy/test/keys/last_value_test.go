@@ -1,38 +1,27 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/redis"
 )
-
-// mixed returns a batch with a record for each letter. Only the small ones have an id.
-func mixed(letters string) testBatch {
-	b := plain(0, letters, recent)
-	for _, r := range letters {
-		if unicode.IsUpper(r) {
-			r = '-'
-		}
-		b.ids += " " + string(r)
-	}
-	return b
-}
 
 // A batch with and without ids is in doubt, and not stored. Its retry has further records.
 func TestARetryKeepsRecordsWithoutIDsInTheirPlace(t *testing.T) {
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
 		for _, c := range []struct{ first, retry string }{{"Xa", "Xa"}, {"XaYb", "XaYbZc"}, {"b", "XaYbZc"}, {"ab", "aXb"}} {
 			r := start(t)
-			r.failOnce("both", mixed(c.first))
-			expect(t, "the retry", r.write("both", mixed(c.retry)).code, 0)
+			r.failOnce("both", Mixed(c.first))
+			Expect(t, "the retry", r.write("both", Mixed(c.retry)).Code, 0)
 			r.holds(c.retry, "", 0)
 		}
 	})
@@ -43,12 +32,12 @@ func TestARetryThatCanNotReadEndsInOrder(t *testing.T) {
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
 		for _, c := range []struct{ first, retry string }{{"Xa", "Xa"}, {"XaYb", "XaYbZc"}, {"b", "XaYbZc"}, {"ab", "aXb"}} {
 			r := start(t)
-			r.failOnce("writer", mixed(c.first))
-			expect(t, "the retry", r.write("writer", mixed(c.retry)).code, 0)
+			r.failOnce("writer", Mixed(c.first))
+			Expect(t, "the retry", r.write("writer", Mixed(c.retry)).Code, 0)
 			log := r.valuesOf(0)
 			for i := 1; i < len(c.retry); i++ {
 				before, at := strings.LastIndexByte(log, c.retry[i-1]), strings.LastIndexByte(log, c.retry[i])
-				expect(t, fmt.Sprintf("%s, then %s: in %s, %c is stored before the next", c.first, c.retry, log, c.retry[i-1]), before >= 0 && before < at, true)
+				Expect(t, fmt.Sprintf("%s, then %s: in %s, %c is stored before the next", c.first, c.retry, log, c.retry[i-1]), before >= 0 && before < at, true)
 			}
 		}
 	})
@@ -56,7 +45,7 @@ func TestARetryThatCanNotReadEndsInOrder(t *testing.T) {
 
 // rows returns a request with a record for each word. "k" is a tombstone, "k=v" a value without an id, and "k=v#1"
 // one with an id.
-func rows(words string) *kmsg.ProduceRequest { return rowsAt(recent, words) }
+func rows(words string) *kmsg.ProduceRequest { return rowsAt(Recent, words) }
 
 // rowsAt is rows for records with a timestamp.
 func rowsAt(timestamp int64, words string) *kmsg.ProduceRequest {
@@ -75,14 +64,14 @@ func rowsAt(timestamp int64, words string) *kmsg.ProduceRequest {
 	}
 	header := batches.Plain()
 	header.FirstTimestamp, header.MaxTimestamp = timestamp, timestamp
-	req := produceRequest(9, 1, plain(0, "a", recent))
+	req := ProduceRequest(9, 1, Plain(0, "a", Recent))
 	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
 	return req
 }
 
-func (r *rig) lastValues(t *testing.T) map[string]string {
+func lastValues(r *Rig, t *testing.T) map[string]string {
 	last := make(map[string]string)
-	for _, record := range r.readLog(t, int(r.direct(t).end(0))) {
+	for _, record := range r.ReadLog(t, int(r.Direct(t).End(0))) {
 		last[string(record.Key)] = string(record.Value)
 	}
 	return last
@@ -90,14 +79,14 @@ func (r *rig) lastValues(t *testing.T) map[string]string {
 
 // Rows are deleted and written again. One batch gets an error, and its retry is grouped with the next rows.
 func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, stored := range []bool{false, true} {
-			r, l := newLyingRig(t, withCode(wire.NotLeaderOrFollower), byHeader, store)
-			c := r.dial(t)
-			r.failNext(l, wire.NotLeaderOrFollower, stored)
-			expect(t, "first attempt", c.produce(rows("o=0#0 a a=1#1"))[0].code, wire.NotLeaderOrFollower)
-			expect(t, "retry", c.produce(rows("o=0#0 a a=1#1 b b=2#2 c=3#3 c"))[0].code, 0)
-			expect(t, fmt.Sprint("last values; stored ", stored), r.lastValues(t), map[string]string{"o": "0", "a": "1", "b": "2", "c": ""})
+			r, l := NewLyingRig(t, WithCode(wire.NotLeaderOrFollower), ByHeader, store)
+			c := r.Dial(t)
+			r.FailNext(l, wire.NotLeaderOrFollower, stored)
+			Expect(t, "first attempt", c.Produce(rows("o=0#0 a a=1#1"))[0].Code, wire.NotLeaderOrFollower)
+			Expect(t, "retry", c.Produce(rows("o=0#0 a a=1#1 b b=2#2 c=3#3 c"))[0].Code, 0)
+			Expect(t, fmt.Sprint("last values; stored ", stored), lastValues(r, t), map[string]string{"o": "0", "a": "1", "b": "2", "c": ""})
 		}
 	})
 }
@@ -106,30 +95,30 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 func TestATombstoneWaitsForTheStoreToo(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := newRig(t, byHeader, sharing(t, server))
-	c := r.dial(t)
-	expect(t, "with the store", c.produce(rows("k=1#1"))[0].code, 0)
+	r := NewRig(t, ByHeader, Sharing(t, server))
+	c := r.Dial(t)
+	Expect(t, "with the store", c.Produce(rows("k=1#1"))[0].Code, 0)
 	server.Kill()
-	expect(t, "a value is refused", c.produce(rows("k=2#2"))[0].code != 0, true)
-	expect(t, "its tombstone is refused", c.produce(rows("k"))[0].code != 0, true)
-	expect(t, "a client without ids goes on", r.dial(t).produce(rows("other"))[0].code, 0)
+	Expect(t, "a value is refused", c.Produce(rows("k=2#2"))[0].Code != 0, true)
+	Expect(t, "its tombstone is refused", c.Produce(rows("k"))[0].Code != 0, true)
+	Expect(t, "a client without ids goes on", r.Dial(t).Produce(rows("other"))[0].Code, 0)
 }
 
 // The retry ends with the tombstone in any case, so the value before it is not needed again.
 func TestAValueBeforeItsTombstoneIsStoredOnce(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newRig(t, byHeader, store)
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewRig(t, ByHeader, store)
 		for range 2 {
-			expect(t, "code", r.dial(t).produce(rows("k=1#1 k"))[0].code, 0)
+			Expect(t, "code", r.Dial(t).Produce(rows("k=1#1 k"))[0].Code, 0)
 		}
-		expect(t, "values", r.values(t), "1")
-		expect(t, "last value", r.lastValues(t)["k"], "")
+		Expect(t, "values", r.Values(t), "1")
+		Expect(t, "last value", lastValues(r, t)["k"], "")
 	})
 }
 
 // A known value comes after one without an id. It is stored again if that is a retry, too, or if only the last counts.
 func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct{ policy, second, last string }{
 			{"compact", "k=old k=new#1", "new"},
 			{"delete", "k=old k=new#1", "new"},
@@ -139,21 +128,21 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 			r := newTopicRig(t, c.policy, store)
 			now := time.Now().UnixMilli()
 			for _, words := range []string{"k=old k=new#1", c.second} {
-				expect(t, "code", r.dial(t).produce(rowsAt(now, words))[0].code, 0)
+				Expect(t, "code", r.Dial(t).Produce(rowsAt(now, words))[0].Code, 0)
 			}
-			expect(t, fmt.Sprint("last value of ", c), r.lastValues(t)["k"], c.last)
+			Expect(t, fmt.Sprint("last value of ", c), lastValues(r, t)["k"], c.last)
 		}
 	})
 }
 
 // The value without an id was made before this Oncegate started. So it may be a retry, though it is new here.
 func TestAValueFromBeforeTheStartUndoesNoLaterValue(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		before := time.Now().Add(-time.Second).UnixMilli()
-		r := newRig(t, byHeader, store)
+		r := NewRig(t, ByHeader, store)
 		for _, words := range []string{"k=new#1", "k=old k=new#1"} {
-			expect(t, "code", r.dial(t).produce(rowsAt(before, words))[0].code, 0)
+			Expect(t, "code", r.Dial(t).Produce(rowsAt(before, words))[0].Code, 0)
 		}
-		expect(t, "last value", r.lastValues(t)["k"], "new")
+		Expect(t, "last value", lastValues(r, t)["k"], "new")
 	})
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"encoding/binary"
@@ -12,19 +12,18 @@ import (
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
-// recent is a timestamp that is too new for brokers to forget its producer.
-var recent = time.Now().UnixMilli()
-
 // newDoubtingRig returns a rig, and a function that stores a batch but gets an error for it.
-func newDoubtingRig(t *testing.T) (*rig, func(testBatch)) {
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false }, byContent)
-	return r, func(b testBatch) {
+func newDoubtingRig(t *testing.T) (*Rig, func(Batch)) {
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
+	return r, func(b Batch) {
 		t.Helper()
-		l.once()
-		expect(t, "first", r.dial(t).produce(produceRequest(9, 1, b)), []answerOf{{0, 7, -1}})
+		l.Once()
+		Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, b)), []Answer{{0, 7, -1}})
 	}
 }
 
@@ -32,9 +31,9 @@ func newDoubtingRig(t *testing.T) (*rig, func(testBatch)) {
 func TestKeysInAnotherOrder(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	doubt(plain(0, "ab", recent))
-	expect(t, "retry", r.insist(t, plain(0, "ba", recent)), answerOf{0, 0, -1})
-	expect(t, "one of them", r.insist(t, plain(0, "a", recent)), answerOf{0, 0, -1})
+	doubt(Plain(0, "ab", Recent))
+	Expect(t, "retry", r.Insist(t, Plain(0, "ba", Recent)), Answer{0, 0, -1})
+	Expect(t, "one of them", r.Insist(t, Plain(0, "a", Recent)), Answer{0, 0, -1})
 }
 
 // Brokers forget a producer by the timestamps of its records. If these are old, the brokers may
@@ -42,36 +41,36 @@ func TestKeysInAnotherOrder(t *testing.T) {
 func TestKeysWithOldTimestamps(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	doubt(plain(0, "ab", 1000))
-	produced := r.countProduces()
-	expect(t, "retry", r.insist(t, plain(0, "ab", 1000)), answerOf{0, 0, 0})
-	expect(t, "Produce requests", produced(), 0)
+	doubt(Plain(0, "ab", 1000))
+	produced := r.CountProduces()
+	Expect(t, "retry", r.Insist(t, Plain(0, "ab", 1000)), Answer{0, 0, 0})
+	Expect(t, "Produce requests", produced(), 0)
 }
 
 // The same holds if the old record comes again beside a new one.
 func TestOldKeyBesideANewOne(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	doubt(plain(0, "a", 1000))
-	retry := plain(0, "ba", recent)
-	retry.older = recent - 1000
-	produced := r.countProduces()
-	expect(t, "retry", r.insist(t, retry).code, 0)
-	expect(t, "Produce requests", produced(), 1) // for b
-	expect(t, "log end", r.dial(t).end(0), 2)
+	doubt(Plain(0, "a", 1000))
+	retry := Plain(0, "ba", Recent)
+	retry.Older = Recent - 1000
+	produced := r.CountProduces()
+	Expect(t, "retry", r.Insist(t, retry).Code, 0)
+	Expect(t, "Produce requests", produced(), 1) // for b
+	Expect(t, "log end", r.Dial(t).End(0), 2)
 }
 
 // Kafka has deleted the records at which the search for a slot begins. The slot is still there.
 func TestKeysBehindDeletedRecords(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	r.insist(t, plain(0, "x", recent))
-	doubt(plain(0, "ab", recent))
-	if _, err := kadm.NewClient(r.client(t)).DeleteRecords(t.Context(), kadm.Offsets{testTopic: {0: {Topic: testTopic, At: 1}}}); err != nil {
+	r.Insist(t, Plain(0, "x", Recent))
+	doubt(Plain(0, "ab", Recent))
+	if _, err := kadm.NewClient(r.Client(t)).DeleteRecords(t.Context(), kadm.Offsets{Topic: {0: {Topic: Topic, At: 1}}}); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "retry", r.insist(t, plain(0, "b", recent)), answerOf{0, 0, 2})
-	expect(t, "log end", r.direct(t).end(0), 3)
+	Expect(t, "retry", r.Insist(t, Plain(0, "b", Recent)), Answer{0, 0, 2})
+	Expect(t, "log end", r.Direct(t).End(0), 3)
 }
 
 // Others may write much while Oncegate writes nothing. A search would end before it reaches the
@@ -79,32 +78,32 @@ func TestKeysBehindDeletedRecords(t *testing.T) {
 func TestKeysAfterAPause(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	r.insist(t, plain(0, "x", recent))
-	r.direct(t).produce(produceRequest(9, 1, plain(0, "others", recent)))
+	r.Insist(t, Plain(0, "x", Recent))
+	r.Direct(t).Produce(ProduceRequest(9, 1, Plain(0, "others", Recent)))
 	for i := range 2 {
-		r.keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
+		r.Keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
 	}
-	doubt(plain(0, "ab", recent))
-	expect(t, "where a search begins", r.claimOf(t).Slot.From, 7)
+	doubt(Plain(0, "ab", Recent))
+	Expect(t, "where a search begins", claimOf(r, t).Slot.From, 7)
 }
 
 // Compaction has removed the first record of a slot. The other one counts as stored.
 func TestKeysInACompactedSlot(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
-	doubt(plain(0, "ab", recent))
-	b, slot := plain(0, "b", recent), r.claimOf(t).Slot
-	b.pid, b.epoch, b.first = slot.ProducerID, slot.Epoch, slot.First
-	left := b.encode()
+	doubt(Plain(0, "ab", Recent))
+	b, slot := Plain(0, "b", Recent), claimOf(r, t).Slot
+	b.PID, b.Epoch, b.First = slot.ProducerID, slot.Epoch, slot.First
+	left := b.Encode()
 	binary.BigEndian.PutUint32(left[23:], 1) // the last offset stays
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		a := req.ResponseKind().(*kmsg.FetchResponse)
-		a.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 2, RecordBatches: left}}}}
+		a.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 2, RecordBatches: left}}}}
 		return a, nil, true
 	})
-	expect(t, "retry", r.insist(t, plain(0, "b", recent)), answerOf{0, 0, -1})
-	expect(t, "log end", r.direct(t).end(0), 2)
+	Expect(t, "retry", r.Insist(t, Plain(0, "b", Recent)), Answer{0, 0, -1})
+	Expect(t, "log end", r.Direct(t).End(0), 2)
 }
 
 // An Oncegate stored a message, and was killed before it told the shared store. After the window,
@@ -113,19 +112,19 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
 	for age, want := range map[time.Duration]int64{time.Minute: 1, 2 * time.Hour: 2} {
-		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Rules[0].By = records.ByContent })
-		r.insist(t, plain(1, "x", recent)) // now the topic's id is known
-		id, c, b := r.kafka.Topics().ID([]byte(testTopic), [16]byte{}), r.direct(t), plain(0, "a", recent)
-		b.pid, b.epoch, b.first = c.producerID(), 0, 0
-		decoded, _ := records.Decode(b.encode())
-		left := &keystore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.pid}, At: time.Now().Add(-age).UnixMilli()}
+		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.Keys.Rules[0].By = records.ByContent })
+		r.Insist(t, Plain(1, "x", Recent)) // now the topic's id is known
+		id, c, b := r.Kafka.Topics().ID([]byte(Topic), [16]byte{}), r.Direct(t), Plain(0, "a", Recent)
+		b.PID, b.Epoch, b.First = c.ProducerID(), 0, 0
+		decoded, _ := records.Decode(b.Encode())
+		left := &keystore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.PID}, At: time.Now().Add(-age).UnixMilli()}
 		left.Records, _ = decoded.Keys(&records.Identity{By: records.ByContent, Header: "id", Scope: string(id[:])})
-		if err := r.keys.Store.Claim(t.Context(), []*keystore.Batch{left}); err != nil {
+		if err := r.Keys.Store.Claim(t.Context(), []*keystore.Batch{left}); err != nil {
 			t.Fatal(err)
 		}
-		c.produce(produceRequest(9, -1, b))
-		expect(t, "an equal message", r.insist(t, plain(0, "a", recent)).code, 0)
-		expect(t, "log end", c.end(0), want)
+		c.Produce(ProduceRequest(9, -1, b))
+		Expect(t, "an equal message", r.Insist(t, Plain(0, "a", Recent)).Code, 0)
+		Expect(t, "log end", c.End(0), want)
 	}
 }
 
@@ -133,35 +132,35 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 // a retry needs no search, which takes half a second for each partition.
 func TestKeysWithoutANewestTimestamp(t *testing.T) {
 	t.Parallel()
-	r := newKeyedRig(t)
-	c, req := r.dial(t), produceRequest(9, 1, plain(0, "a", recent))
+	r := NewKeyedRig(t)
+	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", Recent))
 	const maxTimestampAt = 35
 	batch := req.Topics[0].Partitions[0].Records
 	binary.BigEndian.PutUint64(batch[maxTimestampAt:], 1<<64-1)
 	wire.SealBatch(batch)
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
-	r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 6), nil, true })
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 		t.Error("the log is searched")
 		return nil, nil, false
 	})
-	expect(t, "first", c.produce(req)[0].code, 6)
-	expect(t, "retry", c.produce(req)[0].code, 0)
+	Expect(t, "first", c.Produce(req)[0].Code, 6)
+	Expect(t, "retry", c.Produce(req)[0].Code, 0)
 }
 
 // Oncegate's user may not read the topic. A retry may then be stored twice, but it must not fail for
 // ever, whatever its timestamps are.
 func TestKeysWithoutRead(t *testing.T) {
 	t.Parallel()
-	for _, timestamp := range []int64{recent, 1000} {
+	for _, timestamp := range []int64{Recent, 1000} {
 		r, doubt := newDoubtingRig(t)
-		doubt(plain(0, "ab", timestamp))
-		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+		doubt(Plain(0, "ab", timestamp))
+		r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			a := req.ResponseKind().(*kmsg.FetchResponse)
-			a.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: 29}}}}
+			a.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: 29}}}}
 			return a, nil, true
 		})
-		expect(t, "retry", r.insist(t, plain(0, "a", timestamp)).code, 0)
-		expect(t, "lines in the log", r.logs.FilterMessageSnippet("needs READ").Len(), 1)
+		Expect(t, "retry", r.Insist(t, Plain(0, "a", timestamp)).Code, 0)
+		Expect(t, "lines in the log", r.Logs.FilterMessageSnippet("needs READ").Len(), 1)
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
@@ -10,7 +10,9 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -26,15 +28,15 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	r := newRig(t, byHeader, func(c *Config) { c.GiveUp = time.Minute })
-	r.insist(t, withIDs(0, "first"))
+	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute })
+	r.Insist(t, WithIDs(0, "first"))
 	goOn := make(chan struct{})
 	defer close(goOn)
 	arrived := make(chan struct{}, 10*producers)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		arrived <- struct{}{}
-		fake.Hold(r.broker, goOn)
+		fake.Hold(r.Broker, goOn)
 		return nil, nil, false
 	})
 	value := []byte(strings.Repeat(`{"status":"paid"},`, 50_000))
@@ -42,9 +44,9 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 	for i := range producers {
 		record := kmsg.Record{Value: value, Headers: []kmsg.Header{{Key: "id", Value: fmt.Append(nil, i)}}}
 		b := batches.Encode(kmsg.RecordBatch{Attributes: 2, ProducerID: -1}, 1, s2.EncodeSnappy(nil, batches.Records(record)))
-		req := produceRequest(9, 1, plain(0, "a", recent))
+		req := ProduceRequest(9, 1, Plain(0, "a", Recent))
 		req.Topics[0].Partitions[0].Records = b
-		r.dial(t).send(req)
+		r.Dial(t).Send(req)
 		<-arrived
 	}
 	grown := heap() - before
@@ -58,20 +60,20 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 func TestKeyedRecordsTakeMemory(t *testing.T) {
 	t.Parallel()
 	const count = 1000
-	r := newKeyedRig(t, func(c *Config) { c.MemoryBudget = 3 * count * keying.RecordBytes / 2 })
-	c, many := r.dial(t), strings.Repeat("a", count)
+	r := NewKeyedRig(t, func(c *proxy.Config) { c.MemoryBudget = 3 * count * keying.RecordBytes / 2 })
+	c, many := r.Dial(t), strings.Repeat("a", count)
 	release := make(chan struct{})
-	held, req := r.holdProduce(release), produceRequest(9, 1, plain(0, many, recent))
-	id := c.send(req)
+	held, req := r.HoldProduce(release), ProduceRequest(9, 1, Plain(0, many, Recent))
+	id := c.Send(req)
 	<-held
-	expect(t, "they are counted", r.budget.Used() > count*keying.RecordBytes, true)
+	Expect(t, "they are counted", r.Memory.Used() > count*keying.RecordBytes, true)
 	close(release)
-	expect(t, "answer", answersOf(c.receive(req, id))[0].code, 0)
-	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
+	Expect(t, "answer", AnswersOf(c.Receive(req, id))[0].Code, 0)
+	Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })
 
-	c.send(produceRequest(9, 1, plain(0, many, recent), plain(1, many, recent)))
-	c.mustBeClosed()
-	r.logged(t, "needs more memory than MEMORY_BUDGET_BYTES")
+	c.Send(ProduceRequest(9, 1, Plain(0, many, Recent), Plain(1, many, Recent)))
+	c.MustBeClosed()
+	r.Logged(t, "needs more memory than MEMORY_BUDGET_BYTES")
 }
 
 // A request has arrived, and waits for more memory for its keys. Meanwhile it still counts. Otherwise
@@ -79,23 +81,23 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 func TestWaitingRequestKeepsItsMemory(t *testing.T) {
 	t.Parallel()
 	const count, size, free = 10_000, 800_000, 1 << 20
-	r := newKeyedRig(t, func(c *Config) { c.FrameTimeout = time.Minute })
-	others := r.budget.Size() - free
-	r.budget.TryAcquire(others, nil)
+	r := NewKeyedRig(t, func(c *proxy.Config) { c.FrameTimeout = time.Minute })
+	others := r.Memory.Size() - free
+	r.Memory.TryAcquire(others, nil)
 	// Another frame has taken more than there is, and still arrives.
 	another := new(int)
-	expect(t, "another frame", r.budget.Acquire(t.Context(), 2*free, nil, another), nil)
-	r.budget.Release(2*free, nil)
+	Expect(t, "another frame", r.Memory.Acquire(t.Context(), 2*free, nil, another), nil)
+	r.Memory.Release(2*free, nil)
 
-	c, req := r.dial(t), produceRequest(9, 1, plain(0, strings.Repeat("a", count), recent))
-	c.conn.SetDeadline(time.Now().Add(time.Minute))
-	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: bigBatch(-1, size)})
-	id := c.send(req)
-	eventually(t, "it waits", r.budget.IsAwaited)
-	expect(t, "it is counted", r.budget.Used() > others+size, true)
-	r.budget.Done(another)
-	expect(t, "answer", answersOf(c.receive(req, id))[0].code, 0)
-	r.budget.Release(others, nil)
-	eventually(t, "the memory is given back", func() bool { return r.budget.Used() == 0 })
-	expect(t, "the next frame may take more than there is", r.budget.Acquire(t.Context(), 2*r.budget.Size(), nil, another), nil)
+	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, strings.Repeat("a", count), Recent))
+	c.Conn.SetDeadline(time.Now().Add(time.Minute))
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: BigBatch(-1, size)})
+	id := c.Send(req)
+	Eventually(t, "it waits", r.Memory.IsAwaited)
+	Expect(t, "it is counted", r.Memory.Used() > others+size, true)
+	r.Memory.Done(another)
+	Expect(t, "answer", AnswersOf(c.Receive(req, id))[0].Code, 0)
+	r.Memory.Release(others, nil)
+	Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })
+	Expect(t, "the next frame may take more than there is", r.Memory.Acquire(t.Context(), 2*r.Memory.Size(), nil, another), nil)
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
@@ -10,24 +10,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
 // refuseNext makes the broker refuse the next Produce request.
-func (r *rig) refuseNext(code int16) {
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, code), nil, true })
+func refuseNext(r *Rig, code int16) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, code), nil, true })
 }
 
 // twoGates returns two proxies that know the same keys. Without a store, they are the same.
-func twoGates(t *testing.T, shared bool) (a, b *rig) {
+func twoGates(t *testing.T, shared bool) (a, b *Rig) {
 	if !shared {
-		a = newRig(t, byHeader)
+		a = NewRig(t, ByHeader)
 		return a, a
 	}
 	server := redis.Start(t)
-	a = newRig(t, sharing(t, server))
-	return a, newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
+	a = NewRig(t, Sharing(t, server))
+	return a, NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
 }
 
 // Kafka refuses a record. The corrected one has the same id, and belongs to another partition. It
@@ -48,13 +49,13 @@ func TestCorrectedRecordGoesToItsPartition(t *testing.T) {
 				t.Parallel()
 				a, b := twoGates(t, shared)
 				for _, ids := range c.refused {
-					a.refuseNext(c.code)
-					expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, withIDs(1, ids)))[0].code, c.code)
+					refuseNext(a, c.code)
+					Expect(t, "refused", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, ids)))[0].Code, c.code)
 				}
-				expect(t, "corrected", b.insist(t, withIDs(2, "1")), answerOf{2, 0, 0})
-				expect(t, "the other one", a.insist(t, withIDs(0, "2")), answerOf{0, 0, 0})
-				expect(t, "both again", b.insist(t, withIDs(1, "1 2")).code, 0)
-				expect(t, "log ends", a.direct(t).ends(3), []int64{1, 0, 1})
+				Expect(t, "corrected", b.Insist(t, WithIDs(2, "1")), Answer{2, 0, 0})
+				Expect(t, "the other one", a.Insist(t, WithIDs(0, "2")), Answer{0, 0, 0})
+				Expect(t, "both again", b.Insist(t, WithIDs(1, "1 2")).Code, 0)
+				Expect(t, "log ends", a.Direct(t).Ends(3), []int64{1, 0, 1})
 			})
 		}
 	}
@@ -66,11 +67,11 @@ func TestRefusalOfOneCopyKeepsTheSlot(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		a, b := twoGates(t, shared)
 		for _, code := range []int16{7, 19} {
-			a.refuseNext(code)
-			expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, withIDs(1, "1")))[0].code, code)
+			refuseNext(a, code)
+			Expect(t, "refused", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "1")))[0].Code, code)
 		}
-		expect(t, "for another partition", b.insist(t, withIDs(2, "1")), answerOf{2, 0, -1})
-		expect(t, "log ends", a.direct(t).ends(3), []int64{0, 1, 0})
+		Expect(t, "for another partition", b.Insist(t, WithIDs(2, "1")), Answer{2, 0, -1})
+		Expect(t, "log ends", a.Direct(t).Ends(3), []int64{0, 1, 0})
 	}
 }
 
@@ -79,17 +80,17 @@ func TestSlotFilledByAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	a, b := twoGates(t, true)
 	var slot atomic.Pointer[wire.BatchHeader]
-	a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		slot.Store(&h)
-		return refusal(req, 19), nil, true
+		return Refusal(req, 19), nil, true
 	})
-	one := withIDs(1, "1")
-	expect(t, "refused", a.dial(t).produce(produceRequest(9, 1, one))[0].code, 19)
-	one.pid, one.epoch, one.first = slot.Load().ProducerID, slot.Load().ProducerEpoch, slot.Load().BaseSequence
-	expect(t, "the earlier release", a.direct(t).produce(produceRequest(9, -1, one))[0].code, 0)
-	expect(t, "for another partition", b.insist(t, withIDs(2, "1")).code, 0)
-	expect(t, "log ends", a.direct(t).ends(3), []int64{0, 1, 0})
+	one := WithIDs(1, "1")
+	Expect(t, "refused", a.Dial(t).Produce(ProduceRequest(9, 1, one))[0].Code, 19)
+	one.PID, one.Epoch, one.First = slot.Load().ProducerID, slot.Load().ProducerEpoch, slot.Load().BaseSequence
+	Expect(t, "the earlier release", a.Direct(t).Produce(ProduceRequest(9, -1, one))[0].Code, 0)
+	Expect(t, "for another partition", b.Insist(t, WithIDs(2, "1")).Code, 0)
+	Expect(t, "log ends", a.Direct(t).Ends(3), []int64{0, 1, 0})
 }
 
 // brokerLoad counts what a broker has been asked for.
@@ -114,7 +115,7 @@ func (l *brokerLoad) during(f func()) (connections, producerIDs int32) {
 func loadedBroker(t *testing.T) (*kfake.Cluster, *brokerLoad) {
 	t.Helper()
 	load := new(brokerLoad)
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(testPartitions, testTopic), kfake.ListenFn(func(network, addr string) (_ net.Listener, err error) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(Partitions, Topic), kfake.ListenFn(func(network, addr string) (_ net.Listener, err error) {
 		load.Listener, err = net.Listen(network, addr)
 		return load, err
 	}))
@@ -135,13 +136,13 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 	t.Parallel()
 	broker, load := loadedBroker(t)
 	server := redis.Start(t)
-	r := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server))
-	c := r.dial(t)
-	expect(t, "first", c.produce(produceRequest(9, 1, withIDs(0, "1")))[0].code, 0)
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server))
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, WithIDs(0, "1")))[0].Code, 0)
 	server.Kill()
 	connections, ids := load.during(func() {
 		for range 30 {
-			expect(t, "while it is down", c.produce(produceRequest(9, 1, withIDs(0, "2")))[0].code, wire.RequestTimedOut)
+			Expect(t, "while it is down", c.Produce(ProduceRequest(9, 1, WithIDs(0, "2")))[0].Code, wire.RequestTimedOut)
 		}
 	})
 	if connections > 2 || ids > 1 { // nobody knows whether the first claim has arrived
@@ -156,8 +157,8 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 	broker, load := loadedBroker(t)
 	server := redis.Start(t)
-	a, b := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server)), newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server))
-	slow, fast := a.dial(t), b.dial(t)
+	a, b := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server)), NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server))
+	slow, fast := a.Dial(t), b.Dial(t)
 	var hold atomic.Pointer[func()]
 	broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if f := hold.Swap(nil); f != nil {
@@ -172,13 +173,13 @@ func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 			close(held)
 			fake.Hold(broker, release)
 		}))
-		late := produceRequest(9, 1, withIDs(0, fmt.Sprintf("a%d b%[1]d", round)))
-		id := slow.send(late)
+		late := ProduceRequest(9, 1, WithIDs(0, fmt.Sprintf("a%d b%[1]d", round)))
+		id := slow.Send(late)
 		<-held
-		expect(t, "the fast one", fast.produce(produceRequest(9, 1, withIDs(0, fmt.Sprintf("b%d c%[1]d", round))))[0].code, 0)
+		Expect(t, "the fast one", fast.Produce(ProduceRequest(9, 1, WithIDs(0, fmt.Sprintf("b%d c%[1]d", round))))[0].Code, 0)
 		close(release)
-		expect(t, "the slow one", answersOf(slow.receive(late, id))[0].code, wire.NotEnoughReplicas)
-		expect(t, "its retry", slow.produce(late)[0].code, 0)
+		Expect(t, "the slow one", AnswersOf(slow.Receive(late, id))[0].Code, wire.NotEnoughReplicas)
+		Expect(t, "its retry", slow.Produce(late)[0].Code, 0)
 	}
 	race(0)
 	connections, ids := load.during(func() {
@@ -189,5 +190,5 @@ func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 	if connections > 4 || ids > 2 {
 		t.Errorf("%d connections and %d producer ids", connections, ids)
 	}
-	expect(t, "log end", a.direct(t).end(0), 3*rounds)
+	Expect(t, "log end", a.Direct(t).End(0), 3*rounds)
 }

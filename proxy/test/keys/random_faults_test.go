@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"bytes"
@@ -12,16 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/frame"
-	"github.com/oncegate/oncegate/proxy/keyed"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
-
-func byHeader(c *Config) {
-	c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: testTopic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
-}
 
 // Twelve programs send messages with ids. Pairs of them send the same ones. They crash, and
 // send again what they had sent, in other batches and to other partitions. Some have a producer
@@ -30,7 +26,7 @@ func byHeader(c *Config) {
 // equal.
 func TestEachKeyIsStoredOnce(t *testing.T) {
 	t.Parallel()
-	for id, n := range crashes(t, 1, byHeader) {
+	for id, n := range crashes(t, 1, ByHeader) {
 		if n != 1 {
 			t.Errorf("%s is stored %d times", id, n)
 		}
@@ -41,7 +37,7 @@ func TestEachKeyIsStoredOnce(t *testing.T) {
 func TestEachSharedKeyIsStoredOnce(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	for id, n := range crashes(t, 3, sharing(t, server)) {
+	for id, n := range crashes(t, 3, Sharing(t, server)) {
 		if n != 1 {
 			t.Errorf("%s is stored %d times", id, n)
 		}
@@ -64,52 +60,52 @@ func TestWithoutKeysCrashesCauseDuplicates(t *testing.T) {
 
 // crashes runs the programs with so many Oncegates. keys, if any, says how those find records
 // that are stored. It returns how often each of 720 ids is stored.
-func crashes(t *testing.T, oncegates int, keys func(*Config)) (copies map[string]int) {
-	broken := newDice(1)
+func crashes(t *testing.T, oncegates int, keys func(*proxy.Config)) (copies map[string]int) {
+	broken := NewDice(1)
 	withKeys := keys != nil
 	if !withKeys {
-		keys = func(*Config) {}
+		keys = func(*proxy.Config) {}
 	}
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
-		switch roll := broken.roll(100); {
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+		switch roll := broken.Roll(100); {
 		case roll < 10:
-			return withError(answer, broken.one(-1, 5, 6, 7, 13, 20, 56)), false
+			return withError(answer, broken.One(-1, 5, 6, 7, 13, 20, 56)), false
 		case roll < 15:
 			return []byte{}, true
 		}
 		return nil, false
 	}, keys)
-	all := []*rig{r}
+	all := []*Rig{r}
 	for len(all) < oncegates {
-		next := newRigBefore(t, r.broker, []string{l.addr}, keys, func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-		next.addr = next.Addr().String()
+		next := NewRigBefore(t, r.Broker, []string{l.Addr}, keys, func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond })
+		next.BrokerAddr = next.Addr().String()
 		all = append(all, next)
 	}
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		return refusal(req, broken.one(2, 3, 5, 6, 7, 10, 19, 56, 87)), nil, broken.roll(100) < 6
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		return Refusal(req, broken.One(2, 3, 5, 6, 7, 10, 19, 56, 87)), nil, broken.Roll(100) < 6
 	})
-	l.tellProduce(l.f)
+	l.TellProduce(l.F)
 	copies = make(map[string]int)
 	var clients sync.WaitGroup
 	for i := range uint64(12) {
-		c := crashing{dice: newDice(10 + i), withID: i%4 < 2, withKeys: withKeys}
+		c := crashing{Dice: NewDice(10 + i), withID: i%4 < 2, withKeys: withKeys}
 		for n := range 120 {
 			id := fmt.Sprint(i/2, "-", n)
 			c.left, copies[id] = append(c.left, id), 0
 		}
 		clients.Go(func() {
 			for len(c.left) > 0 {
-				c.connect(all[c.roll(len(all))].dial(t))
+				c.connect(all[c.Roll(len(all))].Dial(t))
 			}
 		})
 	}
 	clients.Wait()
 	count := 0
-	for _, n := range r.direct(t).ends(testPartitions) {
+	for _, n := range r.Direct(t).Ends(Partitions) {
 		count += int(n)
 	}
-	for _, record := range r.readLog(t, count) {
+	for _, record := range r.ReadLog(t, count) {
 		copies[string(record.Headers[0].Value)]++
 	}
 	return copies
@@ -132,52 +128,52 @@ func withError(answer []byte, code int16) []byte {
 // crashing is a producer that sends its messages until it has a success for each. Sometimes it
 // also sends some of those again that it had a success for.
 type crashing struct {
-	*dice
+	*Dice
 	withID     bool
 	withKeys   bool
 	left, done []string
 }
 
 // connect sends a few batches over a connection, several at a time.
-func (c *crashing) connect(conn *testClient) {
-	defer conn.conn.Close()
-	b := plain(int32(c.roll(testPartitions)), "", time.Now().UnixMilli())
+func (c *crashing) connect(conn *Client) {
+	defer conn.Conn.Close()
+	b := Plain(int32(c.Roll(Partitions)), "", time.Now().UnixMilli())
 	if c.withID {
-		b.pid, b.epoch, b.first = 1<<40+int64(c.roll(1<<30)), 0, 0 // nobody else has this id
+		b.PID, b.Epoch, b.First = 1<<40+int64(c.Roll(1<<30)), 0, 0 // nobody else has this id
 	}
-	for range 1 + c.roll(5) {
+	for range 1 + c.Roll(5) {
 		var sent [][]string
-		for range 1 + c.roll(3) {
+		for range 1 + c.Roll(3) {
 			ids := c.some()
-			sent, b.ids = append(sent, ids), strings.Join(ids, " ")
-			if conn.sendQuietly(produceRequest(9, 1, b)) != nil {
+			sent, b.IDs = append(sent, ids), strings.Join(ids, " ")
+			if conn.SendQuietly(ProduceRequest(9, 1, b)) != nil {
 				return
 			}
-			b.first += int32(len(ids))
+			b.First += int32(len(ids))
 		}
-		if c.roll(8) == 0 { // it crashes
-			if c.roll(2) == 0 {
-				conn.conn.(*net.TCPConn).SetLinger(0)
+		if c.Roll(8) == 0 { // it crashes
+			if c.Roll(2) == 0 {
+				conn.Conn.(*net.TCPConn).SetLinger(0)
 			}
 			return
 		}
 		failed := false
 		for i, ids := range sent {
-			answer, err := readFrame(conn.conn)
+			answer, err := ReadFrame(conn.Conn)
 			if err != nil {
 				return
 			}
-			got, err := decodeProduce(answer, conn.next-int32(len(sent)-1-i))
+			got, err := DecodeProduce(answer, conn.Next-int32(len(sent)-1-i))
 			if err != nil {
-				conn.t.Error(err)
+				conn.T.Error(err)
 				return
 			}
-			if got[0].code != wire.None {
+			if got[0].Code != wire.None {
 				failed = true
 				continue
 			}
 			if failed && c.withID && c.withKeys {
-				conn.t.Error("a success came behind an error; some clients take it for both batches")
+				conn.T.Error("a success came behind an error; some clients take it for both batches")
 			}
 			c.done = append(c.done, ids...)
 			c.left = slices.DeleteFunc(c.left, func(id string) bool { return slices.Contains(ids, id) })
@@ -190,8 +186,8 @@ func (c *crashing) connect(conn *testClient) {
 
 // some returns what the next batch holds, in any order.
 func (c *crashing) some() (ids []string) {
-	for range 1 + c.roll(5) {
-		if from := c.left; len(from) > 0 && c.roll(4) > 0 || len(c.done) == 0 {
+	for range 1 + c.Roll(5) {
+		if from := c.left; len(from) > 0 && c.Roll(4) > 0 || len(c.done) == 0 {
 			ids = append(ids, c.draw(from[:min(len(from), 12)]))
 		} else {
 			ids = append(ids, c.draw(c.done))
@@ -200,4 +196,4 @@ func (c *crashing) some() (ids []string) {
 	return ids
 }
 
-func (c *crashing) draw(of []string) string { return of[c.roll(len(of))] }
+func (c *crashing) draw(of []string) string { return of[c.Roll(len(of))] }

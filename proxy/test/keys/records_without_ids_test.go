@@ -1,8 +1,10 @@
-package proxy
+package keys_test
 
 import (
 	"testing"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -10,23 +12,23 @@ import (
 // any other topic. The older value must not be stored behind the newer one.
 func TestKeylessRetryOfTwoValues(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	b := plain(0, "12", recent)
-	b.keyed = true
-	r.hangUp(t, r.dial(t), b)
-	expect(t, "retry", r.insist(t, b).code, 0)
-	expect(t, "log", r.values(t), "12")
+	r := NewRig(t, ByHeader)
+	b := Plain(0, "12", Recent)
+	b.Keyed = true
+	r.HangUp(t, r.Dial(t), b)
+	Expect(t, "retry", r.Insist(t, b).Code, 0)
+	Expect(t, "log", r.Values(t), "12")
 }
 
 // A message with an idempotency key brings a newer value. After that, the older value is a new message.
 func TestKeyedValueEndsAKeylessOne(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byHeader)
-	older, newer := plain(0, "1", recent), plain(0, "2", recent)
-	older.keyed, newer.keyed, newer.ids = true, true, "a"
-	r.hangUp(t, r.dial(t), older)
-	expect(t, "answers", []int16{r.insist(t, newer).code, r.insist(t, older).code}, []int16{0, 0})
-	expect(t, "log", r.values(t), "121")
+	r := NewRig(t, ByHeader)
+	older, newer := Plain(0, "1", Recent), Plain(0, "2", Recent)
+	older.Keyed, newer.Keyed, newer.IDs = true, true, "a"
+	r.HangUp(t, r.Dial(t), older)
+	Expect(t, "answers", []int16{r.Insist(t, newer).Code, r.Insist(t, older).Code}, []int16{0, 0})
+	Expect(t, "log", r.Values(t), "121")
 }
 
 // An idempotent producer begins its sequences again, as franz-go does after PurgeTopicsFromClient.
@@ -34,20 +36,20 @@ func TestKeyedValueEndsAKeylessOne(t *testing.T) {
 // without a copy. Then it begins a new epoch.
 func TestKeylessSequencesBeginAgain(t *testing.T) {
 	t.Parallel()
-	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
-		r := newRig(t, store)
-		pid := r.dial(t).producerID()
+	for name, store := range map[string]func(*proxy.Config){"in memory": ByHeader, "shared": Sharing(t, redis.Start(t))} {
+		r := NewRig(t, store)
+		pid := r.Dial(t).ProducerID()
 		send := func(epoch int16, first int32) int16 {
-			b := plain(0, "a", recent)
-			b.pid, b.epoch, b.first = pid, epoch, first
-			return r.insist(t, b).code
+			b := Plain(0, "a", Recent)
+			b.PID, b.Epoch, b.First = pid, epoch, first
+			return r.Insist(t, b).Code
 		}
 		for first := range int32(6) {
-			expect(t, name+": new", send(0, first), 0)
+			Expect(t, name+": new", send(0, first), 0)
 		}
-		expect(t, name+": a retry of the oldest batch in flight", send(0, 1), 0)
-		expect(t, name+": from the beginning", send(0, 0), 45)
-		expect(t, name+": a new epoch", send(1, 0), 0)
-		expect(t, name+": log end", r.direct(t).end(0), 7)
+		Expect(t, name+": a retry of the oldest batch in flight", send(0, 1), 0)
+		Expect(t, name+": from the beginning", send(0, 0), 45)
+		Expect(t, name+": a new epoch", send(1, 0), 0)
+		Expect(t, name+": log end", r.Direct(t).End(0), 7)
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
@@ -6,23 +6,25 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
 // newTopicRig returns a rig with a rule by header, whose topic has a cleanup.policy.
-func newTopicRig(t *testing.T, policy string, store func(*Config)) *rig {
+func newTopicRig(t *testing.T, policy string, store func(*proxy.Config)) *Rig {
 	t.Helper()
 	broker := fake.Start(t)
-	r := newRigBefore(t, broker, broker.ListenAddrs(), byHeader, store)
-	_, err := kadm.NewClient(r.client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, testTopic)
-	expect(t, "creating the topic", err, nil)
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), ByHeader, store)
+	_, err := kadm.NewClient(r.Client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, Topic)
+	Expect(t, "creating the topic", err, nil)
 	return r
 }
 
 // Oncegate has not seen the id of a row's first value, and knows that of its second. A program sends both again.
 func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct {
 			policy string
 			replay []string // its batches
@@ -33,17 +35,17 @@ func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
 			{"delete", []string{"k=1#a k=2#b"}, "121"},
 		} {
 			r := newTopicRig(t, c.policy, store)
-			expect(t, "directly", r.direct(t).produce(rows("k=1#a"))[0].code, 0)
-			expect(t, "the second value", r.dial(t).produce(rows("k=2#b"))[0].code, 0)
+			Expect(t, "directly", r.Direct(t).Produce(rows("k=1#a"))[0].Code, 0)
+			Expect(t, "the second value", r.Dial(t).Produce(rows("k=2#b"))[0].Code, 0)
 			for range 2 { // the second replay has only known ids
-				program := r.dial(t)
+				program := r.Dial(t)
 				for _, batch := range c.replay {
-					expect(t, "the replay", program.produce(rows(batch))[0].code, 0)
+					Expect(t, "the replay", program.Produce(rows(batch))[0].Code, 0)
 				}
-				expect(t, fmt.Sprint("values after ", c), r.values(t), c.values)
+				Expect(t, fmt.Sprint("values after ", c), r.Values(t), c.values)
 			}
 			if c.policy == "compact" {
-				r.saidOnce(t, "a repeat on a compacted topic is stored again", "a whole window")
+				r.SaidOnce(t, "a repeat on a compacted topic is stored again", "a whole window")
 			}
 		}
 	})
@@ -54,25 +56,25 @@ func TestReplayAfterAStartWithAnOldStore(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
 	server.Do(t, "set", "oncegate:since", 1)
-	r := newTopicRig(t, "compact", sharing(t, server))
-	expect(t, "directly", r.direct(t).produce(rows("k=1#a"))[0].code, 0)
+	r := newTopicRig(t, "compact", Sharing(t, server))
+	Expect(t, "directly", r.Direct(t).Produce(rows("k=1#a"))[0].Code, 0)
 	for _, batch := range []string{"k=2#b", "k=1#a k=2#b"} {
-		expect(t, batch, r.dial(t).produce(rows(batch))[0].code, 0)
+		Expect(t, batch, r.Dial(t).Produce(rows(batch))[0].Code, 0)
 	}
-	expect(t, "values", r.values(t), "1212")
+	Expect(t, "values", r.Values(t), "1212")
 }
 
 // A batch with two values of a row gets an error. Its retry over the same connection is no replay.
 func TestRetryOnACompactedTopicIsStoredOnce(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := newTopicRig(t, "compact", store)
-		c := r.dial(t)
-		r.refuseNext(7)
-		expect(t, "the first attempt", c.produce(rows("k=1#a k=2#b"))[0].code, 7)
-		expect(t, "a later batch", c.produce(rows("k=3#c"))[0].code, 0)
+		c := r.Dial(t)
+		refuseNext(r, 7)
+		Expect(t, "the first attempt", c.Produce(rows("k=1#a k=2#b"))[0].Code, 7)
+		Expect(t, "a later batch", c.Produce(rows("k=3#c"))[0].Code, 0)
 		for _, part := range []string{"k=1#a k=2#b", "k=2#b"} {
-			expect(t, "the retry", c.produce(rows(part))[0].code, 0)
+			Expect(t, "the retry", c.Produce(rows(part))[0].Code, 0)
 		}
-		expect(t, "values", r.values(t), "312")
+		Expect(t, "values", r.Values(t), "312")
 	})
 }

@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"testing"
@@ -6,6 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
@@ -13,29 +15,29 @@ import (
 // idempotent producers are still recognised, and the broker never refuses their sequences.
 func TestKeyRulesChange(t *testing.T) {
 	t.Parallel()
-	none, content := []keyed.Rule{}, []keyed.Rule{{Topics: testTopic, By: records.ByContent}}
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = none })
+	none, content := []keyed.Rule{}, []keyed.Rule{{Topics: Topic, By: records.ByContent}}
+	r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules = none })
 	stored := int64(0)
-	send := func(c *testClient, b *testBatch, values string, want int64) {
+	send := func(c *Client, b *Batch, values string, want int64) {
 		t.Helper()
-		next := plain(0, values, recent)
-		next.pid, next.epoch, next.first = b.pid, b.epoch, b.first
-		expect(t, "answer", c.produce(produceRequest(9, 1, next)), []answerOf{{0, 0, want}})
-		if b.pid >= 0 {
-			b.first++
+		next := Plain(0, values, Recent)
+		next.PID, next.Epoch, next.First = b.PID, b.Epoch, b.First
+		Expect(t, "answer", c.Produce(ProduceRequest(9, 1, next)), []Answer{{0, 0, want}})
+		if b.PID >= 0 {
+			b.First++
 		}
 		stored = max(stored, want+1)
-		expect(t, "log end", c.end(0), stored)
+		Expect(t, "log end", c.End(0), stored)
 	}
-	retry := func(c *testClient, b *testBatch, values string, want int64) {
+	retry := func(c *Client, b *Batch, values string, want int64) {
 		t.Helper()
-		b.first--
+		b.First--
 		send(c, b, values, want)
 	}
-	begin := func(pid bool) (*testClient, *testBatch) {
-		c, b := r.dial(t), plain(0, "", recent)
+	begin := func(pid bool) (*Client, *Batch) {
+		c, b := r.Dial(t), Plain(0, "", Recent)
 		if pid {
-			b.pid, b.epoch, b.first = c.producerID(), 0, 0
+			b.PID, b.Epoch, b.First = c.ProducerID(), 0, 0
 		}
 		return c, &b
 	}
@@ -55,7 +57,7 @@ func TestKeyRulesChange(t *testing.T) {
 	send(late, lateBatch, "b", 3)
 	send(late, lateBatch, "c", 4)
 
-	for _, rules := range [][]keyed.Rule{none, {{Topics: testTopic, By: records.ByContent, Observe: true}}, {{Topics: testTopic, Header: "id"}}} {
+	for _, rules := range [][]keyed.Rule{none, {{Topics: Topic, By: records.ByContent, Observe: true}}, {{Topics: Topic, Header: "id"}}} {
 		r.SetKeyRules(content)
 		send(late, lateBatch, "c", 4)
 		r.SetKeyRules(rules)
@@ -74,37 +76,37 @@ func TestKeyRulesChange(t *testing.T) {
 // the one that failed.
 func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	t.Parallel()
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules = []keyed.Rule{} })
-	c := r.dial(t)
-	b := plain(0, "a", recent)
-	b.pid, b.epoch, b.first = c.producerID(), 0, 0
-	expect(t, "without a rule", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, 0}})
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 3), nil, true })
-	b.first, b.values = 1, "b"
-	expect(t, "the one that fails", c.produce(produceRequest(9, -1, b)), []answerOf{{0, 3, -1}})
-	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
-	b.first, b.values = 2, "c"
-	if got := c.produce(produceRequest(9, -1, b)); got[0].code == 0 {
+	r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules = []keyed.Rule{} })
+	c := r.Dial(t)
+	b := Plain(0, "a", Recent)
+	b.PID, b.Epoch, b.First = c.ProducerID(), 0, 0
+	Expect(t, "without a rule", c.Produce(ProduceRequest(9, -1, b)), []Answer{{0, 0, 0}})
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 3), nil, true })
+	b.First, b.Values = 1, "b"
+	Expect(t, "the one that fails", c.Produce(ProduceRequest(9, -1, b)), []Answer{{0, 3, -1}})
+	r.SetKeyRules([]keyed.Rule{{Topics: Topic, By: records.ByContent}})
+	b.First, b.Values = 2, "c"
+	if got := c.Produce(ProduceRequest(9, -1, b)); got[0].Code == 0 {
 		t.Errorf("the next one: got %v, want an error", got)
 	}
-	expect(t, "log end", r.direct(t).end(0), 1)
-	b.first, b.values = 1, "b"
-	c.produce(produceRequest(9, -1, b)) // it may be held back once, since this broker does not name its producers
+	Expect(t, "log end", r.Direct(t).End(0), 1)
+	b.First, b.Values = 1, "b"
+	c.Produce(ProduceRequest(9, -1, b)) // it may be held back once, since this broker does not name its producers
 	for i, value := range []string{"b", "c", "d", "d"} {
-		b.first, b.values = int32(1+i), value
-		expect(t, "then "+value, c.produce(produceRequest(9, -1, b)), []answerOf{{0, 0, min(int64(1+i), 3)}})
+		b.First, b.Values = int32(1+i), value
+		Expect(t, "then "+value, c.Produce(ProduceRequest(9, -1, b)), []Answer{{0, 0, min(int64(1+i), 3)}})
 	}
 }
 
 // Observe sees a key whose message is refused. Enforce must not take it for stored.
 func TestObservedKeysAreNotEnforced(t *testing.T) {
 	t.Parallel()
-	r := newKeyedRig(t, func(c *Config) { c.Keys.Rules[0].Observe = true })
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
-	expect(t, "observed", r.insist(t, plain(0, "a", recent)).code, 10)
-	r.SetKeyRules([]keyed.Rule{{Topics: testTopic, By: records.ByContent}})
+	r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules[0].Observe = true })
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 10), nil, true })
+	Expect(t, "observed", r.Insist(t, Plain(0, "a", Recent)).Code, 10)
+	r.SetKeyRules([]keyed.Rule{{Topics: Topic, By: records.ByContent}})
 	for range 2 {
-		expect(t, "enforced", r.insist(t, plain(0, "a", recent)), answerOf{0, 0, 0})
+		Expect(t, "enforced", r.Insist(t, Plain(0, "a", Recent)), Answer{0, 0, 0})
 	}
-	expect(t, "log end", r.dial(t).end(0), 1)
+	Expect(t, "log end", r.Dial(t).End(0), 1)
 }

@@ -1,10 +1,12 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A schema id counts within a context, and the registry finds the context by the topic's subject. In
@@ -12,16 +14,16 @@ import (
 func TestRegistryIsToldTheTopic(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Query().Get("subject") != testTopic+"-value" {
+		if req.URL.Query().Get("subject") != Topic+"-value" {
 			fmt.Fprint(w, `{"schemaType":"JSON","schema":"{}"}`)
 			return
 		}
 		fmt.Fprintf(w, `{"schema":%q}`, `{"type":"record","name":"Order","fields":[{"name":"id","type":"string"}]}`)
 	}))
 	t.Cleanup(server.Close)
-	r := newRig(t, (&schemas{url: server.URL}).byAvro(t))
+	r := NewRig(t, (&schemas{url: server.URL}).byAvro(t))
 	for _, words := range []string{"1:a", "1:a 1:b"} {
-		expect(t, words, r.persist(t, valued{words: words}), 0)
+		Expect(t, words, persist(r, t, Valued{Words: words}), 0)
 	}
-	expect(t, "log end", r.direct(t).end(0), 2)
+	Expect(t, "log end", r.Direct(t).End(0), 2)
 }

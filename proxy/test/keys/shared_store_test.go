@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"slices"
@@ -7,50 +7,30 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/wait"
 )
-
-// sharing returns a change that keeps keys in a shared store.
-func sharing(t *testing.T, server *redis.Server) func(*Config) {
-	return func(c *Config) {
-		byHeader(c)
-		store, err := keystore.Open(keystore.Config{Addresses: []string{server.Addr}, Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Patience: wait.Limit})
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Keys.Store = store
-	}
-}
-
-// withIDs returns a batch of equal messages with these ids.
-func withIDs(partition int32, ids string) testBatch {
-	b := plain(partition, "", recent)
-	b.ids = ids
-	return b
-}
 
 // A message that was sent through one Oncegate is known to the other, also if nobody knows yet
 // whether it is stored.
 func TestSharedKeys(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	a := newRig(t, sharing(t, server))
-	b := newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
-	expect(t, "first", a.dial(t).produce(produceRequest(9, 1, withIDs(0, "1 2"))), []answerOf{{0, 0, 0}})
-	expect(t, "again", b.insist(t, withIDs(0, "2 3")).code, 0)
-	expect(t, "to another partition", a.insist(t, withIDs(1, "1 2 3")), answerOf{1, 0, -1})
-	a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
-	expect(t, "not stored", a.dial(t).produce(produceRequest(9, 1, withIDs(1, "4 5")))[0].code, 7)
-	expect(t, "stored by the other one", b.insist(t, withIDs(2, "5")).code, 0)
-	expect(t, "the rest", a.insist(t, withIDs(0, "4 5 6")).code, 0)
-	expect(t, "two batches", a.dial(t).produce(produceRequest(9, 1, withIDs(0, "7"), withIDs(1, "8"))), []answerOf{{0, 0, 5}, {1, 0, 1}})
-	expect(t, "log ends", a.direct(t).ends(3), []int64{6, 2, 0})
+	a := NewRig(t, Sharing(t, server))
+	b := NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
+	Expect(t, "first", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "1 2"))), []Answer{{0, 0, 0}})
+	Expect(t, "again", b.Insist(t, WithIDs(0, "2 3")).Code, 0)
+	Expect(t, "to another partition", a.Insist(t, WithIDs(1, "1 2 3")), Answer{1, 0, -1})
+	a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
+	Expect(t, "not stored", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "4 5")))[0].Code, 7)
+	Expect(t, "stored by the other one", b.Insist(t, WithIDs(2, "5")).Code, 0)
+	Expect(t, "the rest", a.Insist(t, WithIDs(0, "4 5 6")).Code, 0)
+	Expect(t, "two batches", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "7"), WithIDs(1, "8"))), []Answer{{0, 0, 5}, {1, 0, 1}})
+	Expect(t, "log ends", a.Direct(t).Ends(3), []int64{6, 2, 0})
 }
 
 // An Oncegate claims two keys, and its batch is on the way for long. Meanwhile another Oncegate
@@ -59,25 +39,25 @@ func TestSharedKeys(t *testing.T) {
 func TestLateBatchOfAnOldClaim(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	a := newRig(t, sharing(t, server))
-	b := newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server))
+	a := NewRig(t, Sharing(t, server))
+	b := NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
 	underWay, goOn := make(chan struct{}), make(chan struct{})
 	var requests atomic.Int32
-	a.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+	a.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if requests.Add(1) == 1 {
 			close(underWay)
-			fake.Hold(a.broker, goOn)
+			fake.Hold(a.Broker, goOn)
 		}
 		return nil, nil, false
 	})
-	late, c := make(chan int16), a.dial(t)
-	go func() { late <- c.produce(produceRequest(9, 1, withIDs(0, "1 2")))[0].code }()
+	late, c := make(chan int16), a.Dial(t)
+	go func() { late <- c.Produce(ProduceRequest(9, 1, WithIDs(0, "1 2")))[0].Code }()
 	<-underWay
-	expect(t, "through the other one", b.insist(t, withIDs(1, "2 3")).code, 0)
+	Expect(t, "through the other one", b.Insist(t, WithIDs(1, "2 3")).Code, 0)
 	close(goOn)
-	expect(t, "the late batch", <-late, wire.NotEnoughReplicas)
-	expect(t, "its retry", a.insist(t, withIDs(0, "1 2")).code, 0)
-	expect(t, "log ends", a.direct(t).ends(2), []int64{2, 1})
+	Expect(t, "the late batch", <-late, wire.NotEnoughReplicas)
+	Expect(t, "its retry", a.Insist(t, WithIDs(0, "1 2")).Code, 0)
+	Expect(t, "log ends", a.Direct(t).Ends(2), []int64{2, 1})
 }
 
 // The shared store is down. Clients get a retriable error, or their records are stored without
@@ -86,21 +66,21 @@ func TestSharedStoreIsDown(t *testing.T) {
 	t.Parallel()
 	for forward, want := range map[bool]int16{false: wire.RequestTimedOut, true: wire.None} {
 		server := redis.Start(t)
-		r := newRig(t, sharing(t, server), func(c *Config) { c.Keys.Forward = forward })
-		expect(t, "first", r.insist(t, withIDs(0, "1")).code, 0)
+		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.Keys.Forward = forward })
+		Expect(t, "first", r.Insist(t, WithIDs(0, "1")).Code, 0)
 		server.Kill()
-		expect(t, "while it is down", r.dial(t).produce(produceRequest(9, 1, withIDs(0, "2 3")))[0].code, want)
+		Expect(t, "while it is down", r.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "2 3")))[0].Code, want)
 		server.Restart(t)
-		for deadline := time.Now().Add(20 * time.Second); r.dial(t).produce(produceRequest(9, 1, withIDs(0, "4")))[0].code != wire.None; {
+		for deadline := time.Now().Add(20 * time.Second); r.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "4")))[0].Code != wire.None; {
 			if time.Now().After(deadline) {
 				t.Fatal("the store does not work again")
 			}
 		}
 		if forward {
-			expect(t, "unchecked records", r.Stats().KeysUnchecked.Load() >= 2, true)
-			expect(t, "the notice's topic", r.saidOnce(t, "a client's messages were stored without a check", "repair the store").Topic, testTopic)
+			Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load() >= 2, true)
+			Expect(t, "the notice's topic", r.SaidOnce(t, "a client's messages were stored without a check", "repair the store").Topic, Topic)
 		} else {
-			expect(t, "log end", r.direct(t).end(0), 2)
+			Expect(t, "log end", r.Direct(t).End(0), 2)
 		}
 	}
 }
@@ -110,24 +90,24 @@ func TestSharedStoreIsDown(t *testing.T) {
 func TestKeyedProducerComesBack(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	a := newRig(t, sharing(t, server))
-	one, other := a.dial(t), newRigBefore(t, a.broker, a.broker.ListenAddrs(), sharing(t, server)).dial(t)
-	pid := one.producerID()
-	send := func(c *testClient, sequences ...int32) (codes []int16) {
+	a := NewRig(t, Sharing(t, server))
+	one, other := a.Dial(t), NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server)).Dial(t)
+	pid := one.ProducerID()
+	send := func(c *Client, sequences ...int32) (codes []int16) {
 		for _, first := range sequences {
-			b := withIDs(0, string('a'+first))
-			b.pid, b.epoch, b.first = pid, 0, first
-			codes = append(codes, c.produce(produceRequest(9, -1, b))[0].code)
+			b := WithIDs(0, string('a'+first))
+			b.PID, b.Epoch, b.First = pid, 0, first
+			codes = append(codes, c.Produce(ProduceRequest(9, -1, b))[0].Code)
 		}
 		return codes
 	}
 	for range 2 {
-		a.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 6), nil, true })
-		expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), wire.None), false)
+		a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 6), nil, true })
+		Expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), wire.None), false)
 	}
-	expect(t, "through the other one", send(other, 0, 1, 2), []int16{0, 0, 0})
-	expect(t, "back, with retries", send(one, 3, 4, 3, 4, 5), []int16{19, 19, 0, 0, 0})
-	expect(t, "log end", a.direct(t).end(0), 6)
+	Expect(t, "through the other one", send(other, 0, 1, 2), []int16{0, 0, 0})
+	Expect(t, "back, with retries", send(one, 3, 4, 3, 4, 5), []int16{19, 19, 0, 0, 0})
+	Expect(t, "log end", a.Direct(t).End(0), 6)
 }
 
 // A client gave up a connection, and sent its two batches again. Oncegate handles both connections
@@ -135,38 +115,38 @@ func TestKeyedProducerComesBack(t *testing.T) {
 // must not overtake the first.
 func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, sharing(t, redis.Start(t)))
-	old, next := r.dial(t), r.dial(t)
-	pid := old.producerID()
-	send := func(c *testClient, first int32) int16 {
-		b := withIDs(0, string('a'+first))
-		b.pid, b.epoch, b.first = pid, 0, first
-		return c.produce(produceRequest(9, -1, b))[0].code
+	r := NewRig(t, Sharing(t, redis.Start(t)))
+	old, next := r.Dial(t), r.Dial(t)
+	pid := old.ProducerID()
+	send := func(c *Client, first int32) int16 {
+		b := WithIDs(0, string('a'+first))
+		b.PID, b.Epoch, b.First = pid, 0, first
+		return c.Produce(ProduceRequest(9, -1, b))[0].Code
 	}
-	for _, c := range []*testClient{old, next} {
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
-		expect(t, "the first batch", send(c, 0), 7)
+	for _, c := range []*Client{old, next} {
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
+		Expect(t, "the first batch", send(c, 0), 7)
 	}
-	expect(t, "the second batch", []int16{send(old, 1), send(next, 1)}, []int16{19, 19})
-	expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
+	Expect(t, "the second batch", []int16{send(old, 1), send(next, 1)}, []int16{19, 19})
+	Expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
 }
 
 // A batch of equal messages without a key is too large. The Java client then splits it, and keeps
 // the sequences. The second half must not be taken for the first one.
 func TestSplitBatchOfEqualMessages(t *testing.T) {
 	t.Parallel()
-	for name, store := range map[string]func(*Config){"in memory": byHeader, "shared": sharing(t, redis.Start(t))} {
-		r := newRig(t, store)
-		pid := r.dial(t).producerID()
+	for name, store := range map[string]func(*proxy.Config){"in memory": ByHeader, "shared": Sharing(t, redis.Start(t))} {
+		r := NewRig(t, store)
+		pid := r.Dial(t).ProducerID()
 		send := func(first int32, values string) int16 {
-			b := plain(0, values, recent)
-			b.pid, b.epoch, b.first = pid, 0, first
-			return r.insist(t, b).code
+			b := Plain(0, values, Recent)
+			b.PID, b.Epoch, b.First = pid, 0, first
+			return r.Insist(t, b).Code
 		}
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
-		expect(t, name+": whole", send(0, "aaaa"), wire.MessageTooLarge)
-		expect(t, name+": the halves, and a retry", []int16{send(0, "aa"), send(2, "aa"), send(2, "aa")}, []int16{0, 0, 0})
-		expect(t, name+": log end", r.direct(t).end(0), 4)
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 10), nil, true })
+		Expect(t, name+": whole", send(0, "aaaa"), wire.MessageTooLarge)
+		Expect(t, name+": the halves, and a retry", []int16{send(0, "aa"), send(2, "aa"), send(2, "aa")}, []int16{0, 0, 0})
+		Expect(t, name+": log end", r.Direct(t).End(0), 4)
 	}
 }
 
@@ -176,25 +156,25 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 func TestBatchInTwoSlots(t *testing.T) {
 	t.Parallel()
 	for _, mayRead := range []bool{true, false} {
-		r := newRig(t, sharing(t, redis.Start(t)))
+		r := NewRig(t, Sharing(t, redis.Start(t)))
 		var writes atomic.Int32
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
-			return refusal(req, 7), nil, writes.Add(1) == 1
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
+			return Refusal(req, 7), nil, writes.Add(1) == 1
 		})
-		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+		r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			resp := req.ResponseKind().(*kmsg.FetchResponse)
-			resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 			return resp, nil, !mayRead
 		})
-		some, all := withIDs(0, "2 4 6 8"), withIDs(0, "1 2 3 4 5 6 7 8 9")
-		some.values, all.values = "2468", "123456789"
-		expect(t, "some", r.dial(t).produce(produceRequest(9, 1, some))[0].code, 7)
-		expect(t, "all", r.dial(t).produce(produceRequest(9, 1, all))[0].code, 0)
+		some, all := WithIDs(0, "2 4 6 8"), WithIDs(0, "1 2 3 4 5 6 7 8 9")
+		some.Values, all.Values = "2468", "123456789"
+		Expect(t, "some", r.Dial(t).Produce(ProduceRequest(9, 1, some))[0].Code, 7)
+		Expect(t, "all", r.Dial(t).Produce(ProduceRequest(9, 1, all))[0].Code, 0)
 		if mayRead {
-			expect(t, "log", r.values(t), "123456789")
+			Expect(t, "log", r.Values(t), "123456789")
 		}
-		expect(t, "writes", writes.Load(), 4)
+		Expect(t, "writes", writes.Load(), 4)
 	}
 }

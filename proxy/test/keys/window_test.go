@@ -1,4 +1,4 @@
-package proxy
+package keys_test
 
 import (
 	"fmt"
@@ -14,6 +14,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
@@ -37,25 +39,25 @@ func copyOfState(t *testing.T, dir string) string {
 }
 
 func twoTopics(t *testing.T) *kfake.Cluster {
-	broker := fake.Start(t, kfake.SeedTopics(1, testTopic, "quiet", "busy"))
+	broker := fake.Start(t, kfake.SeedTopics(1, Topic, "quiet", "busy"))
 	return broker
 }
 
 // stores sends letters to a topic, with the timestamp of some time ago. It returns how many more records the
 // topic has then.
-func (r *rig) stores(t *testing.T, topic, letters string, ago time.Duration) int64 {
+func stores(r *Rig, t *testing.T, topic, letters string, ago time.Duration) int64 {
 	t.Helper()
-	admin := kadm.NewClient(r.client(t))
+	admin := kadm.NewClient(r.Client(t))
 	end := func() int64 {
 		ends, err := admin.ListEndOffsets(t.Context(), topic)
-		expect(t, "error", err, nil)
+		Expect(t, "error", err, nil)
 		return ends[topic][0].Offset
 	}
-	before, c := end(), r.dial(t)
+	before, c := end(), r.Dial(t)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		req := produceRequest(9, -1, plain(0, letters, time.Now().Add(-ago).UnixMilli()))
+		req := ProduceRequest(9, -1, Plain(0, letters, time.Now().Add(-ago).UnixMilli()))
 		req.Topics[0].Topic = topic
-		if code := c.produce(req)[0].code; code == 0 {
+		if code := c.Produce(req)[0].Code; code == 0 {
 			return end() - before
 		} else if time.Now().After(deadline) {
 			t.Fatalf("error %d", code)
@@ -64,9 +66,9 @@ func (r *rig) stores(t *testing.T, topic, letters string, ago time.Duration) int
 }
 
 // ruleStats describes each rule: its keys, those that were dropped, and its real window in hours.
-func (r *rig) ruleStats() string {
+func ruleStats(r *Rig) string {
 	var all []string
-	for _, s := range r.keys.RuleStats() {
+	for _, s := range r.Keys.RuleStats() {
 		all = append(all, fmt.Sprintf("%s %d-%d %dh", s.Rule.Topics, s.Keys, s.Dropped, int(s.Whole.Hours())))
 	}
 	return strings.Join(all, ", ")
@@ -77,49 +79,49 @@ func (r *rig) ruleStats() string {
 func TestWindowOfEachRule(t *testing.T) {
 	t.Parallel()
 	broker, dir := twoTopics(t), t.TempDir()
-	start := func() *rig {
+	start := func() *Rig {
 		dir = copyOfState(t, dir)
-		return newRigBefore(t, broker, broker.ListenAddrs(), ruled(quietRule, busyRule), func(c *Config) {
+		return NewRigBefore(t, broker, broker.ListenAddrs(), Ruled(quietRule, busyRule), func(c *proxy.Config) {
 			c.Keys.Bytes, c.Keys.Journal.Dir, c.Keys.Journal.Log = 10*keys.KeyBytes, dir, zap.NewNop()
 		})
 	}
 	r := start()
-	expect(t, "quiet", r.stores(t, "quiet", "ab", 0), 2)
-	expect(t, "busy", r.stores(t, "busy", "abcdefghijklmnopqrst", 0), 20)
-	expect(t, "rules", r.ruleStats(), "quiet 2-0 0h, busy 8-12 0h")
-	observed := keyed.Rule{Topics: testTopic, By: records.ByContent, Observe: true}
+	Expect(t, "quiet", stores(r, t, "quiet", "ab", 0), 2)
+	Expect(t, "busy", stores(r, t, "busy", "abcdefghijklmnopqrst", 0), 20)
+	Expect(t, "rules", ruleStats(r), "quiet 2-0 0h, busy 8-12 0h")
+	observed := keyed.Rule{Topics: Topic, By: records.ByContent, Observe: true}
 	r.SetKeyRules([]keyed.Rule{observed, busyRule})
 	r.SetKeyRules([]keyed.Rule{busyRule, {Topics: "q*", By: records.ByContent, Window: 2 * week}, observed})
-	expect(t, "other rules", r.ruleStats(), "busy 8-12 0h, q* 2-0 0h, "+testTopic+" 0-0 0h")
-	for _, r := range []*rig{r, start()} {
-		expect(t, "known keys", r.stores(t, "quiet", "ab", 0)+r.stores(t, "busy", "mt", 0), 0)
+	Expect(t, "other rules", ruleStats(r), "busy 8-12 0h, q* 2-0 0h, "+Topic+" 0-0 0h")
+	for _, r := range []*Rig{r, start()} {
+		Expect(t, "known keys", stores(r, t, "quiet", "ab", 0)+stores(r, t, "busy", "mt", 0), 0)
 	}
 	r = start()
-	r.keys.Sweep(time.Now().Add(2*time.Hour), 0, 0)
-	expect(t, "after two hours", []int64{r.stores(t, "quiet", "ab", 0), r.stores(t, "busy", "t", 0)}, []int64{0, 1})
-	r.keys.Sweep(time.Now().Add(week+time.Hour), 0, 0)
-	expect(t, "after a week", r.stores(t, "quiet", "ab", 0), 2)
+	r.Keys.Sweep(time.Now().Add(2*time.Hour), 0, 0)
+	Expect(t, "after two hours", []int64{stores(r, t, "quiet", "ab", 0), stores(r, t, "busy", "t", 0)}, []int64{0, 1})
+	r.Keys.Sweep(time.Now().Add(week+time.Hour), 0, 0)
+	Expect(t, "after a week", stores(r, t, "quiet", "ab", 0), 2)
 }
 
 // The rebuild reads each rule's window. The keys outlive a kill with their times.
 func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 	t.Parallel()
 	broker, dir := twoTopics(t), t.TempDir()
-	plainly := newRigBefore(t, broker, broker.ListenAddrs())
+	plainly := NewRigBefore(t, broker, broker.ListenAddrs())
 	for _, topic := range []string{"quiet", "busy"} {
-		plainly.stores(t, topic, "o", 2*week)
-		plainly.stores(t, topic, "d", 48*time.Hour)
-		plainly.stores(t, topic, "n", time.Minute)
+		stores(plainly, t, topic, "o", 2*week)
+		stores(plainly, t, topic, "d", 48*time.Hour)
+		stores(plainly, t, topic, "n", time.Minute)
 	}
 	for _, rebuild := range []bool{true, false} {
 		dir = copyOfState(t, dir)
-		r := newRigBefore(t, broker, broker.ListenAddrs(), ruled(quietRule, busyRule), func(c *Config) {
+		r := NewRigBefore(t, broker, broker.ListenAddrs(), Ruled(quietRule, busyRule), func(c *proxy.Config) {
 			c.Keys.Rebuild, c.Keys.Journal.Dir, c.Keys.Journal.Log = rebuild, dir, zap.NewNop()
 		})
-		expect(t, "within the windows", r.stores(t, "quiet", "dn", 0)+r.stores(t, "busy", "n", 0), 0)
-		expect(t, "rules", r.ruleStats(), "quiet 2-0 168h, busy 1-0 1h")
+		Expect(t, "within the windows", stores(r, t, "quiet", "dn", 0)+stores(r, t, "busy", "n", 0), 0)
+		Expect(t, "rules", ruleStats(r), "quiet 2-0 168h, busy 1-0 1h")
 		if !rebuild {
-			expect(t, "behind them", r.stores(t, "quiet", "o", 0)+r.stores(t, "busy", "od", 0), 3)
+			Expect(t, "behind them", stores(r, t, "quiet", "o", 0)+stores(r, t, "busy", "od", 0), 3)
 		}
 	}
 }
@@ -129,12 +131,12 @@ func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 func TestWindowsInTheStore(t *testing.T) {
 	t.Parallel()
 	server, broker := redis.Start(t), twoTopics(t)
-	r := newRigBefore(t, broker, broker.ListenAddrs(), sharing(t, server), ruled(quietRule, busyRule, keyed.Rule{Parts: "json:id", Window: 24 * time.Hour, RejectConflicts: true}))
-	r.stores(t, "quiet", "a", 0)
-	r.stores(t, "busy", "a", 0)
-	expect(t, "exact", r.persist(t, valued{words: "a=1"}), 0)
-	r.dial(t).rejected(valued{words: "b=1 a=2"}, 9, "conflict")
-	expect(t, "rules", r.ruleStats(), "quiet -1-0 0h, busy -1-0 0h, "+testTopic+" -1-0 0h")
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), Ruled(quietRule, busyRule, keyed.Rule{Parts: "json:id", Window: 24 * time.Hour, RejectConflicts: true}))
+	stores(r, t, "quiet", "a", 0)
+	stores(r, t, "busy", "a", 0)
+	Expect(t, "exact", persist(r, t, Valued{Words: "a=1"}), 0)
+	rejected(r.Dial(t), Valued{Words: "b=1 a=2"}, 9, "conflict")
+	Expect(t, "rules", ruleStats(r), "quiet -1-0 0h, busy -1-0 0h, "+Topic+" -1-0 0h")
 	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
 	defer store.Close()
 	held := func() map[string]int {
@@ -149,5 +151,5 @@ func TestWindowsInTheStore(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); fmt.Sprint(held()) != fmt.Sprint(want) && time.Now().Before(deadline); {
 		time.Sleep(50 * time.Millisecond)
 	}
-	expect(t, "the store", held(), want)
+	Expect(t, "the store", held(), want)
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"net"
@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -56,10 +58,10 @@ func (m *mortal) die() {
 }
 
 // newMortalRig returns a rig with two brokers, and the listener of broker 0, which leads.
-func newMortalRig(t *testing.T) (*rig, *mortal) {
+func newMortalRig(t *testing.T) (*Rig, *mortal) {
 	t.Helper()
 	leader := new(mortal)
-	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, Topic), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
 		l, err := fake.Listen(t)(network, addr)
 		if err != nil || leader.Listener != nil {
 			return l, err
@@ -71,8 +73,8 @@ func newMortalRig(t *testing.T) (*rig, *mortal) {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Close)
-	expect(t, "move", broker.MoveTopicPartition(testTopic, 0, 0), nil)
-	return newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, time.Minute }), leader
+	Expect(t, "move", broker.MoveTopicPartition(Topic, 0, 0), nil)
+	return NewRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *proxy.Config) { c.BrokerCount, c.GiveUp = 2, time.Minute }), leader
 }
 
 // A leader stores a batch and dies before it answers. The client must get no answer. After an
@@ -80,19 +82,19 @@ func newMortalRig(t *testing.T) (*rig, *mortal) {
 // sequence for the next message, which is acknowledged and not stored.
 func TestLeaderDiesBeforeItAnswers(t *testing.T) {
 	t.Parallel()
-	for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
+	for way, dial := range map[string]func(*Rig, *testing.T) *Client{"direct": (*Rig).Direct, "oncegate": (*Rig).Dial} {
 		t.Run(way, func(t *testing.T) {
 			r, leader := newMortalRig(t)
 			c := dial(r, t)
-			expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, wire.None)
+			Expect(t, "before", c.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1}))[0].Code, wire.None)
 			leader.silent.Store(true)
-			c.send(produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1}))
-			eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
-			expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+			c.Send(ProduceRequest(9, -1, Batch{PID: 7, First: 1, Count: 1}))
+			Eventually(t, "it is stored", func() bool { return r.Broker.PartitionInfo(Topic, 0).HighWatermark == 2 })
+			Expect(t, "move", r.Broker.MoveTopicPartition(Topic, 0, 1), nil)
 			// kfake keeps listing the dead broker, so a refresh could take long.
-			r.cfg.Cluster.NoteLeaders(testTopic, &kmsg.MetadataResponseTopic{Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1}}})
+			r.Config.Cluster.NoteLeaders(Topic, &kmsg.MetadataResponseTopic{Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1}}})
 			leader.die()
-			c.mustBeClosed()
+			c.MustBeClosed()
 		})
 	}
 }
@@ -102,19 +104,19 @@ func TestLeaderDiesBeforeItAnswers(t *testing.T) {
 func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
 	t.Parallel()
 	for name, version := range map[string]int16{"Oncegate is asking about the topic": 9, "it knows only the topic's id": 13} {
-		for way, dial := range map[string]func(*rig, *testing.T) *testClient{"direct": (*rig).direct, "oncegate": (*rig).dial} {
+		for way, dial := range map[string]func(*Rig, *testing.T) *Client{"direct": (*Rig).Direct, "oncegate": (*Rig).Dial} {
 			t.Run(name+", "+way, func(t *testing.T) {
 				r, leader := newMortalRig(t)
 				c := dial(r, t)
-				pid := c.producerID()
+				pid := c.ProducerID()
 				leader.silent.Store(true)
-				c.send(r.byID(produceRequest(version, -1, testBatch{pid: pid, count: 1})))
-				eventually(t, "Oncegate waits for the broker", func() bool {
-					return way == "direct" || r.unanswered() > 0
+				c.Send(r.ByID(ProduceRequest(version, -1, Batch{PID: pid, Count: 1})))
+				Eventually(t, "Oncegate waits for the broker", func() bool {
+					return way == "direct" || r.Unanswered() > 0
 				})
-				expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
+				Expect(t, "move", r.Broker.MoveTopicPartition(Topic, 0, 1), nil)
 				leader.die()
-				c.mustBeClosed()
+				c.MustBeClosed()
 			})
 		}
 	}
@@ -126,20 +128,20 @@ func TestLeaderDiesAtTheFirstBatch(t *testing.T) {
 func TestSecondCopyIsRefused(t *testing.T) {
 	t.Parallel()
 	r, leader := newMortalRig(t)
-	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1}))[0].code, wire.None)
+	c := r.Dial(t)
+	Expect(t, "before", c.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1}))[0].Code, wire.None)
 	leader.silent.Store(true)
-	req := produceRequest(9, -1, testBatch{pid: 7, first: 1, count: 1})
-	c.send(req)
-	eventually(t, "it is stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == 2 })
-	expect(t, "move", r.broker.MoveTopicPartition(testTopic, 0, 1), nil)
-	s := r.theSession(t)
+	req := ProduceRequest(9, -1, Batch{PID: 7, First: 1, Count: 1})
+	c.Send(req)
+	Eventually(t, "it is stored", func() bool { return r.Broker.PartitionInfo(Topic, 0).HighWatermark == 2 })
+	Expect(t, "move", r.Broker.MoveTopicPartition(Topic, 0, 1), nil)
+	s := r.TheSession(t)
 	s.UplinkMu.Lock() // the repair waits until the broker answers again
 	s.Upstream().Close()
 	leader.silent.Store(false)
 	s.UplinkMu.Unlock()
-	c.mustBeClosed()
-	expect(t, "a batch that is sent once", r.dial(t).produce(req)[0].code, wire.NotLeaderOrFollower)
+	c.MustBeClosed()
+	Expect(t, "a batch that is sent once", r.Dial(t).Produce(req)[0].Code, wire.NotLeaderOrFollower)
 }
 
 // Oncegate has given up on five batches without a producer id. Their retries go over the client's
@@ -150,36 +152,36 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 	for name, retries := range map[string]string{"with retries": "abcde", "without": ""} {
 		t.Run(name, func(t *testing.T) {
 			r, leader := newMortalRig(t)
-			c := r.dial(t)
-			message := func(letter rune) *kmsg.ProduceRequest { return produceRequest(9, 1, plain(0, string(letter), 7)) }
+			c := r.Dial(t)
+			message := func(letter rune) *kmsg.ProduceRequest { return ProduceRequest(9, 1, Plain(0, string(letter), 7)) }
 			storeUnanswered := func(letters string, end int64) {
 				leader.silent.Store(true)
 				for _, letter := range letters {
-					c.send(message(letter))
+					c.Send(message(letter))
 				}
-				eventually(t, letters+" are stored", func() bool { return r.broker.PartitionInfo(testTopic, 0).HighWatermark == end })
+				Eventually(t, letters+" are stored", func() bool { return r.Broker.PartitionInfo(Topic, 0).HighWatermark == end })
 			}
 			giveUp := func() { // as lookAfterSessions does
-				s := r.theSession(t)
+				s := r.TheSession(t)
 				s.GaveUp.Store(true)
 				s.Upstream().Close()
-				for id := c.next - 4; id <= c.next; id++ {
-					expect(t, "answer", answersOf(c.receive(message('a'), id))[0].code, wire.RequestTimedOut)
+				for id := c.Next - 4; id <= c.Next; id++ {
+					Expect(t, "answer", AnswersOf(c.Receive(message('a'), id))[0].Code, wire.RequestTimedOut)
 				}
-				c.conn.Close()
-				eventually(t, "the session has ended", func() bool { return r.sum(func(*session) int { return 1 }) == 0 })
+				c.Conn.Close()
+				Eventually(t, "the session has ended", func() bool { return r.Sum(func(*Session) int { return 1 }) == 0 })
 				leader.silent.Store(false)
 			}
-			c.produce(message('x'))
+			c.Produce(message('x'))
 			storeUnanswered("abcde", 6)
-			seen, before := r.countProduces(), leader.accepted.Load()
+			seen, before := r.CountProduces(), leader.accepted.Load()
 			giveUp()
-			c = r.dial(t)
+			c = r.Dial(t)
 			for i, letter := range retries {
-				expect(t, "retry", c.produce(message(letter)), []answerOf{{0, 0, int64(1 + i)}})
+				Expect(t, "retry", c.Produce(message(letter)), []Answer{{0, 0, int64(1 + i)}})
 			}
-			expect(t, "a new message", c.produce(message('y')), []answerOf{{0, 0, 6}})
-			expect(t, "requests that reached the broker", seen(), len(retries)+1)
+			Expect(t, "a new message", c.Produce(message('y')), []Answer{{0, 0, 6}})
+			Expect(t, "requests that reached the broker", seen(), len(retries)+1)
 			if n := leader.accepted.Load() - before; n >= 5 { // Oncegate may also connect to get metadata
 				t.Errorf("%d new connections", n)
 			}

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
@@ -7,17 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
 // fill writes 70 MiB to partition 0, with timestamps within the last minute, and returns the
 // log's end. That is more than Oncegate reads when it searches for a batch.
-func fill(t *testing.T, r *rig) int64 {
-	direct := r.direct(t)
+func fill(t *testing.T, r *Rig) int64 {
+	direct := r.Direct(t)
 	const batches, records = 70, 100_000 // of 10 bytes and more
-	req := produceRequest(8, 1, testBatch{pid: -1, epoch: -1, first: -1, count: records, timestamp: time.Now().Add(-50 * time.Second).UnixMilli()})
+	req := ProduceRequest(8, 1, Batch{PID: -1, Epoch: -1, First: -1, Count: records, Timestamp: time.Now().Add(-50 * time.Second).UnixMilli()})
 	for range batches {
-		expect(t, "filling", direct.produce(req)[0].code, 0)
+		Expect(t, "filling", direct.Produce(req)[0].Code, 0)
 	}
 	return batches * records
 }
@@ -26,16 +27,16 @@ func fill(t *testing.T, r *rig) int64 {
 func TestPartOfARetryInABusyLog(t *testing.T) {
 	tier.WithoutRace(t)
 	t.Parallel()
-	r := errorRig(t, 7, true)
+	r := ErrorRig(t, 7, true)
 	end := fill(t, r)
-	c, now := r.dial(t), time.Now().UnixMilli()
-	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", now))), []answerOf{{0, 7, -1}})
+	c, now := r.Dial(t), time.Now().UnixMilli()
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", now))), []Answer{{0, 7, -1}})
 	tries := 1
-	for c.produce(produceRequest(9, 1, plain(0, "b", now)))[0].code != 0 && tries < 5 {
+	for c.Produce(ProduceRequest(9, 1, Plain(0, "b", now)))[0].Code != 0 && tries < 5 {
 		tries++
 	}
-	expect(t, "tries", tries, 1)
-	expect(t, "log end", c.end(0), end+2)
+	Expect(t, "tries", tries, 1)
+	Expect(t, "log end", c.End(0), end+2)
 }
 
 // The same with brokers that have no topic ids. Here Oncegate reads the log before it answers
@@ -43,21 +44,21 @@ func TestPartOfARetryInABusyLog(t *testing.T) {
 func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
 	tier.WithoutRace(t)
 	t.Parallel()
-	broker := newBroker(t, kfake.MaxVersions(kversion.V2_6_0()))
-	r := newRigBefore(t, broker, broker.ListenAddrs())
+	broker := NewBroker(t, kfake.MaxVersions(kversion.V2_6_0()))
+	r := NewRigBefore(t, broker, broker.ListenAddrs())
 	end := fill(t, r)
 	release := make(chan struct{})
-	r.holdProduce(release)
-	c, now := r.dial(t), time.Now().UnixMilli()
-	c.send(produceRequest(8, 1, plain(0, "ab", now)))
-	eventually(t, "it is forwarded", func() bool { return r.Stats().Stamped.Load() == 1 })
-	c.conn.Close()
-	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
+	r.HoldProduce(release)
+	c, now := r.Dial(t), time.Now().UnixMilli()
+	c.Send(ProduceRequest(8, 1, Plain(0, "ab", now)))
+	Eventually(t, "it is forwarded", func() bool { return r.Stats().Stamped.Load() == 1 })
+	c.Conn.Close()
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
 	close(release)
-	direct := r.direct(t)
-	eventually(t, "it is stored", func() bool { return direct.end(0) == end+2 })
-	r.awaitSessions(t, 0) // and Oncegate has been told
-	c = r.dial(t)
-	expect(t, "retry", c.produce(produceRequest(8, 1, plain(0, "ab", now))), []answerOf{{0, 0, end}})
-	expect(t, "log end", c.end(0), end+2)
+	direct := r.Direct(t)
+	Eventually(t, "it is stored", func() bool { return direct.End(0) == end+2 })
+	r.AwaitSessions(t, 0) // and Oncegate has been told
+	c = r.Dial(t)
+	Expect(t, "retry", c.Produce(ProduceRequest(8, 1, Plain(0, "ab", now))), []Answer{{0, 0, end}})
+	Expect(t, "log end", c.End(0), end+2)
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"net"
@@ -6,9 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -29,18 +30,18 @@ func TestKilledWithoutTheRightToRead(t *testing.T) {
 		"a part, late": {true, "b", 2, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, client, handled := newUnanswered(t, []bool{true})
-			r.forbidReading()
-			client.send(produceRequest(9, 1, plain(0, "ab", 7)))
-			eventually(t, "it is in flight", handled)
+			r, client, handled := NewUnanswered(t, []bool{true})
+			r.ForbidReading()
+			client.Send(ProduceRequest(9, 1, Plain(0, "ab", 7)))
+			Eventually(t, "it is in flight", handled)
 			if c.late {
-				r = r.killForLong(t)
+				r = r.KillForLong(t)
 			} else {
-				r = r.kill(t)
+				r = r.Kill(t)
 			}
-			client = r.dial(t)
-			expect(t, "retry", client.produce(produceRequest(9, 1, plain(0, c.retry, 7))), []answerOf{{0, 0, c.offset}})
-			expect(t, "something else", client.produce(produceRequest(9, 1, plain(0, "c", 7))), []answerOf{{0, 0, c.end}})
+			client = r.Dial(t)
+			Expect(t, "retry", client.Produce(ProduceRequest(9, 1, Plain(0, c.retry, 7))), []Answer{{0, 0, c.offset}})
+			Expect(t, "something else", client.Produce(ProduceRequest(9, 1, Plain(0, "c", 7))), []Answer{{0, 0, c.end}})
 		})
 	}
 }
@@ -50,25 +51,25 @@ func TestKilledWithoutTheRightToRead(t *testing.T) {
 func TestManyConnectionsWithOneClientID(t *testing.T) {
 	t.Parallel()
 	const count = 400
-	r, release := newHoldingRig(t, kversion.Stable(), func(c *Config) { c.GiveUp, c.MemoryBudget = time.Minute, 64<<20 })
-	r.addr = r.Addr().String()
-	req, ids := produceRequest(9, 1, plain(0, "a", 7)), make(map[*testClient]int32)
+	r, release := NewHoldingRig(t, kversion.Stable(), func(c *proxy.Config) { c.GiveUp, c.MemoryBudget = time.Minute, 64<<20 })
+	r.BrokerAddr = r.Addr().String()
+	req, ids := ProduceRequest(9, 1, Plain(0, "a", 7)), make(map[*Client]int32)
 	for range count {
-		c := r.dial(t)
-		ids[c] = c.send(req)
+		c := r.Dial(t)
+		ids[c] = c.Send(req)
 	}
-	direct := r.direct(t)
-	eventually(t, "all are stored", func() bool { return direct.end(0) == count })
-	expect(t, "nothing to compare a batch with", r.receipts.Empty(), true)
+	direct := r.Direct(t)
+	Eventually(t, "all are stored", func() bool { return direct.End(0) == count })
+	Expect(t, "nothing to compare a batch with", r.Receipts.Empty(), true)
 	close(release)
 	offsets := make(map[int64]bool)
 	for c, id := range ids {
-		c.conn.SetDeadline(time.Now().Add(wait.Limit)) // it has waited for all the others
-		got := answersOf(c.receive(req, id))[0]
-		expect(t, "code", got.code, 0)
-		offsets[got.offset] = true
+		c.Conn.SetDeadline(time.Now().Add(wait.Limit)) // it has waited for all the others
+		got := AnswersOf(c.Receive(req, id))[0]
+		Expect(t, "code", got.Code, 0)
+		offsets[got.Offset] = true
 	}
-	expect(t, "different offsets", len(offsets), count)
+	Expect(t, "different offsets", len(offsets), count)
 }
 
 // "localhost" may lead to ::1 first, and to 127.0.0.1 for the retry.
@@ -79,12 +80,12 @@ func TestRetryOverAnotherLoopbackAddress(t *testing.T) {
 		t.Skip("no IPv6: ", err)
 	}
 	l.Close()
-	r := newRig(t, func(c *Config) { c.Listen, c.AdvertisedHost = "[::]:0", "localhost" })
-	six := &rig{addr: net.JoinHostPort("::1", strconv.Itoa(r.cfg.BrokerBase))}
-	r.hangUp(t, six.dial(t), plain(0, "a", 7))
-	c := r.dial(t)
-	expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
-	expect(t, "log end", c.end(0), 1)
+	r := NewRig(t, func(c *proxy.Config) { c.Listen, c.AdvertisedHost = "[::]:0", "localhost" })
+	six := &Rig{BrokerAddr: net.JoinHostPort("::1", strconv.Itoa(r.Config.BrokerBase))}
+	r.HangUp(t, six.Dial(t), Plain(0, "a", 7))
+	c := r.Dial(t)
+	Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
+	Expect(t, "log end", c.End(0), 1)
 }
 
 // Applications have the same client id and host, and send equal messages one after the other. The
@@ -92,27 +93,14 @@ func TestRetryOverAnotherLoopbackAddress(t *testing.T) {
 // is still open.
 func TestAnotherApplicationWithTheSameName(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.hangUp(t, r.dial(t), plain(0, "xa", 7))
+	r := NewRig(t)
+	r.HangUp(t, r.Dial(t), Plain(0, "xa", 7))
 	for i, timestamp := range []int64{7, 7, 60_000} {
-		c := r.dial(t)
-		expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "a", timestamp))), []answerOf{{0, 0, int64(i) + 1}})
-		c.conn.(*net.TCPConn).SetLinger(0)
-		c.conn.Close()
-		eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+		c := r.Dial(t)
+		Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "a", timestamp))), []Answer{{0, 0, int64(i) + 1}})
+		c.Conn.(*net.TCPConn).SetLinger(0)
+		c.Conn.Close()
+		Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	}
-	expect(t, "log", r.values(t), "xaaa")
-}
-
-// forbidReading makes the broker refuse every Fetch request.
-func (r *rig) forbidReading() {
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		topic, part := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-		topic.Topic, part.ErrorCode = testTopic, 29
-		topic.Partitions = append(topic.Partitions, part)
-		resp.Topics = append(resp.Topics, topic)
-		return resp, nil, true
-	})
+	Expect(t, "log", r.Values(t), "xaaa")
 }

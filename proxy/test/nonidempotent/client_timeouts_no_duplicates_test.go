@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -29,9 +31,9 @@ const slippedThrough = 10
 // It is not parallel. The slower the proxy, the more these clients send. Among other tests that feeds
 // itself, until those get no turn for many seconds.
 func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
-	broker, addr := slowBroker(t, newDice(3), impatientClients, 15, false)
-	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
-	r.addr = r.Addr().String()
+	broker, addr := slowBroker(t, NewDice(3), impatientClients, 15, false)
+	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
+	r.BrokerAddr = r.Addr().String()
 	var mu sync.Mutex
 	unread, told := make(map[spot]int), make(map[spot]int)
 	story := make(map[spot][]string)
@@ -39,7 +41,7 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 	var clients, reading sync.WaitGroup
 	for i := range int32(impatientClients) {
 		clients.Go(func() {
-			d := newDice(10 + uint64(i))
+			d := NewDice(10 + uint64(i))
 			var again []string
 			fresh := byte(0)
 			note := func(m map[spot]int, values, what string) {
@@ -55,50 +57,50 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 			next := func() (values string) {
 				if len(again) > 0 {
 					values, again = again[0], again[1:]
-					if len(values) > 1 && d.roll(4) == 0 {
+					if len(values) > 1 && d.Roll(4) == 0 {
 						again = append([]string{values[1:]}, again...)
 						return values[:1]
 					}
-					if d.roll(4) > 0 {
+					if d.Roll(4) > 0 {
 						return values
 					}
 				}
-				for range 1 + d.roll(3) {
+				for range 1 + d.Roll(3) {
 					fresh++
 					values += string([]byte{fresh})
 				}
 				return values
 			}
 			for fresh < 240 {
-				c := r.dial(t)
-				for range 1 + d.roll(6) {
+				c := r.Dial(t)
+				for range 1 + d.Roll(6) {
 					if fresh >= 240 {
 						break
 					}
 					values := next()
-					c.conn.SetDeadline(time.Now().Add(time.Duration(5+d.roll(80)) * time.Millisecond))
+					c.Conn.SetDeadline(time.Now().Add(time.Duration(5+d.Roll(80)) * time.Millisecond))
 					note(nil, values, "sends")
-					if c.sendQuietly(produceRequest(9, 1, plain(i, values, 7))) != nil {
+					if c.SendQuietly(ProduceRequest(9, 1, Plain(i, values, 7))) != nil {
 						again = append([]string{values}, again...)
 						break
 					}
-					answer, err := readFrame(c.conn)
+					answer, err := ReadFrame(c.Conn)
 					if err != nil {
 						note(nil, values, "gives up "+err.Error())
 						again = append([]string{values}, again...)
 						if ne, ok := err.(net.Error); !ok || !ne.Timeout() {
 							break
 						}
-						c.conn.SetDeadline(time.Now().Add(wait.Limit))
-						c.conn.(*net.TCPConn).CloseWrite()
-						conn, id := c.conn, c.next
+						c.Conn.SetDeadline(time.Now().Add(wait.Limit))
+						c.Conn.(*net.TCPConn).CloseWrite()
+						conn, id := c.Conn, c.Next
 						reading.Go(func() {
 							defer conn.Close()
-							answer, err := readFrame(conn)
+							answer, err := ReadFrame(conn)
 							if err == nil {
 								// If the timeout came within the frame, the rest of the answer
 								// can't be read any more.
-								if got, err := decodeProduce(answer, id); err != nil || got[0].code == wire.None {
+								if got, err := DecodeProduce(answer, id); err != nil || got[0].Code == wire.None {
 									note(unread, values, "is told late")
 								}
 							}
@@ -106,33 +108,33 @@ func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
 						c = nil
 						break
 					}
-					got, err := decodeProduce(answer, c.next)
+					got, err := DecodeProduce(answer, c.Next)
 					switch {
 					case err != nil:
 						t.Error(err)
-					case got[0].code == wire.None:
+					case got[0].Code == wire.None:
 						note(told, values, "is told")
 					default:
-						note(nil, values, fmt.Sprint("gets error ", got[0].code))
+						note(nil, values, fmt.Sprint("gets error ", got[0].Code))
 						again = append([]string{values}, again...)
 					}
 				}
 				if c != nil {
-					c.conn.Close()
+					c.Conn.Close()
 				}
 			}
 		})
 	}
 	clients.Wait()
 	reading.Wait()
-	r.awaitSessions(t, 0)
+	r.AwaitSessions(t, 0)
 	copies := make(map[spot]int)
 	count := 0
-	direct := r.direct(t)
+	direct := r.Direct(t)
 	for at := range int32(impatientClients) {
-		count += int(direct.end(at))
+		count += int(direct.End(at))
 	}
-	for _, record := range r.readLog(t, count) {
+	for _, record := range r.ReadLog(t, count) {
 		copies[spot{record.Partition, record.Value[0]}]++
 	}
 	var twice []string

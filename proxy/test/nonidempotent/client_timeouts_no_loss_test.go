@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"sync"
@@ -11,41 +11,43 @@ import (
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of
 // them. If lies is set, it sometimes answers with an error although it has stored the batch.
-func slowBroker(t *testing.T, luck *dice, partitions, refused int, lies bool) (broker *kfake.Cluster, addr string) {
+func slowBroker(t *testing.T, luck *Dice, partitions, refused int, lies bool) (broker *kfake.Cluster, addr string) {
 	t.Helper()
-	broker = fake.Start(t, kfake.SeedTopics(int32(partitions), testTopic))
+	broker = fake.Start(t, kfake.SeedTopics(int32(partitions), Topic))
 	late := func() {
-		if luck.roll(3) == 0 {
-			time.Sleep(time.Duration(luck.roll(80)) * time.Millisecond)
+		if luck.Roll(3) == 0 {
+			time.Sleep(time.Duration(luck.Roll(80)) * time.Millisecond)
 		}
 	}
-	addr = listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr = ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce {
 			x.Pass()
 			return
 		}
 		late()
-		if luck.roll(30) == 0 {
+		if luck.Roll(30) == 0 {
 			x.Send()
 			x.Cut()
 			return
 		}
 		answer := x.Forward()
 		late()
-		if answer != nil && lies && luck.roll(12) == 0 {
-			answer = errorInstead(tap.Prefixed(answer), luck.one(6, 7, 20))[4:]
+		if answer != nil && lies && luck.Roll(12) == 0 {
+			answer = ErrorInstead(tap.Prefixed(answer), luck.One(6, 7, 20))[4:]
 		}
 		x.Answer(answer)
 	}))
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
-		return refusal(req, luck.one(3, 6, 19, 19, 19)), nil, luck.roll(100) < refused
+		return Refusal(req, luck.One(3, 6, 19, 19, 19)), nil, luck.Roll(100) < refused
 	})
 	return broker, addr
 }
@@ -60,38 +62,38 @@ const (
 // never be more successes than copies in the log.
 func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
 	t.Parallel()
-	broker, addr := slowBroker(t, newDice(1), 1, 20, true)
-	r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = impatience })
-	r.addr = r.Addr().String()
+	broker, addr := slowBroker(t, NewDice(1), 1, 20, true)
+	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = impatience })
+	r.BrokerAddr = r.Addr().String()
 	told := successes{of: make(map[byte]int)}
 	var clients sync.WaitGroup
 	for i := range uint64(impatientClients) {
 		clients.Go(func() {
-			s := stormy{dice: newDice(10 + i), told: told.add}
+			s := stormy{Dice: NewDice(10 + i), told: told.add}
 			for range 60 {
-				s.hasty(r.dial(t))
+				s.hasty(r.Dial(t))
 			}
 		})
 	}
 	clients.Wait()
-	r.awaitSessions(t, 0)
+	r.AwaitSessions(t, 0)
 	told.mustBeStored(t, r)
 }
 
 // The same while Oncegate is killed again and again.
 func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 	t.Parallel()
-	luck := newDice(2)
+	luck := NewDice(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)
-	start := func(dir string) *journaled {
+	start := func(dir string) *Journaled {
 		j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { j.Close() })
-		r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp, c.Journal = impatience, j })
-		r.addr = r.Addr().String()
-		return &journaled{r, dir}
+		r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp, c.Journal = impatience, j })
+		r.BrokerAddr = r.Addr().String()
+		return &Journaled{Rig: r, Dir: dir}
 	}
 	var world sync.RWMutex
 	r, boot := start(t.TempDir()), 0
@@ -99,10 +101,10 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 	var clients sync.WaitGroup
 	for i := range uint64(impatientClients) {
 		clients.Go(func() {
-			s := stormy{dice: newDice(10 + i)}
+			s := stormy{Dice: NewDice(10 + i)}
 			for range 60 {
 				world.RLock()
-				c, born := r.dial(t), boot
+				c, born := r.Dial(t), boot
 				world.RUnlock()
 				s.told = func(values string) {
 					world.RLock()
@@ -124,49 +126,49 @@ func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
 			select {
 			case <-stop:
 				return
-			case <-time.After(time.Duration(100+luck.roll(300)) * time.Millisecond):
+			case <-time.After(time.Duration(100+luck.Roll(300)) * time.Millisecond):
 			}
 			world.Lock()
 			// In this order, since a killed process sends nothing more. After the copy, it could
 			// otherwise use the sequence of a refused batch for another one, and the copy would
 			// not know.
-			r.mu.Lock()
-			r.common.Draining.Store(true) // a client may have connected that has no session yet
-			for s := range r.sessions {
+			r.Mu.Lock()
+			r.Common.Draining.Store(true) // a client may have connected that has no session yet
+			for s := range r.Sessions {
 				s.Kill()
 			}
-			r.mu.Unlock()
-			r, boot = start(r.snapshot(t)), boot+1
+			r.Mu.Unlock()
+			r, boot = start(r.Snapshot(t)), boot+1
 			world.Unlock()
 		}
 	})
 	clients.Wait()
 	close(stop)
 	killer.Wait()
-	r.awaitSessions(t, 0)
-	told.mustBeStored(t, r.rig)
+	r.AwaitSessions(t, 0)
+	told.mustBeStored(t, r.Rig)
 }
 
 // hasty sends one batch after another, until an answer takes too long.
-func (s *stormy) hasty(c *testClient) {
-	defer c.conn.Close()
-	for range 1 + s.roll(6) {
+func (s *stormy) hasty(c *Client) {
+	defer c.Conn.Close()
+	for range 1 + s.Roll(6) {
 		values := s.next()
-		c.conn.SetDeadline(time.Now().Add(time.Duration(5+s.roll(50)) * time.Millisecond))
-		if c.sendQuietly(produceRequest(9, 1, plain(0, values, 7))) != nil {
+		c.Conn.SetDeadline(time.Now().Add(time.Duration(5+s.Roll(50)) * time.Millisecond))
+		if c.SendQuietly(ProduceRequest(9, 1, Plain(0, values, 7))) != nil {
 			s.again = append(s.again, values)
 			return
 		}
-		answer, err := readFrame(c.conn)
+		answer, err := ReadFrame(c.Conn)
 		if err != nil {
 			s.again = append(s.again, values)
 			return
 		}
-		got, err := decodeProduce(answer, c.next)
+		got, err := DecodeProduce(answer, c.Next)
 		switch {
 		case err != nil:
-			c.t.Error(err)
-		case got[0].code == wire.None:
+			c.T.Error(err)
+		case got[0].Code == wire.None:
 			s.told(values)
 		default:
 			s.again = append(s.again, values)

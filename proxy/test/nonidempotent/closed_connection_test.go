@@ -1,11 +1,13 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A program sends messages and closes its connection without waiting for the answers. Oncegate
@@ -13,22 +15,22 @@ import (
 func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	t.Parallel()
 	const letters = "abcdefghijklmnopqrstuvwxyz"
-	r := newRig(t, func(c *Config) { c.GiveUp = time.Minute })
-	c := r.dial(t)
+	r := NewRig(t, func(c *proxy.Config) { c.GiveUp = time.Minute })
+	c := r.Dial(t)
 	release := make(chan struct{})
-	r.holdProduce(release)
-	c.sendTogether(strings.Split(letters[:ownids.Most], ""))
-	eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == ownids.Most })
-	c.sendTogether(strings.Split(letters[ownids.Most:], ""))
-	client := r.theSession(t).Client().Digest()
-	r.receipts.Ending(client) // recording the end takes a while
-	c.conn.Close()
-	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == ownids.Most })
+	r.HoldProduce(release)
+	sendTogether(c, strings.Split(letters[:ownids.Most], ""))
+	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == ownids.Most })
+	sendTogether(c, strings.Split(letters[ownids.Most:], ""))
+	client := r.TheSession(t).Client().Digest()
+	r.Receipts.Ending(client) // recording the end takes a while
+	c.Conn.Close()
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == ownids.Most })
 	close(release)
-	direct := r.direct(t)
-	eventually(t, "the first ones are stored", func() bool { return direct.end(0) >= ownids.Most })
-	eventually(t, "all are answered", func() bool { return r.sum(func(s *session) int { return s.Counts().Queued }) == 0 })
-	r.receipts.Ended(client)
-	eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
-	expect(t, "log", direct.values(), letters)
+	direct := r.Direct(t)
+	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) >= ownids.Most })
+	Eventually(t, "all are answered", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 0 })
+	r.Receipts.Ended(client)
+	Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
+	Expect(t, "log", direct.Values(), letters)
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -29,48 +31,48 @@ func writeWords(version int16, words string, timestamp int64) *kmsg.ProduceReque
 	}
 	header := batches.Plain()
 	header.FirstTimestamp, header.MaxTimestamp = timestamp, timestamp
-	req := produceRequest(version, 1, testBatch{})
+	req := ProduceRequest(version, 1, Batch{})
 	req.Topics[0].Partitions[0].Records = batches.Of(header, all...)
 	return req
 }
 
 // setTopic changes a setting of the test's topic.
-func (c *testClient) setTopic(name, value string) {
-	c.t.Helper()
+func setTopic(c *Client, name, value string) {
+	c.T.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: testTopic,
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: Topic,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
 	}}
-	expect(c.t, name, c.ask(req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode, 0)
+	Expect(c.T, name, c.Ask(req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode, 0)
 }
 
 // giveUpOn sends a request, and closes the connection before the broker stores it. If lose is set,
 // Oncegate gets no answer either.
-func (r *rig) giveUpOn(t *testing.T, c *testClient, req *kmsg.ProduceRequest, lose bool) {
+func giveUpOn(r *Rig, t *testing.T, c *Client, req *kmsg.ProduceRequest, lose bool) {
 	t.Helper()
-	sessions := func() int { return r.sum(func(*session) int { return 1 }) }
+	sessions := func() int { return r.Sum(func(*Session) int { return 1 }) }
 	release, open := make(chan struct{}), r.OpenCopies()
-	held := r.holdProduce(release)
-	c.send(req)
+	held := r.HoldProduce(release)
+	c.Send(req)
 	<-held
-	all, client := sessions(), stamp.Place{Client: r.sessionOf(t, c).Client().Digest()}
-	c.conn.Close()
-	eventually(t, "its client may send it again", func() bool { return r.OpenCopies() == open+1 })
+	all, client := sessions(), stamp.Place{Client: r.SessionOf(t, c).Client().Digest()}
+	c.Conn.Close()
+	Eventually(t, "its client may send it again", func() bool { return r.OpenCopies() == open+1 })
 	if lose {
-		r.breakUpstreams(0)
+		r.BreakUpstreams(0)
 	}
 	goesOn := make(chan struct{})
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.DropControl()
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.DropControl()
 		close(goesOn)
 		return nil, nil, false
 	})
 	close(release)
 	<-goesOn
-	r.broker.TopicInfo(testTopic) // the broker does one thing at a time, so it has the batch by now
-	eventually(t, "the session has ended", func() bool { return sessions() < all })
-	eventually(t, "its copy is noted", func() bool { return r.receipts.Unsettled(client) == nil })
+	r.Broker.TopicInfo(Topic) // the broker does one thing at a time, so it has the batch by now
+	Eventually(t, "the session has ended", func() bool { return sessions() < all })
+	Eventually(t, "its copy is noted", func() bool { return r.Receipts.Unsettled(client) == nil })
 }
 
 // A client gets no answer for k=on. Somebody else writes to the broker itself. Then k=on comes again,
@@ -87,25 +89,25 @@ func TestCompactedTopicEndsWithTheLastValue(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(way, c), func(t *testing.T) {
 				t.Parallel()
-				broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, testTopic))
-				expect(t, "broker", err, nil)
+				broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, Topic))
+				Expect(t, "broker", err, nil)
 				t.Cleanup(broker.Close)
-				var change []func(*Config)
+				var change []func(*proxy.Config)
 				if way == "emulate" {
-					change = append(change, withoutIdempotence)
+					change = append(change, WithoutIdempotence)
 				}
-				r := newJournaled(t, broker, t.TempDir(), change...)
-				direct, on := r.direct(t), writeWords(9, "k=on", recent)
-				direct.setTopic("cleanup.policy", c.policy)
-				r.giveUpOn(t, r.dial(t), on, way == "unknown")
-				eventually(t, "k=on is stored", func() bool { return direct.end(0) == 1 })
-				expect(t, c.other, direct.produce(writeWords(9, c.other, recent)), []answerOf{{0, 0, 1}})
+				r := NewJournaled(t, broker, t.TempDir(), change...)
+				direct, on := r.Direct(t), writeWords(9, "k=on", Recent)
+				setTopic(direct, "cleanup.policy", c.policy)
+				giveUpOn(r.Rig, t, r.Dial(t), on, way == "unknown")
+				Eventually(t, "k=on is stored", func() bool { return direct.End(0) == 1 })
+				Expect(t, c.other, direct.Produce(writeWords(9, c.other, Recent)), []Answer{{0, 0, 1}})
 				if way == "restart" {
-					r = r.kill(t)
+					r = r.Kill(t)
 				}
-				end := max(direct.end(0), c.offset+1)
-				expect(t, "k=on again", r.dial(t).produce(on), []answerOf{{0, 0, c.offset}})
-				expect(t, "log end", direct.end(0), end)
+				end := max(direct.End(0), c.offset+1)
+				Expect(t, "k=on again", r.Dial(t).Produce(on), []Answer{{0, 0, c.offset}})
+				Expect(t, "log end", direct.End(0), end)
 			})
 		}
 	}
@@ -115,17 +117,17 @@ func TestCompactedTopicEndsWithTheLastValue(t *testing.T) {
 // the copy's records.
 func TestTopicBecomesCompacted(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	direct := r.direct(t)
-	r.giveUpOn(t, r.dial(t), writeWords(9, "a=1 b=1 c=1", recent), false)
-	direct.produce(writeWords(9, "a=2 b=2", recent))
-	direct.produce(writeWords(9, "x=1", recent))
-	c := r.dial(t)
-	expect(t, "before", c.produce(writeWords(9, "a=1", recent)), []answerOf{{0, 0, 0}})
-	direct.setTopic("cleanup.policy", "compact")
-	r.broker.Compact()
-	expect(t, "removed", c.produce(writeWords(9, "b=1", recent)), []answerOf{{0, 0, 6}})
-	expect(t, "kept", c.produce(writeWords(9, "c=1", recent)), []answerOf{{0, 0, 2}})
+	r := NewRig(t)
+	direct := r.Direct(t)
+	giveUpOn(r, t, r.Dial(t), writeWords(9, "a=1 b=1 c=1", Recent), false)
+	direct.Produce(writeWords(9, "a=2 b=2", Recent))
+	direct.Produce(writeWords(9, "x=1", Recent))
+	c := r.Dial(t)
+	Expect(t, "before", c.Produce(writeWords(9, "a=1", Recent)), []Answer{{0, 0, 0}})
+	setTopic(direct, "cleanup.policy", "compact")
+	r.Broker.Compact()
+	Expect(t, "removed", c.Produce(writeWords(9, "b=1", Recent)), []Answer{{0, 0, 6}})
+	Expect(t, "kept", c.Produce(writeWords(9, "c=1", Recent)), []Answer{{0, 0, 2}})
 }
 
 // The same with each set of rights, of Oncegate's login and of the client's own.
@@ -149,42 +151,42 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint("own login=", own, c), func(t *testing.T) {
 				t.Parallel()
-				acls := []kfake.ACL{writeOnly}
+				acls := []kfake.ACL{WriteOnly}
 				for _, op := range c.may {
-					one := writeOnly
+					one := WriteOnly
 					one.Operation = op
 					acls = append(acls, one)
 				}
-				broker := guarded(t, kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "cherry"), kfake.User("PLAIN", "alice", "apple", acls...))
+				broker := Guarded(t, kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "cherry"), kfake.User("PLAIN", "alice", "apple", acls...))
 				login := upstream.SASL{Mechanism: upstream.Plain, User: "alice", Password: upstream.FixedSecret("apple")}
 				if own {
 					login = upstream.SASL{}
 				}
-				r := newRigAs(t, login, broker, broker.ListenAddrs())
-				r.addr = r.Addr().String()
-				dial := func() *testClient {
-					c := r.dial(t)
+				r := NewRigAs(t, login, broker, broker.ListenAddrs())
+				r.BrokerAddr = r.Addr().String()
+				dial := func() *Client {
+					c := r.Dial(t)
 					if own {
-						first := writeWords(9, "x=1", recent)
+						first := writeWords(9, "x=1", Recent)
 						first.Topics[0].Partitions[0].Partition = 1
-						c.as("alice", "apple").produce(first)
+						c.As("alice", "apple").Produce(first)
 					}
 					return c
 				}
-				root, on := r.direct(t).as("root", "cherry"), writeWords(9, "k=on", recent)
-				root.setTopic("cleanup.policy", c.policy)
-				r.giveUpOn(t, dial(), on, false)
+				root, on := r.Direct(t).As("root", "cherry"), writeWords(9, "k=on", Recent)
+				setTopic(root, "cleanup.policy", c.policy)
+				giveUpOn(r, t, dial(), on, false)
 				if c.other != "" {
-					expect(t, c.other, root.produce(writeWords(9, c.other, recent)), []answerOf{{0, 0, 1}})
+					Expect(t, c.other, root.Produce(writeWords(9, c.other, Recent)), []Answer{{0, 0, 1}})
 				}
-				expect(t, "k=on again", dial().produce(on), []answerOf{{0, 0, c.offset}})
+				Expect(t, "k=on again", dial().Produce(on), []Answer{{0, 0, c.offset}})
 				var remedies []string
-				for _, n := range r.common.Notices.All() {
+				for _, n := range r.Common.Notices.All() {
 					if strings.Contains(n.What, "compacted") {
 						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(n.Remedy, "give the user "), " on the topic"))
 					}
 				}
-				expect(t, "remedies", strings.Join(remedies, ";"), c.remedy)
+				Expect(t, "remedies", strings.Join(remedies, ";"), c.remedy)
 			})
 		}
 	}
@@ -193,17 +195,17 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 // The leader can't show its log just now. The client has to send again, and nothing is stored twice.
 func TestCompactedTopicCannotBeReadForNow(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	direct, on := r.direct(t), writeWords(9, "k=on", recent)
-	direct.setTopic("cleanup.policy", "compact")
-	r.giveUpOn(t, r.dial(t), on, false)
-	r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r := NewRig(t)
+	direct, on := r.Direct(t), writeWords(9, "k=on", Recent)
+	setTopic(direct, "cleanup.policy", "compact")
+	giveUpOn(r, t, r.Dial(t), on, false)
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.NotLeaderOrFollower}}}}
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.NotLeaderOrFollower}}}}
 		return resp, nil, true
 	})
-	c := r.dial(t)
-	expect(t, "first", c.produce(on), []answerOf{{0, wire.NotLeaderOrFollower, -1}})
-	expect(t, "second", c.produce(on), []answerOf{{0, 0, 0}})
-	expect(t, "log end", direct.end(0), 1)
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(on), []Answer{{0, wire.NotLeaderOrFollower, -1}})
+	Expect(t, "second", c.Produce(on), []Answer{{0, 0, 0}})
+	Expect(t, "log end", direct.End(0), 1)
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"net"
@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/internal/peer"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A client reads a success, and resets its connection before its machine has acknowledged the
@@ -17,17 +18,17 @@ import (
 func TestSuccessesBeforeAReset(t *testing.T) {
 	t.Parallel()
 	// The kernel holds an acknowledgement back for only 40 ms.
-	eventually(t, "a reset overtakes the acknowledgement", func() bool { return resetAfterASuccess(t) })
+	Eventually(t, "a reset overtakes the acknowledgement", func() bool { return resetAfterASuccess(t) })
 }
 
 // resetAfterASuccess plays that story. It reports whether the success stayed unacknowledged.
 func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
 	answers := make(chan struct{})
 	defer close(answers)
-	r, l := newLyingRig(t, func(_, _ []byte) ([]byte, bool) { <-answers; return nil, false })
-	c := r.dial(t)
-	c.producerID()
-	s := r.theSession(t)
+	r, l := NewLyingRig(t, func(_, _ []byte) ([]byte, bool) { <-answers; return nil, false })
+	c := r.Dial(t)
+	c.ProducerID()
+	s := r.TheSession(t)
 	s.Unwatch() // so that the request goroutine is the first to notice the reset
 	resetRead, writeFailed := make(chan struct{}), make(chan struct{})
 	goOn := sync.OnceFunc(func() { close(writeFailed) })
@@ -41,25 +42,25 @@ func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
 		}
 		return arrived()
 	}
-	l.on()
-	req := produceRequest(9, 1, plain(0, "a", 7))
-	id := c.send(req)
-	c.send(produceRequest(9, 1, plain(1, "b", 7)))
-	eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
-	delayAcknowledgements(t, c.conn)
+	l.On()
+	req := ProduceRequest(9, 1, Plain(0, "a", 7))
+	id := c.Send(req)
+	c.Send(ProduceRequest(9, 1, Plain(1, "b", 7)))
+	Eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
+	delayAcknowledgements(t, c.Conn)
 	answers <- struct{}{}
-	expect(t, "the success", answersOf(c.receive(req, id)), []answerOf{{0, 0, 0}})
-	c.conn.(*net.TCPConn).SetLinger(0)
-	c.conn.Close()
+	Expect(t, "the success", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
+	c.Conn.(*net.TCPConn).SetLinger(0)
+	c.Conn.Close()
 	<-resetRead
 	written := s.Written.Load()
 	unacknowledged = peer.Received(s.Socket, written) < written
 	answers <- struct{}{}
-	eventually(t, "the write has failed", s.Client().Ended.Load)
+	Eventually(t, "the write has failed", s.Client().Ended.Load)
 	goOn()
-	l.off()
-	eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
-	expect(t, "the next equal message", r.dial(t).produce(req), []answerOf{{0, 0, 1}})
+	l.Off()
+	Eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
+	Expect(t, "the next equal message", r.Dial(t).Produce(req), []Answer{{0, 0, 1}})
 	return unacknowledged
 }
 

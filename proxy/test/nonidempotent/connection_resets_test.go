@@ -1,10 +1,12 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Clients read successes and reset their connections while other answers are on their way.
@@ -12,37 +14,37 @@ import (
 func TestSuccessesBeforeManyResets(t *testing.T) {
 	t.Parallel()
 	const clientCount, resets = 3, 50
-	r := newRig(t)
+	r := NewRig(t)
 	var told [clientCount]atomic.Int64
 	var clients sync.WaitGroup
 	for at := range int32(clientCount) {
 		clients.Go(func() {
 			for range resets {
-				c := r.dial(t)
-				c.name = string(rune('x' + at))
+				c := r.Dial(t)
+				c.Name = string(rune('x' + at))
 				for range 3 { // after that, its machine acknowledges answers with a delay
-					c.produce(produceRequest(9, 1, plain(clientCount, "c", 7)))
+					c.Produce(ProduceRequest(9, 1, Plain(clientCount, "c", 7)))
 				}
 				for range 2 {
-					c.send(produceRequest(9, 1, plain(at, "a", 7)))
+					c.Send(ProduceRequest(9, 1, Plain(at, "a", 7)))
 				}
 				for range 6 {
-					c.send(produceRequest(9, 1, plain(clientCount, "b", 7)))
+					c.Send(ProduceRequest(9, 1, Plain(clientCount, "b", 7)))
 				}
 				for range 2 {
-					if _, err := readFrame(c.conn); err != nil {
+					if _, err := ReadFrame(c.Conn); err != nil {
 						t.Error(err)
 					}
 					told[at].Add(1)
 				}
-				c.conn.(*net.TCPConn).SetLinger(0)
-				c.conn.Close()
+				c.Conn.(*net.TCPConn).SetLinger(0)
+				c.Conn.Close()
 			}
 		})
 	}
 	clients.Wait()
-	direct := r.direct(t)
+	direct := r.Direct(t)
 	for at := range int32(clientCount) {
-		expect(t, "copies", direct.end(at), told[at].Load())
+		Expect(t, "copies", direct.End(at), told[at].Load())
 	}
 }

@@ -1,9 +1,11 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A client sends two messages again. One of them is stored. For the other, that is unknown,
@@ -11,17 +13,17 @@ import (
 // message once more. It must be stored only once.
 func TestClientLeavesWhileItsRetryIsDecidedOn(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.hangUp(t, r.dial(t), plain(0, "a", 7))
-	c, other := r.dial(t), r.dial(t)
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 7), nil, true })
-	expect(t, "error", c.produce(produceRequest(9, 1, plain(1, "bc", 7))), []answerOf{{1, 7, -1}})
+	r := NewRig(t)
+	r.HangUp(t, r.Dial(t), Plain(0, "a", 7))
+	c, other := r.Dial(t), r.Dial(t)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
+	Expect(t, "error", c.Produce(ProduceRequest(9, 1, Plain(1, "bc", 7))), []Answer{{1, 7, -1}})
 	release := make(chan struct{})
-	held := r.holdProduce(release)
-	c.send(produceRequest(9, 1, plain(0, "a", 7), plain(1, "b", 7)))
+	held := r.HoldProduce(release)
+	c.Send(ProduceRequest(9, 1, Plain(0, "a", 7), Plain(1, "b", 7)))
 	<-held
-	c.conn.Close()
-	expect(t, "retry", other.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	c.Conn.Close()
+	Expect(t, "retry", other.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
 	close(release)
-	expect(t, "log end", r.direct(t).end(0), 1)
+	Expect(t, "log end", r.Direct(t).End(0), 1)
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"bytes"
@@ -9,13 +9,14 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // movedAway is the answer of an older broker if a partition moves away while it waits for its followers:
 // UNKNOWN_TOPIC_OR_PARTITION, with the offset at which it has stored the batch.
-func movedAway(offset int64) lie {
+func movedAway(offset int64) Lie {
 	return func(_, answer []byte) ([]byte, bool) {
-		resp := refusal(produceRequest(9, 1, testBatch{}), wire.UnknownTopicOrPartition).(*kmsg.ProduceResponse)
+		resp := Refusal(ProduceRequest(9, 1, Batch{}), wire.UnknownTopicOrPartition).(*kmsg.ProduceResponse)
 		resp.Topics[0].Partitions[0].BaseOffset = offset
 		out := resp.AppendTo(bytes.Clone(answer[:9]))
 		frame.SetLength(out)
@@ -26,29 +27,29 @@ func movedAway(offset int64) lie {
 // The batch is stored. So no other batch may get its slot, and its retry must not be stored again.
 func TestUnknownTopicAfterTheAppend(t *testing.T) {
 	t.Parallel()
-	r, l := newLyingRig(t, movedAway(1))
-	c := r.dial(t)
-	expect(t, "first", c.produce(produceRequest(9, 1, plain(0, "a", 1))), []answerOf{{}})
-	l.once()
-	expect(t, "error", c.produce(produceRequest(9, 1, plain(0, "bc", 2)))[0].code, wire.UnknownTopicOrPartition)
-	expect(t, "another batch", c.produce(produceRequest(9, 1, plain(0, "de", 2))), []answerOf{{0, 0, 3}})
-	expect(t, "the retry", c.produce(produceRequest(9, 1, plain(0, "bc", 2))), []answerOf{{0, 0, 1}})
-	expect(t, "log end", c.end(0), 5)
+	r, l := NewLyingRig(t, movedAway(1))
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{}})
+	l.Once()
+	Expect(t, "error", c.Produce(ProduceRequest(9, 1, Plain(0, "bc", 2)))[0].Code, wire.UnknownTopicOrPartition)
+	Expect(t, "another batch", c.Produce(ProduceRequest(9, 1, Plain(0, "de", 2))), []Answer{{0, 0, 3}})
+	Expect(t, "the retry", c.Produce(ProduceRequest(9, 1, Plain(0, "bc", 2))), []Answer{{0, 0, 1}})
+	Expect(t, "log end", c.End(0), 5)
 }
 
 // Where Kafka has no idempotence, the log is searched for the batch before it is written again.
 func TestUnknownTopicAfterTheAppendWithoutIdempotence(t *testing.T) {
 	t.Parallel()
-	r, l := newLyingRig(t, movedAway(1), withoutIdempotence)
-	c := r.dial(t)
-	pid, now := c.producerID(), time.Now().UnixMilli()
+	r, l := NewLyingRig(t, movedAway(1), WithoutIdempotence)
+	c := r.Dial(t)
+	pid, now := c.ProducerID(), time.Now().UnixMilli()
 	batch := func(first int32, value string) *kmsg.ProduceRequest {
-		return produceRequest(9, -1, testBatch{pid: pid, first: first, values: value, timestamp: now})
+		return ProduceRequest(9, -1, Batch{PID: pid, First: first, Values: value, Timestamp: now})
 	}
-	expect(t, "first", c.produce(batch(0, "a")), []answerOf{{}})
-	l.once()
-	expect(t, "error", c.produce(batch(1, "b"))[0].code, wire.UnknownTopicOrPartition)
-	c.produce(batch(1, "b")) // it may be held back once, since the topic may be a new one
-	expect(t, "the retry", c.produce(batch(1, "b")), []answerOf{{0, 0, 1}})
-	expect(t, "log end", c.end(0), 2)
+	Expect(t, "first", c.Produce(batch(0, "a")), []Answer{{}})
+	l.Once()
+	Expect(t, "error", c.Produce(batch(1, "b"))[0].Code, wire.UnknownTopicOrPartition)
+	c.Produce(batch(1, "b")) // it may be held back once, since the topic may be a new one
+	Expect(t, "the retry", c.Produce(batch(1, "b")), []Answer{{0, 0, 1}})
+	Expect(t, "log end", c.End(0), 2)
 }

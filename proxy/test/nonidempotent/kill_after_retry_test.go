@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -19,11 +21,11 @@ import (
 // would not be stored.
 func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	var down atomic.Bool
 	mended, mend := context.WithCancel(t.Context())
 	defer mend()
-	addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
 		if down.Load() {
 			<-mended.Done()
 		}
@@ -43,20 +45,20 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { j.Close() })
-	r := &journaled{newRigBefore(t, broker, []string{addr}, func(c *Config) { c.Journal = j }), dir}
-	retry := r.dial(t) // over the broker's own address
-	r.addr = r.Addr().String()
-	gone := r.dial(t)
-	gone.send(produceRequest(9, 1, plain(1, "x", 7)))
-	r.logged(t, "the upstream connection broke")
-	gone.send(produceRequest(9, 1, plain(0, "a", 7)))
-	eventually(t, "the second has its stamp", func() bool { return r.Stats().Stamped.Load() == 2 })
-	gone.conn.Close()
-	eventually(t, "both are open", func() bool { return r.OpenCopies() == 2 })
-	expect(t, "retry", retry.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	r := &Journaled{Rig: NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.Journal = j }), Dir: dir}
+	retry := r.Dial(t) // over the broker's own address
+	r.BrokerAddr = r.Addr().String()
+	gone := r.Dial(t)
+	gone.Send(ProduceRequest(9, 1, Plain(1, "x", 7)))
+	r.Logged(t, "the upstream connection broke")
+	gone.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
+	Eventually(t, "the second has its stamp", func() bool { return r.Stats().Stamped.Load() == 2 })
+	gone.Conn.Close()
+	Eventually(t, "both are open", func() bool { return r.OpenCopies() == 2 })
+	Expect(t, "retry", retry.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
 	mend()
-	eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
-	next := r.kill(t).dial(t)
-	expect(t, "another equal message", next.produce(produceRequest(9, 1, plain(0, "a", 8))), []answerOf{{0, 0, 1}})
-	expect(t, "log end", r.direct(t).end(0), 2)
+	Eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
+	next := r.Kill(t).Dial(t)
+	Expect(t, "another equal message", next.Produce(ProduceRequest(9, 1, Plain(0, "a", 8))), []Answer{{0, 0, 1}})
+	Expect(t, "log end", r.Direct(t).End(0), 2)
 }

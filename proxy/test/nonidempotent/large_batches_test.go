@@ -1,10 +1,11 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
@@ -23,10 +24,10 @@ func TestRetryOfAVeryLargeBatch(t *testing.T) {
 		"control: a small one": {small, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			client := errorRig(t, 7, c.stored).dial(t)
-			expect(t, "answer", client.produce(c.req), []answerOf{{0, 7, -1}})
-			expect(t, "retry", client.produce(c.req), []answerOf{{0, 0, c.offset}})
-			expect(t, "log end", client.end(0), c.offset+2)
+			client := ErrorRig(t, 7, c.stored).Dial(t)
+			Expect(t, "answer", client.Produce(c.req), []Answer{{0, 7, -1}})
+			Expect(t, "retry", client.Produce(c.req), []Answer{{0, 0, c.offset}})
+			Expect(t, "log end", client.End(0), c.offset+2)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"errors"
@@ -9,7 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -22,9 +24,9 @@ func TestLeaderDies(t *testing.T) {
 	const old = "old metadata"
 	for name, at := range map[string]kmsg.Key{"batch": kmsg.Produce, "question": kmsg.Metadata, old: kmsg.Produce} {
 		t.Run(name, func(t *testing.T) {
-			broker := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(1, testTopic))
-			expect(t, "broker 0 leads", broker.MoveTopicPartition(testTopic, 0, 0), nil)
-			r := newRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *Config) { c.BrokerCount, c.GiveUp = 2, time.Minute })
+			broker := fake.Start(t, kfake.NumBrokers(2), kfake.SeedTopics(1, Topic))
+			Expect(t, "broker 0 leads", broker.MoveTopicPartition(Topic, 0, 0), nil)
+			r := NewRigBefore(t, broker, broker.ListenAddrs()[1:], func(c *proxy.Config) { c.BrokerCount, c.GiveUp = 2, time.Minute })
 			held, dead := make(chan struct{}), make(chan struct{})
 			broker.ControlKey(int16(at), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				if m, ok := req.(*kmsg.MetadataRequest); ok && (len(m.Topics) == 0 || broker.CurrentNode() != 0) {
@@ -35,25 +37,25 @@ func TestLeaderDies(t *testing.T) {
 				fake.Hold(broker, dead)
 				return nil, errors.New("it is dead"), true
 			})
-			c, req := r.dial(t), produceRequest(7, 1, plain(0, "a", 7))
+			c, req := r.Dial(t), ProduceRequest(7, 1, Plain(0, "a", 7))
 			if name == old {
-				c.ask(upstream.AboutTopics(ask.WithTopicIDs-1, []string{testTopic}))
+				c.Ask(upstream.AboutTopics(ask.WithTopicIDs-1, []string{Topic}))
 			}
-			id := c.send(req)
+			id := c.Send(req)
 			<-held
 			if name == old {
-				eventually(t, "Oncegate knows the leader", func() bool {
-					r.cfg.Cluster.Refresh()
-					_, known := r.cfg.Cluster.Leader(testTopic, 0)
+				Eventually(t, "Oncegate knows the leader", func() bool {
+					r.Config.Cluster.Refresh()
+					_, known := r.Config.Cluster.Leader(Topic, 0)
 					return known
 				})
 			}
-			expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
+			Expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
 			close(dead)
 			if at == kmsg.Produce {
-				expect(t, "answer", answersOf(c.receive(req, id))[0].code, wire.NotLeaderOrFollower)
+				Expect(t, "answer", AnswersOf(c.Receive(req, id))[0].Code, wire.NotLeaderOrFollower)
 			}
-			c.mustBeClosed()
+			c.MustBeClosed()
 		})
 	}
 }

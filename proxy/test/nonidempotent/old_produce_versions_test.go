@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -53,14 +55,14 @@ func (o *oldBroker) mustHave(t *testing.T, acks int16, records []byte, topics ..
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	expect(t, "stored", o.stored, want)
+	Expect(t, "stored", o.stored, want)
 }
 
-func newOldRig(t *testing.T, change ...func(*Config)) (*rig, *oldBroker) {
+func newOldRig(t *testing.T, change ...func(*proxy.Config)) (*Rig, *oldBroker) {
 	t.Helper()
-	broker, old := newBroker(t), new(oldBroker)
-	r := newRigBefore(t, broker, []string{listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(old.handle))}, change...)
-	r.addr = r.Addr().String()
+	broker, old := NewBroker(t), new(oldBroker)
+	r := NewRigBefore(t, broker, []string{ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(old.handle))}, change...)
+	r.BrokerAddr = r.Addr().String()
 	return r, old
 }
 
@@ -76,24 +78,24 @@ func oldRequest(version, acks int16, records []byte, topics ...string) *kmsg.Pro
 // oldFormats has what a broker takes in such a request.
 var oldFormats = map[string][]byte{
 	"a message set":  (&kmsg.MessageV1{Magic: 1, Value: []byte("a")}).AppendTo(nil),
-	"a record batch": plain(0, "a", 7).encode(),
+	"a record batch": Plain(0, "a", 7).Encode(),
 }
 
 // Produce 0 to 2 goes to the broker as it came, and Oncegate says that it is not protected.
 func TestOldProduceIsForwarded(t *testing.T) {
 	t.Parallel()
-	for mode, change := range idempotences {
+	for mode, change := range Idempotences {
 		for format, records := range oldFormats {
 			t.Run(mode+", "+format, func(t *testing.T) {
 				r, broker := newOldRig(t, change)
-				c := r.dial(t)
+				c := r.Dial(t)
 				for version := range int16(wire.MinProduce) {
-					expect(t, "answer", c.produce(oldRequest(version, 1, records, testTopic)), []answerOf{{0, 0, int64(version)}})
+					Expect(t, "answer", c.Produce(oldRequest(version, 1, records, Topic)), []Answer{{0, 0, int64(version)}})
 				}
-				broker.mustHave(t, 1, records, testTopic, testTopic, testTopic)
-				expect(t, "unprotected", r.Stats().Unprotected.Load(), 3)
-				expect(t, "client", r.saidOnce(t, "it sends Produce v0 to v2", "update the client").ClientID, "test")
-				expect(t, "promise", r.stateOf(t).Why, "sends Produce v0 to v2")
+				broker.mustHave(t, 1, records, Topic, Topic, Topic)
+				Expect(t, "unprotected", r.Stats().Unprotected.Load(), 3)
+				Expect(t, "client", r.SaidOnce(t, "it sends Produce v0 to v2", "update the client").ClientID, "test")
+				Expect(t, "promise", r.StateOf(t).Why, "sends Produce v0 to v2")
 			})
 		}
 	}
@@ -115,25 +117,25 @@ func TestOldProduceAndRules(t *testing.T) {
 		for format, records := range oldFormats {
 			for version := range int16(wire.MinProduce) {
 				t.Run(fmt.Sprintf("%s, %s, v%d", name, format, version), func(t *testing.T) {
-					answers, stored := []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}}, []string{testTopic, testTopic, free}
+					answers, stored := []Answer{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}}, []string{Topic, Topic, free}
 					notice := "a topic's rule is not applied to a client that sends Produce v0 to v2"
 					if tc.rejects {
-						answers, stored = []answerOf{{0, wire.InvalidRecord, -1}, {0, wire.InvalidRecord, -1}, {0, 0, 0}}, []string{free}
+						answers, stored = []Answer{{0, wire.InvalidRecord, -1}, {0, wire.InvalidRecord, -1}, {0, 0, 0}}, []string{free}
 						notice = "a topic's rule rejects all messages"
 					}
 					for _, acks := range []int16{1, 0} {
-						r, broker := newOldRig(t, ruled(tc.rule))
-						c := r.dial(t)
-						alone, mixed := oldRequest(version, acks, records, testTopic), oldRequest(version, acks, records, testTopic, free)
+						r, broker := newOldRig(t, Ruled(tc.rule))
+						c := r.Dial(t)
+						alone, mixed := oldRequest(version, acks, records, Topic), oldRequest(version, acks, records, Topic, free)
 						if acks == 0 {
-							c.send(alone)
-							c.send(mixed)
-							c.ask(kmsg.NewPtrMetadataRequest())
+							c.Send(alone)
+							c.Send(mixed)
+							c.Ask(kmsg.NewPtrMetadataRequest())
 						} else {
-							expect(t, "answers", append(c.produce(alone), c.produce(mixed)...), answers)
+							Expect(t, "answers", append(c.Produce(alone), c.Produce(mixed)...), answers)
 						}
 						broker.mustHave(t, acks, records, stored...)
-						expect(t, "topic", r.saidOnce(t, notice, "update the client").Topic, testTopic)
+						Expect(t, "topic", r.SaidOnce(t, notice, "update the client").Topic, Topic)
 						for _, n := range r.Notices() {
 							if !strings.Contains(n.What, "Produce v0 to v2") {
 								t.Errorf("it also says: %s", n.What)
@@ -151,45 +153,45 @@ func TestOldProduceAndRules(t *testing.T) {
 func TestOldProduceReplacesValues(t *testing.T) {
 	t.Parallel()
 	r, _ := newOldRig(t)
-	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
-	c := r.dial(t)
-	c.produce(oldRequest(2, 1, oldFormats["a message set"], testTopic))
-	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 1}})
+	abandon(r, t, produceValue(1, "1", -1, 0), func() {})
+	c := r.Dial(t)
+	c.Produce(oldRequest(2, 1, oldFormats["a message set"], Topic))
+	Expect(t, "k=1", c.Produce(produceValue(1, "1", -1, 0)), []Answer{{0, 0, 1}})
 }
 
 // A broker that does not serve these versions closes the connection, and so does Oncegate.
 func TestOldProduceBeforeANewBroker(t *testing.T) {
 	t.Parallel()
-	r := newQuirkyRig(t, func(_ net.Conn, request []byte) bool {
+	r := NewQuirkyRig(t, func(_ net.Conn, request []byte) bool {
 		h, err := wire.ParseRequestHeader(request)
 		return err != nil || h.Key != int16(kmsg.Produce)
 	})
-	c := r.dial(t)
-	c.send(oldRequest(2, 1, oldFormats["a message set"], testTopic))
-	c.mustBeClosed()
-	expect(t, "sent again", r.Stats().Resent.Load(), 0)
-	r.saidOnce(t, "it sends Produce v0 to v2", "Kafka 4")
+	c := r.Dial(t)
+	c.Send(oldRequest(2, 1, oldFormats["a message set"], Topic))
+	c.MustBeClosed()
+	Expect(t, "sent again", r.Stats().Resent.Load(), 0)
+	r.SaidOnce(t, "it sends Produce v0 to v2", "Kafka 4")
 }
 
 // A client that has to log in can't write with an old request instead.
 func TestOldProduceBeforeLogin(t *testing.T) {
 	t.Parallel()
-	r := loginRig(t)
-	c := r.dial(t)
-	c.send(oldRequest(2, 1, oldFormats["a message set"], testTopic))
-	c.mustBeClosed()
-	r.logged(t, "came before authentication")
-	expect(t, "forwarded", r.Stats().Unprotected.Load(), 0)
+	r := LoginRig(t)
+	c := r.Dial(t)
+	c.Send(oldRequest(2, 1, oldFormats["a message set"], Topic))
+	c.MustBeClosed()
+	r.Logged(t, "came before authentication")
+	Expect(t, "forwarded", r.Stats().Unprotected.Load(), 0)
 }
 
 // Nothing can hide behind the end of an old request.
 func TestOldProduceWithMoreBytes(t *testing.T) {
 	t.Parallel()
 	r, broker := newOldRig(t)
-	c := r.dial(t)
-	request := wire.AppendRequest(nil, 1, c.name, oldRequest(2, 1, oldFormats["a message set"], testTopic))
-	writeFrame(c.conn, append(request, tap.Prefixed(wire.AppendRequest(nil, 2, c.name, createTopic("new")))...))
-	c.mustBeClosed()
-	r.logged(t, "a Produce v2 request can't be read")
+	c := r.Dial(t)
+	request := wire.AppendRequest(nil, 1, c.Name, oldRequest(2, 1, oldFormats["a message set"], Topic))
+	WriteFrame(c.Conn, append(request, tap.Prefixed(wire.AppendRequest(nil, 2, c.Name, CreateTopic("new")))...))
+	c.MustBeClosed()
+	r.Logged(t, "a Produce v2 request can't be read")
 	broker.mustHave(t, 1, nil)
 }

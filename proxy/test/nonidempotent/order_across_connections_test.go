@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"errors"
@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/tap"
@@ -21,65 +23,65 @@ import (
 // it, or the broker restarts). The client's first message must be stored, and the client notices nothing.
 func TestFirstMessageOverADeadConnection(t *testing.T) {
 	t.Parallel()
-	broker := newBroker(t)
+	broker := NewBroker(t)
 	var killed atomic.Bool
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		if isFromTest(x.Request) && (x.Key == kmsg.Metadata || x.Key == kmsg.Produce) && !killed.Swap(true) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+		if IsFromTest(x.Request) && (x.Key == kmsg.Metadata || x.Key == kmsg.Produce) && !killed.Swap(true) {
 			x.Cut()
 		}
 		x.Pass()
 	}))
-	r := newRigBefore(t, broker, []string{addr})
-	r.addr = r.Addr().String()
-	c := r.dial(t)
-	c.ask(func() kmsg.Request { q := kmsg.NewPtrApiVersionsRequest(); return q }())
-	r.theSession(t)
-	expect(t, "first message", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
+	r := NewRigBefore(t, broker, []string{addr})
+	r.BrokerAddr = r.Addr().String()
+	c := r.Dial(t)
+	c.Ask(func() kmsg.Request { q := kmsg.NewPtrApiVersionsRequest(); return q }())
+	r.TheSession(t)
+	Expect(t, "first message", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1))), []Answer{{0, 0, 0}})
 }
 
 // Other clients with the same client id close their half of the connection, and have not read their last
 // answer. An idempotent client must not wait for that.
 func TestIdempotentClientWaitsForNoOthers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
 	batch := func(first int32) *kmsg.ProduceRequest {
-		return produceRequest(9, -1, testBatch{partition: 0, pid: pid, first: first, count: 1})
+		return ProduceRequest(9, -1, Batch{Partition: 0, PID: pid, First: first, Count: 1})
 	}
-	expect(t, "before", c.produce(batch(0)), []answerOf{{0, 0, 0}})
-	r.mustNotWaitForOthers(t, 3, func(n int64) {
-		expect(t, "idempotent client", c.produce(batch(int32(n))), []answerOf{{0, 0, n}})
+	Expect(t, "before", c.Produce(batch(0)), []Answer{{0, 0, 0}})
+	mustNotWaitForOthers(r, t, 3, func(n int64) {
+		Expect(t, "idempotent client", c.Produce(batch(int32(n))), []Answer{{0, 0, n}})
 	})
 }
 
 // endUnread connects a client that gets a large answer, does not read it, and closes its half of the
 // connection. Oncegate then waits for some seconds to learn what this client receives.
-func (r *rig) endUnread(t *testing.T) *session {
+func endUnread(r *Rig, t *testing.T) *Session {
 	t.Helper()
 	const size = 100 << 10
-	c := r.dial(t)
-	c.conn.(*net.TCPConn).SetReadBuffer(4096)
-	c.send(r.answerFetches(size))
-	s := r.sessionOf(t, c)
-	eventually(t, "the answer is written", func() bool { return s.Taken.Load() > size })
-	c.conn.(*net.TCPConn).CloseWrite()
-	eventually(t, "the end is noticed", s.Client().Gone.Load)
+	c := r.Dial(t)
+	c.Conn.(*net.TCPConn).SetReadBuffer(4096)
+	c.Send(r.AnswerFetches(size))
+	s := r.SessionOf(t, c)
+	Eventually(t, "the answer is written", func() bool { return s.Taken.Load() > size })
+	c.Conn.(*net.TCPConn).CloseWrite()
+	Eventually(t, "the end is noticed", s.Client().Gone.Load)
 	return s
 }
 
 // mustNotWaitForOthers calls produce while so many other connections end. It fails if Oncegate has stopped
 // waiting for what their clients receive when produce returns. n counts the calls, from 1.
-func (r *rig) mustNotWaitForOthers(t *testing.T, count int, produce func(n int64)) {
+func mustNotWaitForOthers(r *Rig, t *testing.T, count int, produce func(n int64)) {
 	t.Helper()
 	var n int64
 	wait.Undisturbed(t, func() error {
-		var others []*session
+		var others []*Session
 		for range count {
-			others = append(others, r.endUnread(t))
+			others = append(others, endUnread(r, t))
 		}
 		n++
-		if produce(n); slices.ContainsFunc(others, func(s *session) bool { return s.Client().Ended.Load() }) {
+		if produce(n); slices.ContainsFunc(others, func(s *Session) bool { return s.Client().Ended.Load() }) {
 			return errors.New("the answer came only after the end of another connection was recorded")
 		}
 		return nil
@@ -100,20 +102,20 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 			t.Parallel()
 			offsets := map[int64]int{} // where the last write of k=1 is, as the client is told
 			for range rounds {
-				r := newRig(t)
-				a, direct := r.dial(t), r.direct(t)
-				expect(t, "warm up", a.produce(produceRequest(9, 1, plain(1, "x", 1)))[0].code, 0)
-				pid := a.producerID()
+				r := NewRig(t)
+				a, direct := r.Dial(t), r.Direct(t)
+				Expect(t, "warm up", a.Produce(ProduceRequest(9, 1, Plain(1, "x", 1)))[0].Code, 0)
+				pid := a.ProducerID()
 				release := make(chan struct{})
-				b, held := r.dial(t), r.holdProduce(release)
-				b.send(produceValue(1, "1", -1, 0))
+				b, held := r.Dial(t), r.HoldProduce(release)
+				b.Send(produceValue(1, "1", -1, 0))
 				<-held
-				b.conn.Close()
-				a.send(newer(pid))
+				b.Conn.Close()
+				a.Send(newer(pid))
 				close(release)
-				eventually(t, "both are stored", func() bool { return direct.end(0) == 2 })
-				eventually(t, "the session has ended", func() bool { return r.sum(func(*session) int { return 1 }) == 1 })
-				offsets[r.dial(t).produce(produceValue(1, "1", -1, 0))[0].offset]++
+				Eventually(t, "both are stored", func() bool { return direct.End(0) == 2 })
+				Eventually(t, "the session has ended", func() bool { return r.Sum(func(*Session) int { return 1 }) == 1 })
+				offsets[r.Dial(t).Produce(produceValue(1, "1", -1, 0))[0].Offset]++
 			}
 			if lost := offsets[0]; lost > 0 { // k=2 is at offset 1
 				t.Errorf("in %d of %d rounds, the log ends with k=2, though the client has written k=1 last, with success", lost, rounds)
@@ -126,25 +128,25 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 // end with k=1.
 func TestLastValueBehindAKey(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(c *Config) {
+	r := NewRig(t, func(c *proxy.Config) {
 		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
 	})
-	r.abandon(t, produceValue(1, "1", -1, 0), func() {})
+	abandon(r, t, produceValue(1, "1", -1, 0), func() {})
 	record := kmsg.Record{Key: []byte("k"), Value: []byte("2"), Headers: []kmsg.Header{{Key: "id", Value: []byte("x")}}}
-	newer := produceRequest(9, 1, testBatch{})
+	newer := ProduceRequest(9, 1, Batch{})
 	newer.Topics[0].Partitions[0].Records = batches.Of(batches.Plain(), record)
-	c := r.dial(t)
-	expect(t, "k=2", c.produce(newer), []answerOf{{0, 0, 1}})
-	expect(t, "k=1", c.produce(produceValue(1, "1", -1, 0)), []answerOf{{0, 0, 2}})
+	c := r.Dial(t)
+	Expect(t, "k=2", c.Produce(newer), []Answer{{0, 0, 1}})
+	Expect(t, "k=1", c.Produce(produceValue(1, "1", -1, 0)), []Answer{{0, 0, 2}})
 }
 
 // The same for a client without a producer id: it must not get an error.
 func TestPlainClientWaitsForNoOthers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1))), []answerOf{{0, 0, 0}})
-	r.mustNotWaitForOthers(t, 1, func(n int64) {
-		expect(t, "a new message", c.produce(produceRequest(9, 1, plain(0, "y", 2))), []answerOf{{0, 0, n}})
+	r := NewRig(t)
+	c := r.Dial(t)
+	Expect(t, "before", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1))), []Answer{{0, 0, 0}})
+	mustNotWaitForOthers(r, t, 1, func(n int64) {
+		Expect(t, "a new message", c.Produce(ProduceRequest(9, 1, Plain(0, "y", 2))), []Answer{{0, 0, n}})
 	})
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"bytes"
@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -25,38 +27,38 @@ func TestOldValueBehindOneInFlight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			versions := kversion.V4_0_0()
 			versions.SetMaxKeyVersion(int16(kmsg.Metadata), metadata)
-			broker := fake.Start(t, kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
+			broker := fake.Start(t, kfake.SeedTopics(1, Topic), kfake.MaxVersions(versions))
 			var produces atomic.Int32
-			addr := listenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
-				request, err := readFrame(client)
+			addr := ListenBefore(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+				request, err := ReadFrame(client)
 				for err == nil {
-					writeFrame(server, request)
-					answer, _ := readFrame(server)
+					WriteFrame(server, request)
+					answer, _ := ReadFrame(server)
 					nth := int32(0)
 					if binary.BigEndian.Uint16(request) == uint16(kmsg.Produce) {
 						nth = produces.Add(1)
 					}
 					if nth == 1 {
-						answer = refusal(produceValues("a"), wire.RequestTimedOut).AppendTo(bytes.Clone(answer[:5]))
+						answer = Refusal(produceValues("a"), wire.RequestTimedOut).AppendTo(bytes.Clone(answer[:5]))
 					}
 					if nth == 1 || nth == 2 { // these answers wait for the next request
-						request, err = readFrame(client)
-						writeFrame(client, answer)
+						request, err = ReadFrame(client)
+						WriteFrame(client, answer)
 					} else {
-						writeFrame(client, answer)
-						request, err = readFrame(client)
+						WriteFrame(client, answer)
+						request, err = ReadFrame(client)
 					}
 				}
 			})
-			r := newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = time.Minute })
-			r.addr = r.Addr().String()
-			c, req := r.dial(t), produceValues("a")
-			first := c.sendTogether([]string{"a", "b"})
-			expect(t, "a", answersOf(c.receive(req, first))[0].code, wire.RequestTimedOut)
-			c.send(req)
-			expect(t, "b", answersOf(c.receive(req, first+1)), []answerOf{{0, 0, 1}})
-			expect(t, "a again", answersOf(c.receive(req, first+2)), []answerOf{{0, 0, 2}})
-			expect(t, "log", r.direct(t).values(), "aba")
+			r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = time.Minute })
+			r.BrokerAddr = r.Addr().String()
+			c, req := r.Dial(t), produceValues("a")
+			first := sendTogether(c, []string{"a", "b"})
+			Expect(t, "a", AnswersOf(c.Receive(req, first))[0].Code, wire.RequestTimedOut)
+			c.Send(req)
+			Expect(t, "b", AnswersOf(c.Receive(req, first+1)), []Answer{{0, 0, 1}})
+			Expect(t, "a again", AnswersOf(c.Receive(req, first+2)), []Answer{{0, 0, 2}})
+			Expect(t, "log", r.Direct(t).Values(), "aba")
 		})
 	}
 }

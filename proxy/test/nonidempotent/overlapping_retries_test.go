@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -17,17 +18,17 @@ type turnOf struct {
 }
 
 // inTurn lets the broker handle the next Produce requests as their turns say.
-func (r *rig) inTurn() (turns chan<- turnOf) {
+func inTurn(r *Rig) (turns chan<- turnOf) {
 	all := make(chan turnOf, 10)
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		select {
 		case turn := <-all:
 			if turn.held != nil {
 				close(turn.held)
-				fake.Hold(r.broker, turn.may)
+				fake.Hold(r.Broker, turn.may)
 			}
-			return refusal(req, wire.RequestTimedOut), nil, turn.refused
+			return Refusal(req, wire.RequestTimedOut), nil, turn.refused
 		default:
 			return nil, nil, false
 		}
@@ -41,53 +42,53 @@ func (r *rig) inTurn() (turns chan<- turnOf) {
 // still has to be stored.
 func TestAttemptsAtOneSlot(t *testing.T) {
 	t.Parallel()
-	failed := []answerOf{{0, wire.RequestTimedOut, -1}}
-	for name, attempt := range map[string]func(*testing.T, *rig, chan<- turnOf) (end func()){
-		"with a new record": func(t *testing.T, r *rig, turns chan<- turnOf) func() {
-			c, req, turn := r.dial(t), produceRequest(9, 1, plain(0, "abc", 7)), turnOf{true, make(chan struct{}), make(chan struct{})}
+	failed := []Answer{{0, wire.RequestTimedOut, -1}}
+	for name, attempt := range map[string]func(*testing.T, *Rig, chan<- turnOf) (end func()){
+		"with a new record": func(t *testing.T, r *Rig, turns chan<- turnOf) func() {
+			c, req, turn := r.Dial(t), ProduceRequest(9, 1, Plain(0, "abc", 7)), turnOf{true, make(chan struct{}), make(chan struct{})}
 			turns <- turn
-			id := c.send(req)
+			id := c.Send(req)
 			<-turn.held
 			return func() {
 				close(turn.may)
-				expect(t, "all and a new one", answersOf(c.receive(req, id)), failed)
+				Expect(t, "all and a new one", AnswersOf(c.Receive(req, id)), failed)
 			}
 		},
 		// The client closes its connection while it still waits for the other partition.
-		"taken back": func(t *testing.T, r *rig, turns chan<- turnOf) func() {
-			c, turn := r.dial(t), turnOf{false, make(chan struct{}), make(chan struct{})}
+		"taken back": func(t *testing.T, r *Rig, turns chan<- turnOf) func() {
+			c, turn := r.Dial(t), turnOf{false, make(chan struct{}), make(chan struct{})}
 			turns <- turnOf{refused: true}
 			turns <- turn
-			expect(t, "on another partition", c.produce(produceRequest(9, 1, plain(1, "xy", 7)))[0].code, wire.RequestTimedOut)
+			Expect(t, "on another partition", c.Produce(ProduceRequest(9, 1, Plain(1, "xy", 7)))[0].Code, wire.RequestTimedOut)
 			before := r.Stats().Connections.Load()
-			c.send(produceRequest(9, 1, plain(0, "ab", 7), plain(1, "x", 7)))
+			c.Send(ProduceRequest(9, 1, Plain(0, "ab", 7), Plain(1, "x", 7)))
 			<-turn.held
-			c.conn.Close()
+			c.Conn.Close()
 			return func() {
 				close(turn.may)
-				eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == before+1 }) // two others have come
+				Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == before+1 }) // two others have come
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			turns := r.inTurn()
+			r := NewRig(t)
+			turns := inTurn(r)
 			turns <- turnOf{refused: true}
-			expect(t, "both", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", 7))), failed)
+			Expect(t, "both", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), failed)
 			end := attempt(t, r, turns)
-			c, other := r.dial(t), r.dial(t)
+			c, other := r.Dial(t), r.Dial(t)
 			turns <- turnOf{refused: true}
-			expect(t, "both again", other.produce(produceRequest(9, 1, plain(0, "ab", 7))), failed)
+			Expect(t, "both again", other.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), failed)
 			part := turnOf{false, make(chan struct{}), make(chan struct{})}
 			turns <- part
-			req := produceRequest(9, 1, plain(0, "a", 7))
-			id := c.send(req)
+			req := ProduceRequest(9, 1, Plain(0, "a", 7))
+			id := c.Send(req)
 			<-part.held
 			end()
 			close(part.may)
-			expect(t, "a part", answersOf(c.receive(req, id))[0].code, wire.None)
-			expect(t, "the rest", other.produce(produceRequest(9, 1, plain(0, "b", 7)))[0].code, wire.None)
-			expect(t, "log end", r.direct(t).end(0), 2)
+			Expect(t, "a part", AnswersOf(c.Receive(req, id))[0].Code, wire.None)
+			Expect(t, "the rest", other.Produce(ProduceRequest(9, 1, Plain(0, "b", 7)))[0].Code, wire.None)
+			Expect(t, "log end", r.Direct(t).End(0), 2)
 		})
 	}
 }

@@ -1,10 +1,11 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -12,26 +13,26 @@ import (
 // producer id. A retry must wait until it is known what that connection leaves open.
 func TestEndBetweenTwoProducers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
+	r := NewRig(t)
+	c := r.Dial(t)
 	release := make(chan struct{})
 	defer close(release)
-	held := r.holdProduce(release)
-	c.send(produceRequest(9, 1, plain(0, "a", 7)))
+	held := r.HoldProduce(release)
+	c.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
 	<-held
-	r.broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.DropControl()
-		fake.Hold(r.broker, release)
+	r.Broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.DropControl()
+		fake.Hold(r.Broker, release)
 		return nil, nil, false
 	})
-	s := r.theSession(t)
-	r.contact.Add(1) // the producer id can't be used any more
-	c.send(produceRequest(9, 1, plain(1, "b", 7)))
-	eventually(t, "it has no producer", func() bool { return r.sum(func(s *session) int { return len(s.Pipeline().OwnIDs().All()) }) == 0 })
+	s := r.TheSession(t)
+	r.Contact.Add(1) // the producer id can't be used any more
+	c.Send(ProduceRequest(9, 1, Plain(1, "b", 7)))
+	Eventually(t, "it has no producer", func() bool { return r.Sum(func(s *Session) int { return len(s.Pipeline().OwnIDs().All()) }) == 0 })
 	s.OutboxMu.Lock() // it takes a while to learn what has arrived
 	defer s.OutboxMu.Unlock()
-	c.conn.Close()
-	eventually(t, "the end is noticed", s.Client().Gone.Load)
-	r.ends.Look()
-	expect(t, "a retry counts as new", r.receipts.Empty(), false)
+	c.Conn.Close()
+	Eventually(t, "the end is noticed", s.Client().Gone.Load)
+	r.Ends.Look()
+	Expect(t, "a retry counts as new", r.Receipts.Empty(), false)
 }

@@ -1,7 +1,6 @@
-package proxy
+package nonidempotent_test
 
 import (
-	"math/rand/v2"
 	"net"
 	"sync"
 	"testing"
@@ -9,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Six producers with one client id send equal messages. What gets no success they send again,
@@ -17,28 +17,28 @@ import (
 // copies in the log.
 func TestSuccessesAreStored(t *testing.T) {
 	t.Parallel()
-	broken := newDice(1)
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
-		switch roll := broken.roll(100); {
+	broken := NewDice(1)
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+		switch roll := broken.Roll(100); {
 		case roll < 10:
-			return errorInstead(answer, broken.one(-1, 5, 6, 7, 13, 20, 56)), false
+			return ErrorInstead(answer, broken.One(-1, 5, 6, 7, 13, 20, 56)), false
 		case roll < 15:
 			return []byte{}, true
 		}
 		return nil, false
 	})
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
-		return refusal(req, broken.one(2, 3, 5, 6, 7, 10, 19, 56, 87)), nil, broken.roll(100) < 6
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		return Refusal(req, broken.One(2, 3, 5, 6, 7, 10, 19, 56, 87)), nil, broken.Roll(100) < 6
 	})
-	l.tellProduce(l.f)
+	l.TellProduce(l.F)
 	told := successes{of: make(map[byte]int)}
 	var clients sync.WaitGroup
 	for i := range uint64(6) {
 		clients.Go(func() {
-			s := stormy{dice: newDice(10 + i), told: told.add}
+			s := stormy{Dice: NewDice(10 + i), told: told.add}
 			for range 25 {
-				s.connect(r.dial(t))
+				s.connect(r.Dial(t))
 			}
 		})
 	}
@@ -64,10 +64,10 @@ func (s *successes) add(values string) {
 }
 
 // mustBeStored fails if there are more successes for a value than copies in the log.
-func (s *successes) mustBeStored(t *testing.T, r *rig) {
+func (s *successes) mustBeStored(t *testing.T, r *Rig) {
 	t.Helper()
 	copies := make(map[byte]int)
-	for _, record := range r.readLog(t, int(r.direct(t).end(0))) {
+	for _, record := range r.ReadLog(t, int(r.Direct(t).End(0))) {
 		copies[record.Value[0]]++
 	}
 	for value, n := range s.of {
@@ -77,62 +77,46 @@ func (s *successes) mustBeStored(t *testing.T, r *rig) {
 	}
 }
 
-// dice is a random source for several goroutines.
-type dice struct {
-	mu sync.Mutex
-	r  *rand.Rand
-}
-
-func newDice(seed uint64) *dice { return &dice{r: rand.New(rand.NewPCG(seed, 0))} }
-
-func (d *dice) roll(sides int) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.r.IntN(sides)
-}
-
-func (d *dice) one(of ...int16) int16 { return of[d.roll(len(of))] }
-
 // stormy is a producer without a producer id.
 type stormy struct {
-	*dice
+	*Dice
 	told  func(values string)
 	again []string // batches without a success
 }
 
 // connect sends a few batches over a connection, several at a time.
-func (s *stormy) connect(c *testClient) {
-	defer c.conn.Close()
-	for range 1 + s.roll(8) {
+func (s *stormy) connect(c *Client) {
+	defer c.Conn.Close()
+	for range 1 + s.Roll(8) {
 		var sent []string
-		for range 1 + s.roll(3) {
+		for range 1 + s.Roll(3) {
 			sent = append(sent, s.next())
-			if c.sendQuietly(produceRequest(9, 1, plain(0, sent[len(sent)-1], 7))) != nil {
+			if c.SendQuietly(ProduceRequest(9, 1, Plain(0, sent[len(sent)-1], 7))) != nil {
 				s.again = append(s.again, sent...)
 				return
 			}
 		}
-		if s.roll(10) == 0 { // it disconnects
+		if s.Roll(10) == 0 { // it disconnects
 			s.again = append(s.again, sent...)
-			if s.roll(2) == 0 {
-				c.conn.(*net.TCPConn).SetLinger(0)
+			if s.Roll(2) == 0 {
+				c.Conn.(*net.TCPConn).SetLinger(0)
 			}
 			return
 		}
 		for i, values := range sent {
-			answer, err := readFrame(c.conn)
+			answer, err := ReadFrame(c.Conn)
 			if ne, ok := err.(net.Error); ok && ne.Timeout() {
-				c.t.Error("no answer, and the connection stays open")
+				c.T.Error("no answer, and the connection stays open")
 			}
 			if err != nil {
 				s.again = append(s.again, sent[i:]...)
 				return
 			}
-			got, err := decodeProduce(answer, c.next-int32(len(sent)-1-i))
+			got, err := DecodeProduce(answer, c.Next-int32(len(sent)-1-i))
 			switch {
 			case err != nil:
-				c.t.Error(err)
-			case got[0].code == wire.None:
+				c.T.Error(err)
+			case got[0].Code == wire.None:
 				s.told(values)
 			default:
 				s.again = append(s.again, values)
@@ -144,15 +128,15 @@ func (s *stormy) connect(c *testClient) {
 // next returns the values of the next batch: new ones, or some without a success, alone or
 // with a new one.
 func (s *stormy) next() (values string) {
-	letter := func() string { return string(rune('a' + s.roll(26))) }
+	letter := func() string { return string(rune('a' + s.Roll(26))) }
 	if len(s.again) == 0 {
-		for range 1 + s.roll(3) {
+		for range 1 + s.Roll(3) {
 			values += letter()
 		}
 		return values
 	}
 	values, s.again = s.again[0], s.again[1:]
-	switch s.roll(4) {
+	switch s.Roll(4) {
 	case 0:
 		return values + letter()
 	case 1:

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/faults"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Kafka starts again with an empty log, or with one that lacks the last records. A connection
@@ -15,8 +16,8 @@ func TestAnotherLogBehindAConnectionThatHangs(t *testing.T) {
 	t.Parallel()
 	for _, hangs := range []string{"nobody", "a consumer that reads nothing", "a connection without an end"} {
 		t.Run(hangs, func(t *testing.T) {
-			port := freePort(t)
-			broker := clusterAt(t, port, "same")
+			port := FreePort(t)
+			broker := ClusterAt(t, port, "same")
 			hop, err := faults.Listen("127.0.0.1:0", fmt.Sprintf("127.0.0.1:%d", port), new(faults.Plan))
 			if err != nil {
 				t.Fatal(err)
@@ -27,35 +28,35 @@ func TestAnotherLogBehindAConnectionThatHangs(t *testing.T) {
 			if hangs != "a connection without an end" {
 				addrs = broker.ListenAddrs()
 			}
-			r := newRigBefore(t, broker, addrs)
+			r := NewRigBefore(t, broker, addrs)
 			left := int64(0)
 			switch hangs {
 			case "a consumer that reads nothing":
-				req, c := r.answerFetches(100<<10), r.dial(t)
+				req, c := r.AnswerFetches(100<<10), r.Dial(t)
 				for range 200 {
-					c.send(req)
+					c.Send(req)
 				}
-				eventually(t, "its answers are being written", func() bool {
-					return r.sum(func(s *session) int { return int(s.Written.Load()) }) > 3<<20
+				Eventually(t, "its answers are being written", func() bool {
+					return r.Sum(func(s *Session) int { return int(s.Written.Load()) }) > 3<<20
 				})
 				left = 1
 			case "a connection without an end":
-				r.dial(t).ask(kmsg.NewPtrApiVersionsRequest())
+				r.Dial(t).Ask(kmsg.NewPtrApiVersionsRequest())
 				left = 1
 			}
-			req := produceRequest(9, -1, testBatch{pid: 0, count: 1})
-			c := r.dial(t)
-			expect(t, "former log", c.produce(req), []answerOf{{0, 0, 0}})
-			c.conn.Close()
-			eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == left })
+			req := ProduceRequest(9, -1, Batch{PID: 0, Count: 1})
+			c := r.Dial(t)
+			Expect(t, "former log", c.Produce(req), []Answer{{0, 0, 0}})
+			c.Conn.Close()
+			Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == left })
 			if hangs == "a connection without an end" {
 				hop.Break(faults.HalfOpen)
 			}
 			broker.Close()
-			clusterAt(t, port, "same")
-			c = r.dial(t)
-			expect(t, "new log", c.produce(req), []answerOf{{0, 0, 0}})
-			expect(t, "log end", c.end(0), 1)
+			ClusterAt(t, port, "same")
+			c = r.Dial(t)
+			Expect(t, "new log", c.Produce(req), []Answer{{0, 0, 0}})
+			Expect(t, "log end", c.End(0), 1)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -7,29 +7,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // leftBehind stores a batch whose client gets no success for it, and returns the request.
 // Another client stays connected, so that Oncegate still trusts the broker's log.
-func (r *rig) leftBehind(t *testing.T, version int16, idempotent bool) *kmsg.ProduceRequest {
+func leftBehind(r *Rig, t *testing.T, version int16, idempotent bool) *kmsg.ProduceRequest {
 	t.Helper()
-	c, b := r.dial(t), plain(0, "a", 7)
+	c, b := r.Dial(t), Plain(0, "a", 7)
 	if idempotent {
-		b = testBatch{pid: c.producerID(), count: 1}
+		b = Batch{PID: c.ProducerID(), Count: 1}
 	}
-	r.dial(t).ask(kmsg.NewPtrApiVersionsRequest())
-	req := produceRequest(version, -1, b)
-	req.Topics[0].TopicID = r.broker.TopicInfo(testTopic).TopicID
+	r.Dial(t).Ask(kmsg.NewPtrApiVersionsRequest())
+	req := ProduceRequest(version, -1, b)
+	req.Topics[0].TopicID = r.Broker.TopicInfo(Topic).TopicID
 	release := make(chan struct{})
-	held := r.holdProduce(release)
-	c.send(req)
+	held := r.HoldProduce(release)
+	c.Send(req)
 	<-held
-	c.conn.Close()
+	c.Conn.Close()
 	if !idempotent {
-		eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
+		Eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
 	}
 	close(release)
-	eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 1 })
+	Eventually(t, "its session ends", func() bool { return r.Stats().Connections.Load() == 1 })
 	return req
 }
 
@@ -44,20 +45,20 @@ func forBoth(t *testing.T, run func(t *testing.T, idempotent bool)) {
 func TestRetryBetweenTwoTopics(t *testing.T) {
 	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
-		r := newRig(t)
-		req := r.leftBehind(t, 9, idempotent)
-		if err := r.broker.DeleteTopic(testTopic); err != nil {
+		r := NewRig(t)
+		req := leftBehind(r, t, 9, idempotent)
+		if err := r.Broker.DeleteTopic(Topic); err != nil {
 			t.Fatal(err)
 		}
-		c := r.dial(t)
-		if c.produce(req)[0].code == wire.None {
+		c := r.Dial(t)
+		if c.Produce(req)[0].Code == wire.None {
 			t.Error("got a success for a topic that does not exist")
 		}
-		if err := r.broker.CreateTopic(testTopic, 1, nil); err != nil {
+		if err := r.Broker.CreateTopic(Topic, 1, nil); err != nil {
 			t.Fatal(err)
 		}
-		expect(t, "once more", c.produce(req), []answerOf{{0, 0, 0}})
-		expect(t, "log end", c.end(0), 1)
+		Expect(t, "once more", c.Produce(req), []Answer{{0, 0, 0}})
+		Expect(t, "log end", c.End(0), 1)
 	})
 }
 
@@ -67,15 +68,15 @@ func TestRetryByAFormerID(t *testing.T) {
 	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
 		for _, version := range []int16{0, 12} { // version 12 returns topic ids
-			r := newRig(t)
+			r := NewRig(t)
 			m := kmsg.NewPtrMetadataRequest()
 			m.Version = version
-			c := r.dial(t)
-			c.ask(m)
-			c.conn.Close()
-			req := r.leftBehind(t, 13, idempotent)
-			r.remakeTopic(t)
-			expect(t, "retry", r.dial(t).produce(req)[0].code, 100)
+			c := r.Dial(t)
+			c.Ask(m)
+			c.Conn.Close()
+			req := leftBehind(r, t, 13, idempotent)
+			r.RemakeTopic(t)
+			Expect(t, "retry", r.Dial(t).Produce(req)[0].Code, 100)
 		}
 	})
 }
@@ -85,19 +86,19 @@ func TestRetryByAFormerID(t *testing.T) {
 func TestTopicIsRecreatedAmongMany(t *testing.T) {
 	t.Parallel()
 	forBoth(t, func(t *testing.T, idempotent bool) {
-		r := newRig(t)
+		r := NewRig(t)
 		for i := range 1000 {
-			r.cfg.Cluster.Watch(fmt.Sprint("other", i))
+			r.Config.Cluster.Watch(fmt.Sprint("other", i))
 		}
 		m := kmsg.NewPtrMetadataRequest()
 		m.Version = 12
-		c := r.dial(t)
-		c.ask(m)
-		c.conn.Close()
-		req := r.leftBehind(t, 9, idempotent)
-		r.remakeTopic(t)
-		c = r.dial(t)
-		expect(t, "retry", c.produce(req), []answerOf{{0, 0, 0}})
-		expect(t, "log end", c.end(0), 1)
+		c := r.Dial(t)
+		c.Ask(m)
+		c.Conn.Close()
+		req := leftBehind(r, t, 9, idempotent)
+		r.RemakeTopic(t)
+		c = r.Dial(t)
+		Expect(t, "retry", c.Produce(req), []Answer{{0, 0, 0}})
+		Expect(t, "log end", c.End(0), 1)
 	})
 }

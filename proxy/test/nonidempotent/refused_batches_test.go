@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
@@ -8,6 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
@@ -15,20 +17,20 @@ import (
 // slot. Another message must not get the same slot, since the broker would drop it.
 func TestSlotOfARefusedBatch(t *testing.T) {
 	t.Parallel()
-	r, release := newHoldingRig(t, kversion.V4_0_0())
-	retry := r.dial(t) // over the broker's own address
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
-	r.addr = r.Addr().String()
-	gone := r.dial(t)
-	gone.send(produceRequest(8, 1, plain(0, "a", 7)))
-	eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
-	gone.conn.Close()
-	eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
-	expect(t, "retry", retry.produce(produceRequest(8, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
+	r, release := NewHoldingRig(t, kversion.V4_0_0())
+	retry := r.Dial(t) // over the broker's own address
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 19), nil, true })
+	r.BrokerAddr = r.Addr().String()
+	gone := r.Dial(t)
+	gone.Send(ProduceRequest(8, 1, Plain(0, "a", 7)))
+	Eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
+	gone.Conn.Close()
+	Eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
+	Expect(t, "retry", retry.Produce(ProduceRequest(8, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
 	close(release)
-	eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
-	expect(t, "another message", r.dial(t).produce(produceRequest(8, 1, plain(0, "b", 8))), []answerOf{{0, 0, 1}})
-	expect(t, "log end", r.direct(t).end(0), 2)
+	Eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
+	Expect(t, "another message", r.Dial(t).Produce(ProduceRequest(8, 1, Plain(0, "b", 8))), []Answer{{0, 0, 1}})
+	Expect(t, "log end", r.Direct(t).End(0), 2)
 }
 
 // A client disconnects while its batch is in flight. The retry is refused, and the client
@@ -36,28 +38,28 @@ func TestSlotOfARefusedBatch(t *testing.T) {
 // well. That says nothing about the part. Each acknowledged record must be stored.
 func TestLateRefusalWhileAPartIsWritten(t *testing.T) {
 	t.Parallel()
-	r, release := newHoldingRig(t, kversion.V4_0_0())
-	retry := r.dial(t) // over the broker's own address
+	r, release := NewHoldingRig(t, kversion.V4_0_0())
+	retry := r.Dial(t) // over the broker's own address
 	for range 2 {
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 19), nil, true })
 	}
-	r.addr = r.Addr().String()
-	gone := r.dial(t)
-	gone.send(produceRequest(8, 1, plain(0, "ab", 7)))
-	eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
-	gone.conn.Close()
-	eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
-	expect(t, "retry", retry.produce(produceRequest(8, 1, plain(0, "ab", 7))), []answerOf{{0, 19, -1}})
+	r.BrokerAddr = r.Addr().String()
+	gone := r.Dial(t)
+	gone.Send(ProduceRequest(8, 1, Plain(0, "ab", 7)))
+	Eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
+	gone.Conn.Close()
+	Eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
+	Expect(t, "retry", retry.Produce(ProduceRequest(8, 1, Plain(0, "ab", 7))), []Answer{{0, 19, -1}})
 	answer := make(chan struct{})
-	held := r.holdProduce(answer)
-	id := retry.send(produceRequest(8, 1, plain(0, "a", 7)))
+	held := r.HoldProduce(answer)
+	id := retry.Send(ProduceRequest(8, 1, Plain(0, "a", 7)))
 	<-held
 	close(release)
-	eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
+	Eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
 	close(answer)
-	expect(t, "a part", answersOf(retry.receive(produceRequest(8, 1), id)), []answerOf{{0, 0, 0}})
-	expect(t, "the rest", retry.produce(produceRequest(8, 1, plain(0, "b", 7))), []answerOf{{0, 0, 1}})
-	expect(t, "log end", r.direct(t).end(0), 2)
+	Expect(t, "a part", AnswersOf(retry.Receive(ProduceRequest(8, 1), id)), []Answer{{0, 0, 0}})
+	Expect(t, "the rest", retry.Produce(ProduceRequest(8, 1, Plain(0, "b", 7))), []Answer{{0, 0, 1}})
+	Expect(t, "log end", r.Direct(t).End(0), 2)
 }
 
 // The first attempt is refused while the retry is in flight, and Oncegate is killed. The
@@ -71,25 +73,25 @@ func TestKilledAfterALateRefusal(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { j.Close() })
-	r, release := newHoldingRig(t, kversion.V4_0_0(), func(c *Config) { c.Journal = j })
-	retry := r.dial(t) // over the broker's own address
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 19), nil, true })
-	r.addr = r.Addr().String()
-	gone := r.dial(t)
-	gone.send(produceRequest(8, 1, plain(0, "a", 7)))
-	eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
-	gone.conn.Close()
-	eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
+	r, release := NewHoldingRig(t, kversion.V4_0_0(), func(c *proxy.Config) { c.Journal = j })
+	retry := r.Dial(t) // over the broker's own address
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 19), nil, true })
+	r.BrokerAddr = r.Addr().String()
+	gone := r.Dial(t)
+	gone.Send(ProduceRequest(8, 1, Plain(0, "a", 7)))
+	Eventually(t, "it is on its way", func() bool { return r.Stats().Stamped.Load() == 1 })
+	gone.Conn.Close()
+	Eventually(t, "it is open", func() bool { return r.OpenCopies() == 1 })
 	answer := make(chan struct{})
-	held := r.holdProduce(answer)
-	id := retry.send(produceRequest(8, 1, plain(0, "a", 7)))
+	held := r.HoldProduce(answer)
+	id := retry.Send(ProduceRequest(8, 1, Plain(0, "a", 7)))
 	<-held
 	close(release)
-	eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
-	second := (&journaled{r, dir}).kill(t)
+	Eventually(t, "the first connection has ended", func() bool { return r.Stats().Connections.Load() == 1 })
+	second := (&Journaled{Rig: r, Dir: dir}).Kill(t)
 	close(answer)
-	retry.receive(produceRequest(8, 1), id) // until it is stored
-	again := second.dial(t)
-	expect(t, "once more", again.produce(produceRequest(8, 1, plain(0, "a", 7))), []answerOf{{0, 0, 0}})
-	expect(t, "log end", again.end(0), 1)
+	retry.Receive(ProduceRequest(8, 1), id) // until it is stored
+	again := second.Dial(t)
+	Expect(t, "once more", again.Produce(ProduceRequest(8, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
+	Expect(t, "log end", again.End(0), 1)
 }

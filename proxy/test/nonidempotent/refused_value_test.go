@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"sync/atomic"
@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -21,9 +22,9 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 		log   string
 	}{"one key": {true, "bab"}, "no keys": {false, "ba"}} {
 		t.Run(name, func(t *testing.T) {
-			broker := fake.Start(t, kfake.SeedTopics(1, testTopic))
+			broker := fake.Start(t, kfake.SeedTopics(1, Topic))
 			var produces atomic.Int32
-			addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+			addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 				if x.Key != kmsg.Produce {
 					x.Pass()
 					return
@@ -37,21 +38,21 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 					x.Pass()
 				}
 			}))
-			r := newRigBefore(t, broker, []string{addr})
-			r.addr = r.Addr().String()
+			r := NewRigBefore(t, broker, []string{addr})
+			r.BrokerAddr = r.Addr().String()
 			write := func(value string) *kmsg.ProduceRequest {
-				b := plain(0, value, 7)
-				b.keyed = c.keyed
-				return produceRequest(9, 1, b)
+				b := Plain(0, value, 7)
+				b.Keyed = c.keyed
+				return ProduceRequest(9, 1, b)
 			}
-			client := r.dial(t)
-			first := client.send(write("a"))
-			client.send(write("b"))
-			expect(t, "first", answersOf(client.receive(write("a"), first)), []answerOf{{0, 0, 1}})
-			if _, err := readFrame(client.conn); err != nil {
-				expect(t, "retry", r.dial(t).produce(write("b")), []answerOf{{0, 0, 2}})
+			client := r.Dial(t)
+			first := client.Send(write("a"))
+			client.Send(write("b"))
+			Expect(t, "first", AnswersOf(client.Receive(write("a"), first)), []Answer{{0, 0, 1}})
+			if _, err := ReadFrame(client.Conn); err != nil {
+				Expect(t, "retry", r.Dial(t).Produce(write("b")), []Answer{{0, 0, 2}})
 			}
-			expect(t, "log", r.direct(t).values(), c.log)
+			Expect(t, "log", r.Direct(t).Values(), c.log)
 		})
 	}
 }

@@ -1,9 +1,10 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
 
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // A batch with two values of a key gets an error. The broker acknowledges its retry, but the client
@@ -12,31 +13,31 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 	t.Parallel()
 	for name, values := range map[string]string{"two values": "12", "control: one value": "1"} {
 		t.Run(name, func(t *testing.T) {
-			r, req := errorRig(t, 7, true), produceValues(values)
-			c := r.dial(t)
-			expect(t, "answer", c.produce(req), []answerOf{{0, 7, -1}})
+			r, req := ErrorRig(t, 7, true), produceValues(values)
+			c := r.Dial(t)
+			Expect(t, "answer", c.Produce(req), []Answer{{0, 7, -1}})
 			release := make(chan struct{})
-			held := r.holdProduce(release)
-			c.send(req)
+			held := r.HoldProduce(release)
+			c.Send(req)
 			<-held
-			var s *session
-			r.sum(func(one *session) int { s = one; return 0 })
+			var s *Session
+			r.Sum(func(one *Session) int { s = one; return 0 })
 			func() {
 				s.OutboxMu.Lock() // no answer is written
 				defer s.OutboxMu.Unlock()
 				close(release)
-				eventually(t, "the broker has answered", func() bool {
+				Eventually(t, "the broker has answered", func() bool {
 					conn := s.Client().Conn
 					conn.Lock()
 					defer conn.Unlock()
 					return conn.Queued(0).Batches[0].Fate == step.Settled
 				})
-				c.conn.Close()
-				eventually(t, "the end is noticed", s.Client().Gone.Load)
+				c.Conn.Close()
+				Eventually(t, "the end is noticed", s.Client().Gone.Load)
 			}()
-			c = r.dial(t)
-			expect(t, "retry", c.produce(req), []answerOf{{0, 0, 0}})
-			expect(t, "log", c.values(), values)
+			c = r.Dial(t)
+			Expect(t, "retry", c.Produce(req), []Answer{{0, 0, 0}})
+			Expect(t, "log", c.Values(), values)
 		})
 	}
 }

@@ -1,9 +1,8 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // All addresses now lead to another cluster, such as a standby, and the brokers close
@@ -19,10 +19,10 @@ import (
 // producers, and their batches would be taken for those of the others.
 func TestProducerIDsOfTheNextCluster(t *testing.T) {
 	t.Parallel()
-	ours, other := clusterAt(t, freePort(t), "ours"), clusterAt(t, freePort(t), "other")
+	ours, other := ClusterAt(t, FreePort(t), "ours"), ClusterAt(t, FreePort(t), "other")
 	var mu sync.Mutex
 	target, own := ours, []net.Conn(nil)
-	addr := listenBefore(t, ours.ListenAddrs()[0], func(client, server net.Conn) {
+	addr := ListenBefore(t, ours.ListenAddrs()[0], func(client, server net.Conn) {
 		mu.Lock()
 		to := target
 		own = append(own, client)
@@ -41,7 +41,7 @@ func TestProducerIDsOfTheNextCluster(t *testing.T) {
 	for id, k := range map[string]*kfake.Cluster{"ours": ours, "other": other} {
 		k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			k.KeepControl()
-			return metadataAt(id, addr, req), nil, true
+			return MetadataAt(id, addr, req), nil, true
 		})
 	}
 	other.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -50,18 +50,18 @@ func TestProducerIDsOfTheNextCluster(t *testing.T) {
 		resp.ProducerID = 7
 		return resp, nil, true
 	})
-	r := newRigBefore(t, ours, []string{addr})
-	r.addr = r.Addr().String()
-	direct, there := (&rig{broker: ours}).direct(t), (&rig{broker: other}).direct(t)
-	expect(t, "another producer", direct.produce(produceRequest(9, -1, testBatch{pid: 7, count: 1})), []answerOf{{0, 0, 0}})
+	r := NewRigBefore(t, ours, []string{addr})
+	r.BrokerAddr = r.Addr().String()
+	direct, there := (&Rig{Broker: ours}).Direct(t), (&Rig{Broker: other}).Direct(t)
+	Expect(t, "another producer", direct.Produce(ProduceRequest(9, -1, Batch{PID: 7, Count: 1})), []Answer{{0, 0, 0}})
 
 	mu.Lock()
 	idle := own
 	mu.Unlock()
-	var clients []*testClient
+	var clients []*Client
 	for range 3 {
-		c := r.dial(t)
-		c.ask(kmsg.NewPtrApiVersionsRequest())
+		c := r.Dial(t)
+		c.Ask(kmsg.NewPtrApiVersionsRequest())
 		clients = append(clients, c)
 	}
 	mu.Lock()
@@ -72,11 +72,11 @@ func TestProducerIDsOfTheNextCluster(t *testing.T) {
 	}
 	successes := int64(1)
 	for i, c := range clients {
-		req := produceRequest(9, 1, plain(0, string(rune('a'+i)), 1))
-		if c.sendQuietly(req) != nil {
+		req := ProduceRequest(9, 1, Plain(0, string(rune('a'+i)), 1))
+		if c.SendQuietly(req) != nil {
 			continue
 		}
-		answer, err := readFrame(c.conn)
+		answer, err := ReadFrame(c.Conn)
 		if err != nil {
 			continue // the client connects again
 		}
@@ -84,22 +84,11 @@ func TestProducerIDsOfTheNextCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answersOf(resp)[0].code == wire.None {
+		if AnswersOf(resp)[0].Code == wire.None {
 			successes++
 		}
 	}
-	if got := direct.end(0) + there.end(0); got < successes {
+	if got := direct.End(0) + there.End(0); got < successes {
 		t.Errorf("%d batches were answered with success, but only %d are stored", successes, got)
 	}
-}
-
-// metadataAt returns the metadata of a cluster with one broker, at addr, and no topic.
-func metadataAt(id, addr string, req kmsg.Request) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.MetadataResponse)
-	host, port, _ := net.SplitHostPort(addr)
-	n, _ := strconv.Atoi(port)
-	broker := kmsg.NewMetadataResponseBroker()
-	broker.Host, broker.Port = host, int32(n)
-	resp.ClusterID, resp.Brokers = &id, []kmsg.MetadataResponseBroker{broker}
-	return resp
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"bytes"
@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -45,8 +46,8 @@ func TestValuesAreSentAgain(t *testing.T) {
 		"old broker that can't be read":        {rounds: []string{"a?", "ab"}, direct: "ab", through: "ab", old: true, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			expect(t, "without Oncegate", s.play(t, false), s.direct)
-			expect(t, "with Oncegate", s.play(t, true), s.through)
+			Expect(t, "without Oncegate", s.play(t, false), s.direct)
+			Expect(t, "with Oncegate", s.play(t, true), s.through)
 		})
 	}
 }
@@ -57,18 +58,18 @@ func (s story) play(t *testing.T, through bool) string {
 	if s.old {
 		versions.SetMaxKeyVersion(int16(kmsg.Metadata), ask.WithTopicIDs-1)
 	}
-	broker := fake.Start(t, kfake.SeedTopics(1, testTopic), kfake.MaxVersions(versions))
+	broker := fake.Start(t, kfake.SeedTopics(1, Topic), kfake.MaxVersions(versions))
 	var failing, unreadable atomic.Bool
 	unreadable.Store(s.unreadable)
 	broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.Topics = []kmsg.FetchResponseTopic{{Topic: testTopic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
 		return resp, nil, unreadable.Load()
 	})
 	stores := make(chan bool, ownids.Most)
 	defer close(stores)
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key != kmsg.Produce || !failing.Load() {
 			x.Pass()
 			return
@@ -77,63 +78,51 @@ func (s story) play(t *testing.T, through bool) string {
 			x.Forward()
 		}
 		header := append(bytes.Clone(x.Request[4:8]), 0) // the correlation id, and no tags
-		x.Answer(refusal(produceValues("x"), wire.NotLeaderOrFollower).AppendTo(header))
+		x.Answer(Refusal(produceValues("x"), wire.NotLeaderOrFollower).AppendTo(header))
 	}))
-	r := &rig{broker: broker, addr: addr}
+	r := &Rig{Broker: broker, BrokerAddr: addr}
 	if through {
-		r = newRigBefore(t, broker, []string{addr}, func(c *Config) { c.GiveUp = time.Minute })
-		r.addr = r.Addr().String()
+		r = NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = time.Minute })
+		r.BrokerAddr = r.Addr().String()
 	}
-	c := r.dial(t)
+	c := r.Dial(t)
 	for _, round := range s.rounds {
 		batches, code := strings.Fields(round), int16(wire.None)
 		failing.Store(strings.ContainsAny(round, "!?"))
-		first := c.sendTogether(batches)
+		first := sendTogether(c, batches)
 		if failing.Load() {
-			eventually(t, "all are in flight", func() bool { return !through || r.Stats().Stamped.Load() == uint64(c.next) })
+			Eventually(t, "all are in flight", func() bool { return !through || r.Stats().Stamped.Load() == uint64(c.Next) })
 			for _, b := range batches {
 				stores <- strings.HasSuffix(b, "!")
 			}
 			code = wire.NotLeaderOrFollower
 		}
 		for i, b := range batches {
-			expect(t, b, answersOf(c.receive(produceValues(b), first+int32(i)))[0].code, code)
+			Expect(t, b, AnswersOf(c.Receive(produceValues(b), first+int32(i)))[0].Code, code)
 		}
 	}
 	unreadable.Store(false)
-	return r.direct(t).values()
+	return r.Direct(t).Values()
 }
 
 // sendTogether sends a request for each batch, all in one write. It returns the first
 // correlation id.
-func (c *testClient) sendTogether(batches []string) (first int32) {
+func sendTogether(c *Client, batches []string) (first int32) {
 	var all bytes.Buffer
-	first = c.next + 1
+	first = c.Next + 1
 	for _, b := range batches {
-		c.next++
-		writeFrame(&all, wire.AppendRequest(nil, c.next, c.name, produceValues(strings.TrimRight(b, "!?"))))
+		c.Next++
+		WriteFrame(&all, wire.AppendRequest(nil, c.Next, c.Name, produceValues(strings.TrimRight(b, "!?"))))
 	}
-	if _, err := all.WriteTo(c.conn); err != nil {
-		c.t.Fatal(err)
+	if _, err := all.WriteTo(c.Conn); err != nil {
+		c.T.Fatal(err)
 	}
 	return first
 }
 
 // produceValues returns a request that writes each letter as a value of one key.
 func produceValues(letters string) *kmsg.ProduceRequest {
-	b := plain(0, letters, 7)
-	b.keyed = true
-	return produceRequest(9, 1, b)
-}
-
-// values returns the values in partition 0, joined.
-func (c *testClient) values() (all string) {
-	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.Version, part.PartitionMaxBytes = 11, 1<<20
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: testTopic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	got, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &c.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	for _, r := range got.Records {
-		all += string(r.Value)
-	}
-	return all
+	b := Plain(0, letters, 7)
+	b.Keyed = true
+	return ProduceRequest(9, 1, b)
 }

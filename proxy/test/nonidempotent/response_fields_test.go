@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 func firstAnswer(r kmsg.Response) *kmsg.ProduceResponseTopicPartition {
@@ -15,9 +17,9 @@ func firstAnswer(r kmsg.Response) *kmsg.ProduceResponseTopicPartition {
 }
 
 // answerNext makes the broker answer the next Produce request with an error, and with what f adds.
-func (r *rig) answerNext(code int16, f func(*kmsg.ProduceResponse)) {
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		resp := refusal(req, code).(*kmsg.ProduceResponse)
+func answerNext(r *Rig, code int16, f func(*kmsg.ProduceResponse)) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := Refusal(req, code).(*kmsg.ProduceResponse)
 		resp.Topics[0].TopicID = req.(*kmsg.ProduceRequest).Topics[0].TopicID
 		f(resp)
 		return resp, nil, true
@@ -28,39 +30,39 @@ func (r *rig) answerNext(code int16, f func(*kmsg.ProduceResponse)) {
 func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change []func(*Config)
-		before func(*testing.T, *rig)
+		change []func(*proxy.Config)
+		before func(*testing.T, *Rig)
 	}{
-		"left out": {nil, func(t *testing.T, r *rig) { r.giveUpOn(t, r.dial(t), writeWords(9, "a c", recent), false) }},
-		"old slot": {nil, func(t *testing.T, r *rig) { r.giveUpOn(t, r.dial(t), writeWords(9, "b d", recent), true) }},
-		"keys":     {[]func(*Config){byContent}, func(t *testing.T, r *rig) { r.insist(t, plain(0, "ac", recent)) }},
-		"old slot of keys": {[]func(*Config){byContent}, func(t *testing.T, r *rig) {
-			r.insist(t, plain(0, "x", recent))
-			r.answerNext(wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
-			r.dial(t).produce(writeWords(9, "b d", recent))
+		"left out": {nil, func(t *testing.T, r *Rig) { giveUpOn(r, t, r.Dial(t), writeWords(9, "a c", Recent), false) }},
+		"old slot": {nil, func(t *testing.T, r *Rig) { giveUpOn(r, t, r.Dial(t), writeWords(9, "b d", Recent), true) }},
+		"keys":     {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) { r.Insist(t, Plain(0, "ac", Recent)) }},
+		"old slot of keys": {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) {
+			r.Insist(t, Plain(0, "x", Recent))
+			answerNext(r, wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
+			r.Dial(t).Produce(writeWords(9, "b d", Recent))
 		}},
 	} {
 		for _, version := range []int16{8, 9, 12} {
 			t.Run(fmt.Sprint(name, version), func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t, c.change...)
+				r := NewRig(t, c.change...)
 				c.before(t, r)
-				r.answerNext(87, func(resp *kmsg.ProduceResponse) {
+				answerNext(r, 87, func(resp *kmsg.ProduceResponse) {
 					told := firstAnswer(resp)
 					told.LogStartOffset, told.ErrorMessage, resp.ThrottleMillis = 5, kmsg.StringPtr("[RecordError(batchIndex=1, message='x')]"), 9
 					told.ErrorRecords = []kmsg.ProduceResponseTopicPartitionErrorRecord{{RelativeOffset: 1, ErrorMessage: kmsg.StringPtr("of message with offset 1")}}
 					told.UnknownTags.Set(7, []byte("new"))
 				})
-				resp := r.dial(t).ask(writeWords(version, "a b c d", recent))
+				resp := r.Dial(t).Ask(writeWords(version, "a b c d", Recent))
 				got := firstAnswer(resp)
 				if len(got.ErrorRecords) != 1 {
 					t.Fatalf("no record is blamed: %+v", got)
 				}
-				expect(t, "answer", []any{got.ErrorCode, got.LogStartOffset, *got.ErrorMessage}, []any{87, 5, "[RecordError(batchIndex=3, message='x')]"})
-				expect(t, "record", []any{got.ErrorRecords[0].RelativeOffset, *got.ErrorRecords[0].ErrorMessage}, []any{3, "of message with offset 3"})
+				Expect(t, "answer", []any{got.ErrorCode, got.LogStartOffset, *got.ErrorMessage}, []any{87, 5, "[RecordError(batchIndex=3, message='x')]"})
+				Expect(t, "record", []any{got.ErrorRecords[0].RelativeOffset, *got.ErrorRecords[0].ErrorMessage}, []any{3, "of message with offset 3"})
 				if name != "old slot of keys" { // that is written over another connection, in version 8
-					expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
-					expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
+					Expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
+					Expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
 				}
 			})
 		}
@@ -71,84 +73,84 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 // learns the new leader, with an address of Oncegate's.
 func TestNewLeaderFromOwnRequest(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.giveUpOn(t, r.dial(t), writeWords(9, "a b", recent), true)
-	r.answerNext(wire.NotLeaderOrFollower, func(resp *kmsg.ProduceResponse) {
+	r := NewRig(t)
+	giveUpOn(r, t, r.Dial(t), writeWords(9, "a b", Recent), true)
+	answerNext(r, wire.NotLeaderOrFollower, func(resp *kmsg.ProduceResponse) {
 		leader := &firstAnswer(resp).CurrentLeader
 		leader.LeaderID, leader.LeaderEpoch = 0, 4
-		resp.Brokers = []kmsg.ProduceResponseBroker{{NodeID: 0, Host: "127.0.0.1", Port: portNumber(t, r.broker.ListenAddrs()[0])}}
+		resp.Brokers = []kmsg.ProduceResponseBroker{{NodeID: 0, Host: "127.0.0.1", Port: portNumber(t, r.Broker.ListenAddrs()[0])}}
 	})
-	resp := r.dial(t).ask(writeWords(10, "a", recent)).(*kmsg.ProduceResponse)
+	resp := r.Dial(t).Ask(writeWords(10, "a", Recent)).(*kmsg.ProduceResponse)
 	got := firstAnswer(resp)
-	expect(t, "leader", []any{got.ErrorCode, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch}, []any{wire.NotLeaderOrFollower, 0, 4})
+	Expect(t, "leader", []any{got.ErrorCode, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch}, []any{wire.NotLeaderOrFollower, 0, 4})
 	if len(resp.Brokers) != 1 {
 		t.Fatalf("endpoints: %v", resp.Brokers)
 	}
-	expect(t, "port", resp.Brokers[0].Port, portNumber(t, r.addr))
+	Expect(t, "port", resp.Brokers[0].Port, portNumber(t, r.BrokerAddr))
 }
 
 func portNumber(t *testing.T, addr string) (port int32) {
 	t.Helper()
 	_, err := fmt.Sscanf(addr, "127.0.0.1:%d", &port)
-	expect(t, addr, err, nil)
+	Expect(t, addr, err, nil)
 	return port
 }
 
 // The broker throttles a request of Oncegate's own. Its connection is the client's, so the client is told.
 func TestThrottleFromOwnRequest(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.giveUpOn(t, r.dial(t), writeWords(9, "a b", recent), true)
-	r.answerNext(wire.None, func(resp *kmsg.ProduceResponse) { firstAnswer(resp).BaseOffset, resp.ThrottleMillis = 0, 9 })
-	resp := r.dial(t).ask(writeWords(9, "a", recent)).(*kmsg.ProduceResponse)
-	expect(t, "answer", []any{answersOf(resp), resp.ThrottleMillis}, []any{[]answerOf{{}}, 9})
+	r := NewRig(t)
+	giveUpOn(r, t, r.Dial(t), writeWords(9, "a b", Recent), true)
+	answerNext(r, wire.None, func(resp *kmsg.ProduceResponse) { firstAnswer(resp).BaseOffset, resp.ThrottleMillis = 0, 9 })
+	resp := r.Dial(t).Ask(writeWords(9, "a", Recent)).(*kmsg.ProduceResponse)
+	Expect(t, "answer", []any{AnswersOf(resp), resp.ThrottleMillis}, []any{[]Answer{{}}, 9})
 }
 
 // Kafka answers a duplicate with its timestamp as the log append time. A client without a producer id
 // has sent no duplicate.
 func TestRefilledSlotHasNoLogAppendTime(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.giveUpOn(t, r.dial(t), writeWords(9, "a", recent), true)
-	r.answerNext(wire.None, func(resp *kmsg.ProduceResponse) {
+	r := NewRig(t)
+	giveUpOn(r, t, r.Dial(t), writeWords(9, "a", Recent), true)
+	answerNext(r, wire.None, func(resp *kmsg.ProduceResponse) {
 		told := firstAnswer(resp)
-		told.BaseOffset, told.LogStartOffset, told.LogAppendTime = 3, 2, recent
+		told.BaseOffset, told.LogStartOffset, told.LogAppendTime = 3, 2, Recent
 		told.UnknownTags.Set(7, []byte("new"))
 	})
-	got := firstAnswer(r.dial(t).ask(writeWords(9, "a", recent+1)))
-	expect(t, "answer", []int64{got.BaseOffset, got.LogStartOffset, got.LogAppendTime}, []int64{3, 2, -1})
-	expect(t, "unknown tags", got.UnknownTags.Len(), 1)
+	got := firstAnswer(r.Dial(t).Ask(writeWords(9, "a", Recent+1)))
+	Expect(t, "answer", []int64{got.BaseOffset, got.LogStartOffset, got.LogAppendTime}, []int64{3, 2, -1})
+	Expect(t, "unknown tags", got.UnknownTags.Len(), 1)
 }
 
 // Kafka repeats a name that is not UTF-8 with U+FFFD in it. The client gets that answer, and so do the
 // request's other topics.
 func TestTopicNameIsNotUTF8(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.answerNext(3, func(resp *kmsg.ProduceResponse) {
+	r := NewRig(t)
+	answerNext(r, 3, func(resp *kmsg.ProduceResponse) {
 		resp.Topics = resp.Topics[:2] // the last two are the same topic for Kafka
 		resp.Topics[1].Topic = "a\uFFFDb"
 	})
-	c, req := r.dial(t), writeWords(9, "a", recent)
+	c, req := r.Dial(t), writeWords(9, "a", Recent)
 	for _, name := range []string{"a\xffb", "a\xe2\x82b"} {
 		topic := req.Topics[0]
 		topic.Topic = name
 		req.Topics = append(req.Topics, topic)
 	}
-	resp := c.ask(req).(*kmsg.ProduceResponse)
-	expect(t, "answers", []any{answersOf(resp), resp.Topics[1].Topic}, []any{[]answerOf{{0, 3, -1}, {0, 3, -1}}, "a\uFFFDb"})
-	expect(t, "next request", c.produce(writeWords(9, "a", recent)), []answerOf{{}})
+	resp := c.Ask(req).(*kmsg.ProduceResponse)
+	Expect(t, "answers", []any{AnswersOf(resp), resp.Topics[1].Topic}, []any{[]Answer{{0, 3, -1}, {0, 3, -1}}, "a\uFFFDb"})
+	Expect(t, "next request", c.Produce(writeWords(9, "a", Recent)), []Answer{{}})
 }
 
 // refuseStamps makes the broker answer with an error to each batch for which it is true.
-func (r *rig) refuseStamps(code int16, is func(producerID int64) bool) {
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+func refuseStamps(r *Rig, code int16, is func(producerID int64) bool) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		if h.ProducerID < 0 || !is(h.ProducerID) {
 			return nil, nil, false
 		}
-		return refusal(req, code), nil, true
+		return Refusal(req, code), nil, true
 	})
 }
 
@@ -160,26 +162,26 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 		for _, doubt := range []bool{false, true} { // whether an earlier attempt may have filled the slot
 			t.Run(fmt.Sprint(code, " in doubt=", doubt), func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
-				c, req := r.dial(t), writeWords(9, "a", recent)
+				r := NewRig(t)
+				c, req := r.Dial(t), writeWords(9, "a", Recent)
 				if doubt {
-					r.answerNext(wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
-					expect(t, "first", c.produce(req)[0].code, wire.RequestTimedOut)
+					answerNext(r, wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
+					Expect(t, "first", c.Produce(req)[0].Code, wire.RequestTimedOut)
 				}
 				var refused atomic.Int64 // the first producer id, plus 1
-				r.refuseStamps(code, func(id int64) bool {
+				refuseStamps(r, code, func(id int64) bool {
 					refused.CompareAndSwap(0, id+1)
 					return code == 31 || code == 43 || refused.Load() == id+1
 				})
-				got := c.produce(req)[0]
-				expect(t, "error", got.code, wire.NotEnoughReplicas)
+				got := c.Produce(req)[0]
+				Expect(t, "error", got.Code, wire.NotEnoughReplicas)
 				if code == 43 { // the topic is remembered
-					c = r.dial(t)
+					c = r.Dial(t)
 				}
-				for tries := 0; got.code == wire.NotEnoughReplicas && tries < 2; tries++ {
-					got = c.produce(req)[0]
+				for tries := 0; got.Code == wire.NotEnoughReplicas && tries < 2; tries++ {
+					got = c.Produce(req)[0]
 				}
-				expect(t, "retry", got, answerOf{})
+				Expect(t, "retry", got, Answer{})
 			})
 		}
 	}
@@ -188,11 +190,11 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 // The same for records with keys. They get a new slot at once.
 func TestForgottenStampOfKeys(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, byContent)
-	r.insist(t, plain(0, "a", recent))
+	r := NewRig(t, ByContent)
+	r.Insist(t, Plain(0, "a", Recent))
 	var refused atomic.Int64
-	r.refuseStamps(49, func(id int64) bool { return refused.CompareAndSwap(0, id+1) || refused.Load() == id+1 })
-	c, req := r.dial(t), writeWords(9, "b", recent)
-	expect(t, "error", c.produce(req)[0].code, wire.NotEnoughReplicas)
-	expect(t, "retry", c.produce(req), []answerOf{{0, 0, 1}})
+	refuseStamps(r, 49, func(id int64) bool { return refused.CompareAndSwap(0, id+1) || refused.Load() == id+1 })
+	c, req := r.Dial(t), writeWords(9, "b", Recent)
+	Expect(t, "error", c.Produce(req)[0].Code, wire.NotEnoughReplicas)
+	Expect(t, "retry", c.Produce(req), []Answer{{0, 0, 1}})
 }

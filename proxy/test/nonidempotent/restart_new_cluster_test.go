@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // The brokers have no topic ids. A batch gets an error, and Oncegate is restarted in front of
@@ -15,18 +16,18 @@ import (
 func TestAnotherClusterAfterARestart(t *testing.T) {
 	t.Parallel()
 	start := func(id string) *kfake.Cluster {
-		broker := newBroker(t, kfake.MaxVersions(kversion.V2_6_0()), kfake.ClusterID(id))
+		broker := NewBroker(t, kfake.MaxVersions(kversion.V2_6_0()), kfake.ClusterID(id))
 		return broker
 	}
 	blue, green := start("blue"), start("green")
-	r, stamped := newJournaled(t, blue, t.TempDir()), make(chan int64, 1)
+	r, stamped := NewJournaled(t, blue, t.TempDir()), make(chan int64, 1)
 	blue.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		stamped <- h.ProducerID
-		return refusal(req, 7), nil, true
+		return Refusal(req, 7), nil, true
 	})
-	req := produceRequest(8, 1, plain(0, "a", 7))
-	expect(t, "answer", r.dial(t).produce(req), []answerOf{{0, 7, -1}})
+	req := ProduceRequest(8, 1, Plain(0, "a", 7))
+	Expect(t, "answer", r.Dial(t).Produce(req), []Answer{{0, 7, -1}})
 	pid := <-stamped
 	for _, c := range []struct {
 		broker      *kfake.Cluster
@@ -35,10 +36,10 @@ func TestAnotherClusterAfterARestart(t *testing.T) {
 		{blue, "a", "a"}, // the control: in the same cluster, the slot holds the original
 		{green, "x", "xa"},
 	} {
-		r.broker = c.broker
-		direct := r.direct(t)
-		expect(t, "the slot", direct.produce(produceRequest(8, -1, testBatch{pid: pid, values: c.inSlot})), []answerOf{{0, 0, 0}})
-		expect(t, "retry", r.kill(t).dial(t).produce(req)[0].code, 0)
-		expect(t, "log", direct.values(), c.log)
+		r.Broker = c.broker
+		direct := r.Direct(t)
+		Expect(t, "the slot", direct.Produce(ProduceRequest(8, -1, Batch{PID: pid, Values: c.inSlot})), []Answer{{0, 0, 0}})
+		Expect(t, "retry", r.Kill(t).Dial(t).Produce(req)[0].Code, 0)
+		Expect(t, "log", direct.Values(), c.log)
 	}
 }

@@ -1,7 +1,6 @@
-package proxy
+package nonidempotent_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -13,50 +12,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/proxy/frame"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
-// hangUp sends batches and closes the client's connection before they are answered. It returns
-// once Oncegate has the broker's answer.
-func (r *rig) hangUp(t *testing.T, c *testClient, batches ...testBatch) {
-	t.Helper()
-	sessions := func() int { return r.sum(func(*session) int { return 1 }) }
-	before, open := r.Stats().Stamped.Load(), r.OpenCopies()
-	release := make(chan struct{})
-	r.holdProduce(release)
-	c.send(produceRequest(9, 1, batches...))
-	eventually(t, "the request is forwarded", func() bool { return r.Stats().Stamped.Load() == before+uint64(len(batches)) })
-	all := sessions()
-	c.conn.Close()
-	eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == open+len(batches) })
-	close(release)
-	eventually(t, "the broker has answered", func() bool { return sessions() < all })
-}
-
 // A client sends a request for many partitions again. One question about the topic is enough.
 func TestRetryForManyPartitions(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	var all []testBatch
-	for p := range int32(testPartitions) {
-		all = append(all, plain(p, "a", 7))
+	r := NewRig(t)
+	var all []Batch
+	for p := range int32(Partitions) {
+		all = append(all, Plain(p, "a", 7))
 	}
-	r.hangUp(t, r.dial(t), all...)
+	r.HangUp(t, r.Dial(t), all...)
 	var questions atomic.Int32
-	r.broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.broker.KeepControl()
+	r.Broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
 		if req.GetVersion() == ask.WithTopicIDs {
 			questions.Add(1)
 		}
 		return nil, nil, false
 	})
-	c := r.dial(t)
-	for _, got := range c.produce(produceRequest(9, 1, all...)) {
-		expect(t, "answer", got, answerOf{got.partition, 0, 0})
-		expect(t, "log end", c.end(got.partition), 1)
+	c := r.Dial(t)
+	for _, got := range c.Produce(ProduceRequest(9, 1, all...)) {
+		Expect(t, "answer", got, Answer{got.Partition, 0, 0})
+		Expect(t, "log end", c.End(got.Partition), 1)
 	}
 	if n := questions.Load(); n > 2 { // the first one is asked in each session
 		t.Errorf("%d questions", n)
@@ -67,16 +50,16 @@ func TestRetryForManyPartitions(t *testing.T) {
 // stored once, and the retry gets the offsets of the original, whatever timestamps it has.
 func TestUnansweredRetry(t *testing.T) {
 	t.Parallel()
-	for name, again := range map[string]testBatch{"same bytes": plain(0, "ab", 7), "later timestamps": plain(0, "ab", 8)} {
+	for name, again := range map[string]Batch{"same bytes": Plain(0, "ab", 7), "later timestamps": Plain(0, "ab", 8)} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.hangUp(t, r.dial(t), plain(0, "ab", 7))
-			c := r.dial(t)
-			expect(t, "retry", c.produce(produceRequest(9, 1, again)), []answerOf{{0, 0, 0}})
-			expect(t, "log end", c.end(0), 2)
-			expect(t, "records left out", r.Stats().RecordsLeftOut.Load(), 2)
-			r.Stats().Clients.Each(func(_ string, c stats.ClientCounts) { expect(t, "retries", c.Retries, 1) })
-			expect(t, "the same once more", c.produce(produceRequest(9, 1, again)), []answerOf{{0, 0, 2}})
+			r := NewRig(t)
+			r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+			c := r.Dial(t)
+			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, again)), []Answer{{0, 0, 0}})
+			Expect(t, "log end", c.End(0), 2)
+			Expect(t, "records left out", r.Stats().RecordsLeftOut.Load(), 2)
+			r.Stats().Clients.Each(func(_ string, c stats.ClientCounts) { Expect(t, "retries", c.Retries, 1) })
+			Expect(t, "the same once more", c.Produce(ProduceRequest(9, 1, again)), []Answer{{0, 0, 2}})
 		})
 	}
 }
@@ -86,25 +69,25 @@ func TestUnansweredRetry(t *testing.T) {
 func TestRetryOverAnOlderConnection(t *testing.T) {
 	t.Parallel()
 	release, held := make(chan struct{}), make(chan struct{})
-	r, l := newLyingRig(t, func([]byte, []byte) ([]byte, bool) {
+	r, l := NewLyingRig(t, func([]byte, []byte) ([]byte, bool) {
 		held <- struct{}{}
 		<-release
 		return nil, false
 	})
-	other := r.dial(t)
+	other := r.Dial(t)
 	for i := range int64(50) {
-		expect(t, "before", other.produce(produceRequest(9, 1, plain(1, "x", 1)))[0].code, 0)
-		c := r.dial(t)
-		l.once()
-		c.send(produceRequest(9, 1, plain(0, "a", 7)))
+		Expect(t, "before", other.Produce(ProduceRequest(9, 1, Plain(1, "x", 1)))[0].Code, 0)
+		c := r.Dial(t)
+		l.Once()
+		c.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
 		<-held
 		// Close alone does nothing while a child process, which another test starts, holds the socket.
-		c.conn.(*net.TCPConn).CloseWrite()
-		c.conn.(*net.TCPConn).CloseRead()
-		c.conn.Close()
-		id := other.send(produceRequest(9, 1, plain(0, "a", 7)))
+		c.Conn.(*net.TCPConn).CloseWrite()
+		c.Conn.(*net.TCPConn).CloseRead()
+		c.Conn.Close()
+		id := other.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
 		release <- struct{}{}
-		expect(t, "retry", answersOf(other.receive(produceRequest(9, 1), id)), []answerOf{{0, 0, i}})
+		Expect(t, "retry", AnswersOf(other.Receive(ProduceRequest(9, 1), id)), []Answer{{0, 0, i}})
 	}
 }
 
@@ -113,23 +96,23 @@ func TestRetryOverAnOlderConnection(t *testing.T) {
 func TestRegroupedRetry(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		retries []testBatch
+		retries []Batch
 		offsets []int64 // −1 if the records are not next to each other in the log
 		end     int64
 	}{
-		"joined with new ones": {[]testBatch{plain(0, "abcd", 7)}, []int64{0}, 4},
-		"split":                {[]testBatch{plain(0, "a", 7), plain(0, "bc", 7)}, []int64{0, 1}, 3},
-		"split anew":           {[]testBatch{plain(0, "a", 8), plain(0, "b", 9), plain(0, "cd", 9)}, []int64{0, 1, 2}, 4},
-		"shifted":              {[]testBatch{plain(0, "zab", 7), plain(0, "c", 7)}, []int64{-1, 2}, 4},
+		"joined with new ones": {[]Batch{Plain(0, "abcd", 7)}, []int64{0}, 4},
+		"split":                {[]Batch{Plain(0, "a", 7), Plain(0, "bc", 7)}, []int64{0, 1}, 3},
+		"split anew":           {[]Batch{Plain(0, "a", 8), Plain(0, "b", 9), Plain(0, "cd", 9)}, []int64{0, 1, 2}, 4},
+		"shifted":              {[]Batch{Plain(0, "zab", 7), Plain(0, "c", 7)}, []int64{-1, 2}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.hangUp(t, r.dial(t), plain(0, "abc", 7))
-			retry := r.dial(t)
+			r := NewRig(t)
+			r.HangUp(t, r.Dial(t), Plain(0, "abc", 7))
+			retry := r.Dial(t)
 			for i, b := range c.retries {
-				expect(t, "answer", retry.produce(produceRequest(9, 1, b)), []answerOf{{0, 0, c.offsets[i]}})
+				Expect(t, "answer", retry.Produce(ProduceRequest(9, 1, b)), []Answer{{0, 0, c.offsets[i]}})
 			}
-			expect(t, "log end", retry.end(0), c.end)
+			Expect(t, "log end", retry.End(0), c.end)
 		})
 	}
 }
@@ -144,15 +127,15 @@ func TestEqualMessagesAreStored(t *testing.T) {
 		"open":   func(net.Conn) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := NewRig(t)
 			for i := range int64(20) {
-				c := r.dial(t)
+				c := r.Dial(t)
 				for n, time := range []int64{-1, 7} { // no timestamp, and one that many messages may share
-					expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "aa", time))), []answerOf{{0, 0, 4*i + 2*int64(n)}})
+					Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "aa", time))), []Answer{{0, 0, 4*i + 2*int64(n)}})
 				}
-				end(c.conn)
+				end(c.Conn)
 			}
-			expect(t, "log end", r.dial(t).end(0), 80)
+			Expect(t, "log end", r.Dial(t).End(0), 80)
 		})
 	}
 }
@@ -161,41 +144,41 @@ func TestEqualMessagesAreStored(t *testing.T) {
 // reading it. That counts as a success, so the next equal record is stored.
 func TestUnreadAnswerCounts(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	c.send(produceRequest(9, 1, plain(0, "a", 7)))
-	eventually(t, "it is stored", func() bool { return r.dial(t).end(0) == 1 })
-	s := r.sessionOf(t, c)
-	eventually(t, "the answer is written", func() bool { return s.Taken.Load() > 0 })
-	c.conn.Close()
-	c = r.dial(t)
-	expect(t, "another", c.produce(produceRequest(9, 1, plain(0, "a", 7))), []answerOf{{0, 0, 1}})
+	r := NewRig(t)
+	c := r.Dial(t)
+	c.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
+	Eventually(t, "it is stored", func() bool { return r.Dial(t).End(0) == 1 })
+	s := r.SessionOf(t, c)
+	Eventually(t, "the answer is written", func() bool { return s.Taken.Load() > 0 })
+	c.Conn.Close()
+	c = r.Dial(t)
+	Expect(t, "another", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 1}})
 }
 
 // Equal records of another client are new.
 func TestClientsAreToldApart(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.hangUp(t, r.dial(t), plain(0, "ab", 7))
-	other := r.dial(t)
-	other.name = "another"
-	expect(t, "another client", other.produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].offset, 2)
-	expect(t, "the client itself", r.dial(t).produce(produceRequest(9, 1, plain(0, "ab", 7)))[0].offset, 0)
+	r := NewRig(t)
+	r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+	other := r.Dial(t)
+	other.Name = "another"
+	Expect(t, "another client", other.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Offset, 2)
+	Expect(t, "the client itself", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Offset, 0)
 }
 
 // Batches with and without a producer id, and those that want no answer, may share a
 // connection or a request.
 func TestStampedAndTrackedTogether(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	pid := c.producerID()
+	r := NewRig(t)
+	c := r.Dial(t)
+	pid := c.ProducerID()
 	for i := range int32(3) {
-		got := c.produce(produceRequest(9, 1, testBatch{partition: 0, pid: pid, first: i, count: 1}, plain(1, "xy", 7)))
-		expect(t, "answers", got, []answerOf{{0, 0, int64(i)}, {1, 0, 2 * int64(i)}})
+		got := c.Produce(ProduceRequest(9, 1, Batch{Partition: 0, PID: pid, First: i, Count: 1}, Plain(1, "xy", 7)))
+		Expect(t, "answers", got, []Answer{{0, 0, int64(i)}, {1, 0, 2 * int64(i)}})
 	}
-	c.send(produceRequest(9, 0, plain(2, "x", 7)))
-	expect(t, "behind acks=0", c.produce(produceRequest(9, 1, plain(2, "y", 7)))[0].offset, 1)
+	c.Send(ProduceRequest(9, 0, Plain(2, "x", 7)))
+	Expect(t, "behind acks=0", c.Produce(ProduceRequest(9, 1, Plain(2, "y", 7)))[0].Offset, 1)
 }
 
 // A client that wants no answer may close its connection at once. Before its messages are
@@ -205,22 +188,22 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]bool{"client comes back": false, "Oncegate stops": true} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := NewRig(t)
 			const count = 200
-			c := r.dial(t)
-			c.producerID()
-			s := r.theSession(t)
+			c := r.Dial(t)
+			c.ProducerID()
+			s := r.TheSession(t)
 			var stopping sync.WaitGroup
 			defer stopping.Wait()
 			s.UplinkMu.Lock() // as if the broker were slow
 			goOn := sync.OnceFunc(s.UplinkMu.Unlock)
 			defer goOn()
-			c.send(produceRequest(9, 0, plain(0, "x", 0)))
-			eventually(t, "the first one is read", func() bool { return r.Stats().Unprotected.Load() == 1 })
+			c.Send(ProduceRequest(9, 0, Plain(0, "x", 0)))
+			Eventually(t, "the first one is read", func() bool { return r.Stats().Unprotected.Load() == 1 })
 			for i := range int64(count - 1) {
-				c.send(produceRequest(9, 0, plain(0, "x", i+1)))
+				c.Send(ProduceRequest(9, 0, Plain(0, "x", i+1)))
 			}
-			c.conn.Close()
+			c.Conn.Close()
 			want := int64(count)
 			if stop {
 				stopping.Go(func() {
@@ -228,17 +211,17 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 						t.Error(err)
 					}
 				})
-				eventually(t, "Oncegate drains", func() bool {
-					return r.common.Draining.Load()
+				Eventually(t, "Oncegate drains", func() bool {
+					return r.Common.Draining.Load()
 				})
 				s.Client().Conn.StopReading() // Shutdown is about to do that
 			} else {
-				expect(t, "answer", r.dial(t).produce(produceRequest(9, 1, plain(0, "x", count)))[0].code, 0)
+				Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "x", count)))[0].Code, 0)
 				want++
 			}
 			goOn()
-			direct := r.direct(t)
-			eventually(t, "all are stored", func() bool { return direct.end(0) == want })
+			direct := r.Direct(t)
+			Eventually(t, "all are stored", func() bool { return direct.End(0) == want })
 		})
 	}
 }
@@ -246,35 +229,19 @@ func TestNothingIsLostWithoutAcks(t *testing.T) {
 // A refused batch does not harm the ones behind it.
 func TestRefusedBatchDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	c.produce(produceRequest(9, 1, plain(0, "a", 1)))
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, 10), nil, true })
+	r := NewRig(t)
+	c := r.Dial(t)
+	c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1)))
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 10), nil, true })
 	var reqs []*kmsg.ProduceRequest
 	var ids []int32
 	for i := range int64(4) {
-		reqs = append(reqs, produceRequest(9, 1, plain(0, "b", i)))
-		ids = append(ids, c.send(reqs[i]))
+		reqs = append(reqs, ProduceRequest(9, 1, Plain(0, "b", i)))
+		ids = append(ids, c.Send(reqs[i]))
 	}
-	for i, want := range []answerOf{{0, 10, -1}, {0, 0, 1}, {0, 0, 2}, {0, 0, 3}} {
-		expect(t, fmt.Sprint("answer ", i), answersOf(c.receive(reqs[i], ids[i])), []answerOf{want})
+	for i, want := range []Answer{{0, 10, -1}, {0, 0, 1}, {0, 0, 2}, {0, 0, 3}} {
+		Expect(t, fmt.Sprint("answer ", i), AnswersOf(c.Receive(reqs[i], ids[i])), []Answer{want})
 	}
-}
-
-// refusal returns an answer to a Produce request with the same error for each partition.
-func refusal(req kmsg.Request, code int16) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.ProduceResponse)
-	for _, asked := range req.(*kmsg.ProduceRequest).Topics {
-		topic := kmsg.NewProduceResponseTopic()
-		topic.Topic = asked.Topic
-		for _, p := range asked.Partitions {
-			part := kmsg.NewProduceResponseTopicPartition()
-			part.Partition, part.ErrorCode, part.BaseOffset = p.Partition, code, -1
-			topic.Partitions = append(topic.Partitions, part)
-		}
-		resp.Topics = append(resp.Topics, topic)
-	}
-	return resp
 }
 
 // The client gets an error. If it does not retry, nothing more is sent. If it does, the
@@ -284,72 +251,42 @@ func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
 	for name, stored := range map[string]bool{"stored all the same": true, "not stored": false} {
 		for _, code := range []int16{6, 7, 20} {
 			t.Run(fmt.Sprint(name, " ", code), func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bubble) {
-					r, l := b.newLyingRig(withCode(code))
-					r.failNext(l, code, stored)
+				InBubble(t, func(t *testing.T, b *Bubble) {
+					r, l := b.NewLyingRig(WithCode(code))
+					r.FailNext(l, code, stored)
 					before := int64(0)
-					c := r.dial(t)
+					c := r.Dial(t)
 					if stored {
 						before = 2
 					}
-					expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, code, -1}})
+					Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, code, -1}})
 					time.Sleep(10 * time.Second)
-					expect(t, "log end", c.end(0), before)
-					expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 0}})
-					expect(t, "log end", c.end(0), 2)
-					expect(t, "equal ones", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 2}})
+					Expect(t, "log end", c.End(0), before)
+					Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 0, 0}})
+					Expect(t, "log end", c.End(0), 2)
+					Expect(t, "equal ones", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 0, 2}})
 				})
 			})
 		}
 	}
 }
 
-// errorRig has a broker that answers the next batch with an error. stored sets whether it
-// stores the batch first.
-func errorRig(t *testing.T, code int16, stored bool) *rig {
-	r, l := newLyingRig(t, withCode(code))
-	r.failNext(l, code, stored)
-	return r
-}
-
-// withCode is the lie that a batch has failed with an error code.
-func withCode(code int16) lie {
-	return func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, code), false }
-}
-
-// failNext lets l lie about the next batch if that shall be stored. Otherwise the broker refuses it.
-func (r *rig) failNext(l *lyingRig, code int16, stored bool) {
-	if stored {
-		l.once()
-		return
-	}
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return refusal(req, code), nil, true })
-}
-
-// errorInstead returns an answer to Produce version 9 with an error for partition 0. It takes
-// the header from answer.
-func errorInstead(answer []byte, code int16) []byte {
-	out := refusal(produceRequest(9, 1, testBatch{}), code).AppendTo(bytes.Clone(answer[:9]))
-	frame.SetLength(out)
-	return out
-}
-
 // A batch is stored but answered with an error. Its retry comes in two parts, and the first
 // one gets an error, too. Every record must be stored once.
 func TestErrorForAPartOfARetry(t *testing.T) {
 	t.Parallel()
-	r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, 7), false })
-	c := r.dial(t)
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false })
+	c := r.Dial(t)
 	for _, step := range []struct {
 		values string
 		code   int16
 	}{{"ab", 7}, {"a", 7}, {"b", 0}, {"a", 0}} {
 		if step.code != 0 {
-			l.once()
+			l.Once()
 		}
-		expect(t, step.values, c.produce(produceRequest(9, 1, plain(0, step.values, 2)))[0].code, step.code)
+		Expect(t, step.values, c.Produce(ProduceRequest(9, 1, Plain(0, step.values, 2)))[0].Code, step.code)
 	}
-	expect(t, "log end", c.end(0), 2)
+	Expect(t, "log end", c.End(0), 2)
 }
 
 // Nobody knows whether a batch is stored, and the retry groups its records differently. The
@@ -365,13 +302,13 @@ func TestUnknownBatchIsRegrouped(t *testing.T) {
 	} {
 		for _, stored := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, " stored=", stored), func(t *testing.T) {
-				r := errorRig(t, 7, stored)
-				client := r.dial(t)
-				expect(t, "answer", client.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
+				r := ErrorRig(t, 7, stored)
+				client := r.Dial(t)
+				Expect(t, "answer", client.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
 				for i, again := range c.retries {
-					expect(t, again, client.produce(produceRequest(9, 1, plain(0, again, 3))), []answerOf{{0, 0, c.offsets[i]}})
+					Expect(t, again, client.Produce(ProduceRequest(9, 1, Plain(0, again, 3))), []Answer{{0, 0, c.offsets[i]}})
 				}
-				expect(t, "log end", client.end(0), 3)
+				Expect(t, "log end", client.End(0), 3)
 			})
 		}
 	}
@@ -383,24 +320,24 @@ func TestRefusedCopy(t *testing.T) {
 	t.Parallel()
 	for name, code := range map[string]int16{"unknown topic": 3, "not leader": 6, "not enough replicas": 19} {
 		t.Run(name, func(t *testing.T) {
-			broker := newBroker(t)
-			cut := newCutter(t, broker.ListenAddrs()[0])
-			r := newRigBefore(t, broker, []string{cut.addr})
-			r.addr = r.Addr().String()
-			c := r.dial(t)
-			expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1)))[0].code, 0)
+			broker := NewBroker(t)
+			cut := NewCutter(t, broker.ListenAddrs()[0])
+			r := NewRigBefore(t, broker, []string{cut.Addr})
+			r.BrokerAddr = r.Addr().String()
+			c := r.Dial(t)
+			Expect(t, "before", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1)))[0].Code, 0)
 			copies := 0
 			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				broker.KeepControl()
 				if copies++; copies != 2 {
 					return nil, nil, false
 				}
-				return refusal(req, code), nil, true
+				return Refusal(req, code), nil, true
 			})
-			cut.nextAnswers(1)
-			expect(t, "the copy", c.produce(produceRequest(9, 1, plain(0, "ab", 2)))[0].code, code)
-			expect(t, "retry", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 0, 1}})
-			expect(t, "log end", c.end(0), 3)
+			cut.NextAnswers(1)
+			Expect(t, "the copy", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))[0].Code, code)
+			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 0, 1}})
+			Expect(t, "log end", c.End(0), 3)
 		})
 	}
 }
@@ -409,19 +346,19 @@ func TestRefusedCopy(t *testing.T) {
 // original's offset.
 func TestGivenUpBatch(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, b *bubble) {
-		r := b.newRig(func(c *Config) { c.GiveUp = 300 * time.Millisecond })
-		c := r.dial(t)
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 300 * time.Millisecond })
+		c := r.Dial(t)
 		release := make(chan struct{})
-		r.holdProduce(release)
-		req := produceRequest(9, 1, plain(0, "ab", 7))
-		id := c.send(req)
-		r.needMemory(t)
-		expect(t, "answer", answersOf(c.receive(req, id)), []answerOf{{0, 7, -1}})
+		r.HoldProduce(release)
+		req := ProduceRequest(9, 1, Plain(0, "ab", 7))
+		id := c.Send(req)
+		r.NeedMemory(t)
+		Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 7, -1}})
 		close(release)
-		retry := r.dial(t)
-		expect(t, "retry", retry.produce(produceRequest(9, 1, plain(0, "ab", 9))), []answerOf{{0, 0, 0}})
-		expect(t, "log end", retry.end(0), 2)
+		retry := r.Dial(t)
+		Expect(t, "retry", retry.Produce(ProduceRequest(9, 1, Plain(0, "ab", 9))), []Answer{{0, 0, 0}})
+		Expect(t, "log end", retry.End(0), 2)
 	})
 }
 
@@ -429,27 +366,27 @@ func TestGivenUpBatch(t *testing.T) {
 // previous one may be used for it. All messages must be stored there.
 func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
-	port := freePort(t)
-	broker := clusterAt(t, port, "blue")
-	r := newRigBefore(t, broker, broker.ListenAddrs())
-	r.hangUp(t, r.dial(t), plain(0, "a", 7))
+	port := FreePort(t)
+	broker := ClusterAt(t, port, "blue")
+	r := NewRigBefore(t, broker, broker.ListenAddrs())
+	r.HangUp(t, r.Dial(t), Plain(0, "a", 7))
 	for i := range int64(3) {
-		expect(t, "blue", r.dial(t).produce(produceRequest(9, 1, plain(0, "b", i)))[0].code, 0)
+		Expect(t, "blue", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "b", i)))[0].Code, 0)
 	}
 	broker.Close()
-	clusterAt(t, port, "green")
+	ClusterAt(t, port, "green")
 	for i, letter := range []string{"a", "b", "c", "d"} {
-		eventually(t, letter+" is stored", func() bool {
-			c := r.dial(t)
-			req := produceRequest(9, 1, plain(0, letter, 7))
-			if c.sendQuietly(req) != nil {
+		Eventually(t, letter+" is stored", func() bool {
+			c := r.Dial(t)
+			req := ProduceRequest(9, 1, Plain(0, letter, 7))
+			if c.SendQuietly(req) != nil {
 				return false
 			}
-			answer, err := readFrame(c.conn)
+			answer, err := ReadFrame(c.Conn)
 			resp := req.ResponseKind()
-			return err == nil && resp.ReadFrom(answer[5:]) == nil && answersOf(resp)[0].code == 0
+			return err == nil && resp.ReadFrom(answer[5:]) == nil && AnswersOf(resp)[0].Code == 0
 		})
-		expect(t, "log end", r.dial(t).end(0), int64(i)+1)
+		Expect(t, "log end", r.Dial(t).End(0), int64(i)+1)
 	}
 }
 
@@ -457,37 +394,37 @@ func TestAnotherCluster(t *testing.T) {
 // for another.
 func TestEqualMessagesDoNotWait(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := NewRig(t)
 	release := make(chan struct{})
-	r.holdProduce(release)
-	var clients []*testClient
+	r.HoldProduce(release)
+	var clients []*Client
 	var ids []int32
 	for range 4 {
-		c := r.dial(t)
-		clients, ids = append(clients, c), append(ids, c.send(produceRequest(9, 1, plain(0, "a", 7))))
+		c := r.Dial(t)
+		clients, ids = append(clients, c), append(ids, c.Send(ProduceRequest(9, 1, Plain(0, "a", 7))))
 	}
-	eventually(t, "all are forwarded", func() bool { return r.Stats().Stamped.Load() == 4 })
+	Eventually(t, "all are forwarded", func() bool { return r.Stats().Stamped.Load() == 4 })
 	close(release)
 	for i, c := range clients {
-		expect(t, "answer", answersOf(c.receive(produceRequest(9, 1), ids[i]))[0].code, 0)
+		Expect(t, "answer", AnswersOf(c.Receive(ProduceRequest(9, 1), ids[i]))[0].Code, 0)
 	}
-	expect(t, "log end", clients[0].end(0), 4)
+	Expect(t, "log end", clients[0].End(0), 4)
 }
 
 // A client that asked for acks=1 may have a timeout that is too short for all in-sync
 // replicas. Oncegate must raise it.
 func TestRaisedAcksHaveTime(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
+	r := NewRig(t)
+	c := r.Dial(t)
 	got := make(chan kmsg.ProduceRequest, 1)
-	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		got <- *req.(*kmsg.ProduceRequest)
 		return nil, nil, false
 	})
-	req := produceRequest(9, 1, plain(0, "a", 7))
+	req := ProduceRequest(9, 1, Plain(0, "a", 7))
 	req.TimeoutMillis = 1
-	expect(t, "answer", c.produce(req), []answerOf{{0, 0, 0}})
+	Expect(t, "answer", c.Produce(req), []Answer{{0, 0, 0}})
 	if sent := <-got; sent.Acks != -1 || sent.TimeoutMillis < 30_000 {
 		t.Errorf("the broker got acks=%d and a timeout of %d ms", sent.Acks, sent.TimeoutMillis)
 	}
@@ -497,34 +434,27 @@ func TestRaisedAcksHaveTime(t *testing.T) {
 // holds. The records must be stored, and the client must not have to wait.
 func TestLogThatCannotBeRead(t *testing.T) {
 	t.Parallel()
-	r := errorRig(t, 7, true)
-	r.forbidReading()
-	c := r.dial(t)
-	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
-	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 2}})
-	expect(t, "something else", c.produce(produceRequest(9, 1, plain(0, "c", 2))), []answerOf{{0, 0, 3}})
-	r.logged(t, "needs READ on the topic")
-	r.saidOnce(t, "lost track of some batches", "READ")
-}
-
-// failNextSearch makes the broker close the connection at both attempts of the next search.
-func (r *rig) failNextSearch() {
-	for range 2 {
-		r.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
-	}
+	r := ErrorRig(t, 7, true)
+	r.ForbidReading()
+	c := r.Dial(t)
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
+	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 2}})
+	Expect(t, "something else", c.Produce(ProduceRequest(9, 1, Plain(0, "c", 2))), []Answer{{0, 0, 3}})
+	r.Logged(t, "needs READ on the topic")
+	r.SaidOnce(t, "lost track of some batches", "READ")
 }
 
 // The log can't be read for a moment, for example while its leader starts. The client gets a
 // retriable error, and its records are stored once.
 func TestLogThatIsAwayForAMoment(t *testing.T) {
 	t.Parallel()
-	r := errorRig(t, 7, true)
-	r.failNextSearch()
-	c := r.dial(t)
-	expect(t, "answer", c.produce(produceRequest(9, 1, plain(0, "ab", 2))), []answerOf{{0, 7, -1}})
-	expect(t, "a part of it", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 7, -1}})
-	expect(t, "once more", c.produce(produceRequest(9, 1, plain(0, "b", 2))), []answerOf{{0, 0, 1}})
-	expect(t, "log end", c.end(0), 2)
+	r := ErrorRig(t, 7, true)
+	r.FailNextSearch()
+	c := r.Dial(t)
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
+	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 7, -1}})
+	Expect(t, "once more", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 1}})
+	Expect(t, "log end", c.End(0), 2)
 }
 
 // All loopback addresses count as one host.
@@ -532,7 +462,7 @@ func TestLoopbackIsOneHost(t *testing.T) {
 	t.Parallel()
 	for addr, want := range map[string]string{"127.0.0.1": "loopback", "::1": "loopback", "127.0.0.9": "loopback", "10.0.0.7": "10.0.0.7"} {
 		conn := remote{addr: &net.TCPAddr{IP: net.ParseIP(addr), Port: 1}}
-		expect(t, addr, peer.HostOf(conn), want)
+		Expect(t, addr, peer.HostOf(conn), want)
 	}
 }
 
@@ -548,16 +478,16 @@ func (r remote) RemoteAddr() net.Addr { return r.addr }
 func TestWritesFailWithoutAcks(t *testing.T) {
 	tier.AlsoWithoutRace(t)
 	t.Parallel()
-	r := newRig(t)
-	c := r.dial(t)
-	expect(t, "before", c.produce(produceRequest(9, 1, plain(0, "x", 1)))[0].code, 0)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("not the leader"), true })
-	req := produceRequest(9, 0, plain(0, "a", 7))
-	c.send(req)
-	c.mustBeClosed()
-	c.sendQuietly(req)   // the answer is a reset
-	peer.Last(c.conn, 0) // waits until the request is acknowledged or refused
-	if c.sendQuietly(req) == nil {
+	r := NewRig(t)
+	c := r.Dial(t)
+	Expect(t, "before", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1)))[0].Code, 0)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("not the leader"), true })
+	req := ProduceRequest(9, 0, Plain(0, "a", 7))
+	c.Send(req)
+	c.MustBeClosed()
+	c.SendQuietly(req)   // the answer is a reset
+	peer.Last(c.Conn, 0) // waits until the request is acknowledged or refused
+	if c.SendQuietly(req) == nil {
 		t.Error("a write succeeded, though nobody forwards the request")
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package nonidempotent_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
 // Oncegate answers a retry by itself. The answer has the log start offset, and the time at which the
@@ -17,8 +18,8 @@ func TestOwnSuccessHasAllFields(t *testing.T) {
 		for _, clock := range []string{"CreateTime", "LogAppendTime"} {
 			t.Run(fmt.Sprint(way, " ", clock), func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
-				direct := r.direct(t)
+				r := NewRig(t)
+				direct := r.Direct(t)
 				write := func(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
 					if b := req.Topics[0].Partitions[0].Records; clock == "LogAppendTime" {
 						b[22] |= 8 // kfake takes the type from the batch's attributes
@@ -26,44 +27,44 @@ func TestOwnSuccessHasAllFields(t *testing.T) {
 					}
 					return req
 				}
-				direct.produce(writeWords(9, "x y z", recent))
-				expect(t, "purge", r.broker.DeleteRecords(testTopic, 0, 2), nil)
-				retry, offset, time := write(writeWords(9, "a b", recent)), int64(3), int64(-1)
+				direct.Produce(writeWords(9, "x y z", Recent))
+				Expect(t, "purge", r.Broker.DeleteRecords(Topic, 0, 2), nil)
+				retry, offset, time := write(writeWords(9, "a b", Recent)), int64(3), int64(-1)
 				switch way {
 				case "sequences":
-					c := r.dial(t)
-					retry, time = write(produceRequest(9, -1, testBatch{pid: c.producerID(), count: 2, timestamp: recent})), recent
-					c.produce(retry)
+					c := r.Dial(t)
+					retry, time = write(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 2, Timestamp: Recent})), Recent
+					c.Produce(retry)
 				case "stamp":
-					r.giveUpOn(t, r.dial(t), retry, false)
+					giveUpOn(r, t, r.Dial(t), retry, false)
 				case "stamp after a restart":
-					first := newJournaled(t, r.broker, t.TempDir())
-					first.giveUpOn(t, first.dial(t), retry, false)
-					r = first.kill(t).rig
+					first := NewJournaled(t, r.Broker, t.TempDir())
+					giveUpOn(first.Rig, t, first.Dial(t), retry, false)
+					r = first.Kill(t).Rig
 				default:
-					r = newRigBefore(t, r.broker, r.broker.ListenAddrs(), byContent)
-					eventually(t, "it is stored", func() bool { return r.dial(t).produce(retry)[0].code == 0 })
+					r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByContent)
+					Eventually(t, "it is stored", func() bool { return r.Dial(t).Produce(retry)[0].Code == 0 })
 					if way != "keys" {
-						retry, offset = writeWords(9, "b", recent), 4
+						retry, offset = writeWords(9, "b", Recent), 4
 					}
 				}
 				if clock == "LogAppendTime" {
-					time = direct.newestTime()
+					time = newestTime(direct)
 				}
-				got := firstAnswer(r.dial(t).ask(retry))
-				expect(t, "answered by Oncegate", r.Stats().Duplicates.Load(), 1)
-				expect(t, "offset, log start, time", []int64{got.BaseOffset, got.LogStartOffset, got.LogAppendTime}, []int64{offset, 2, time})
+				got := firstAnswer(r.Dial(t).Ask(retry))
+				Expect(t, "answered by Oncegate", r.Stats().Duplicates.Load(), 1)
+				Expect(t, "offset, log start, time", []int64{got.BaseOffset, got.LogStartOffset, got.LogAppendTime}, []int64{offset, 2, time})
 			})
 		}
 	}
 }
 
 // newestTime returns the timestamp of the batch at offset 3.
-func (c *testClient) newestTime() int64 {
+func newestTime(c *Client) int64 {
 	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	req.Version, part.FetchOffset, part.PartitionMaxBytes = 11, 3, 1<<20
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: testTopic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	var b kmsg.RecordBatch
-	expect(c.t, "batch", b.ReadFrom(c.ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches), nil)
+	Expect(c.T, "batch", b.ReadFrom(c.Ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches), nil)
 	return b.MaxTimestamp
 }

@@ -1,4 +1,4 @@
-package proxy
+package coalesce_test
 
 import (
 	"bytes"
@@ -18,62 +18,64 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
-func withoutRules(c *Config) { c.Keys.Rules = nil }
+func withoutRules(c *proxy.Config) { c.Keys.Rules = nil }
 
 // backlog has more requests than are in flight one by one. On a new connection, the first one waits for a producer
 // id. So it goes alone, and the others have arrived by then.
 const backlog = "a b cd e f g h ij k l"
 
 // offsetsOf returns the offsets in some answers, or the negative code for an error.
-func offsetsOf(all [][]answerOf) (offsets []int64) {
+func offsetsOf(all [][]Answer) (offsets []int64) {
 	for _, a := range slices.Concat(all...) {
-		if a.code != 0 {
-			a.offset = -100 - int64(a.code)
+		if a.Code != 0 {
+			a.Offset = -100 - int64(a.Code)
 		}
-		offsets = append(offsets, a.offset)
+		offsets = append(offsets, a.Offset)
 	}
 	return offsets
 }
 
 func TestABacklogWithoutProducerIDsIsJoined(t *testing.T) {
 	t.Parallel()
-	r := newStrictRig(t, 1<<20, withoutRules)
-	expect(t, "offsets", offsetsOf(r.dial(t).burst(mixedSingles(backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
-	expect(t, "requests upstream", r.produces.Load(), 2)
-	expect(t, "batches that were written", r.Stats().Stamped.Load(), 10)
+	r := NewStrictRig(t, 1<<20, withoutRules)
+	Expect(t, "offsets", offsetsOf(r.Dial(t).Burst(mixedSingles(backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
+	Expect(t, "requests upstream", r.Produces.Load(), 2)
+	Expect(t, "batches that were written", r.Stats().Stamped.Load(), 10)
 
 	// The retry of a part needs the right to read. A client with five requests in flight never depends on that.
-	r.produces.Store(0)
-	r.dial(t).burst(singles(1, -1, "m n o p q")...)
-	expect(t, "requests upstream for five", r.produces.Load(), 5)
-	expect(t, "log", r.values(t), "abcdefghijklmnopq")
+	r.Produces.Store(0)
+	r.Dial(t).Burst(Singles(1, -1, "m n o p q")...)
+	Expect(t, "requests upstream for five", r.Produces.Load(), 5)
+	Expect(t, "log", r.Values(t), "abcdefghijklmnopq")
 }
 
 // Five batches are in flight, and the broker takes its time. What arrives meanwhile goes as one.
 func TestWhatWaitsForASlotIsJoined(t *testing.T) {
 	t.Parallel()
-	r := newStrictRig(t, 1<<20, withoutRules)
-	c, all, release := r.dial(t), singles(1, -1, "a b c d e f g h"), make(chan struct{})
-	r.holdProduce(release)
+	r := NewStrictRig(t, 1<<20, withoutRules)
+	c, all, release := r.Dial(t), Singles(1, -1, "a b c d e f g h"), make(chan struct{})
+	r.HoldProduce(release)
 	for i, req := range all[:6] {
-		c.send(req)
-		eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.theSession(t).Pipeline().OwnIDs().Awaits() })
+		c.Send(req)
+		Eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.TheSession(t).Pipeline().OwnIDs().Awaits() })
 	}
-	c.send(all[6])
-	c.send(all[7])
-	eventually(t, "the last two have arrived", func() bool {
-		return peer.Unread(r.theSession(t).Socket) == 2*len(tap.Prefixed(wire.AppendRequest(nil, 0, c.name, all[7])))
+	c.Send(all[6])
+	c.Send(all[7])
+	Eventually(t, "the last two have arrived", func() bool {
+		return peer.Unread(r.TheSession(t).Socket) == 2*len(tap.Prefixed(wire.AppendRequest(nil, 0, c.Name, all[7])))
 	})
 	close(release)
 	for i, req := range all {
-		expect(t, "answer", answersOf(c.receive(req, c.next-int32(7-i))), []answerOf{{0, 0, int64(i)}})
+		Expect(t, "answer", AnswersOf(c.Receive(req, c.Next-int32(7-i))), []Answer{{0, 0, int64(i)}})
 	}
-	expect(t, "requests upstream", r.produces.Load(), 6)
+	Expect(t, "requests upstream", r.Produces.Load(), 6)
 }
 
 func TestAJoinedBacklogIsAsOneAfterTheOther(t *testing.T) {
@@ -82,17 +84,17 @@ func TestAJoinedBacklogIsAsOneAfterTheOther(t *testing.T) {
 		var results [2]string
 		var produces [2]int32
 		for way := range results {
-			r := newStrictRig(t, 100+50*int(seed), withoutRules)
-			c := r.dial(t)
-			var got [][]answerOf
+			r := NewStrictRig(t, 100+50*int(seed), withoutRules)
+			c := r.Dial(t)
+			var got [][]Answer
 			for some := range slices.Chunk(randomRequests(rand.New(rand.NewPCG(seed, 0)), -1), []int{1, 45}[way]) {
-				got = append(got, c.burst(some...)...)
+				got = append(got, c.Burst(some...)...)
 			}
-			results[way] = fmt.Sprintln(got, r.describeLog(t), r.Stats().Stamped.Load(), r.Stats().Duplicates.Load(), r.OpenCopies())
-			produces[way] = r.produces.Load()
+			results[way] = fmt.Sprintln(got, describeLog(r.Rig, t), r.Stats().Stamped.Load(), r.Stats().Duplicates.Load(), r.OpenCopies())
+			produces[way] = r.Produces.Load()
 		}
-		expect(t, fmt.Sprint("seed ", seed), results[1], results[0])
-		expect(t, fmt.Sprint("fewer requests upstream: ", produces), seed < 3 || produces[1] < produces[0], true)
+		Expect(t, fmt.Sprint("seed ", seed), results[1], results[0])
+		Expect(t, fmt.Sprint("fewer requests upstream: ", produces), seed < 3 || produces[1] < produces[0], true)
 	}
 }
 
@@ -100,7 +102,7 @@ func TestAJoinedBacklogIsAsOneAfterTheOther(t *testing.T) {
 func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
 	t.Parallel()
 	for _, acks := range []int16{0, 1} {
-		r, all := newStrictRig(t, 1<<20), singles(acks, -1, backlog)
+		r, all := NewStrictRig(t, 1<<20), Singles(acks, -1, backlog)
 		compressor, _ := kgo.DefaultCompressor(kgo.Lz4Compression())
 		for i := 1; i < len(all); i += 2 {
 			var b kmsg.RecordBatch
@@ -109,27 +111,27 @@ func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
 			b.Attributes = int16(used)
 			all[i].Topics[0].Partitions[0].Records = batches.Encode(b, int(b.NumRecords), packed)
 		}
-		c := r.dial(t)
-		c.burst(all...)
-		c.caughtUp()
-		expect(t, "requests upstream", r.produces.Load(), 1)
-		expect(t, "log", r.values(t), "abcdefghijkl")
+		c := r.Dial(t)
+		c.Burst(all...)
+		c.CaughtUp()
+		Expect(t, "requests upstream", r.Produces.Load(), 1)
+		Expect(t, "log", r.Values(t), "abcdefghijkl")
 	}
 }
 
 func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, idempotent := range []bool{false, true} {
-			r := newStrictRig(t, 1<<20, store)
-			c, pid := r.dial(t), int64(-1)
+			r := NewStrictRig(t, 1<<20, store)
+			c, pid := r.Dial(t), int64(-1)
 			if idempotent {
-				pid = c.producerID()
+				pid = c.ProducerID()
 			}
-			expect(t, "offsets", offsetsOf(c.burst(singles(-1, pid, "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
-			expect(t, "requests upstream", r.produces.Load(), 1)
-			expect(t, "offsets beside a repeat", offsetsOf(r.dial(t).burst(singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
-			expect(t, "log", r.values(t), "aXbYcZdefXYghi")
-			expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
+			Expect(t, "offsets", offsetsOf(c.Burst(Singles(-1, pid, "a X b Y c Z d e")...)), []int64{0, 1, 2, 3, 4, 5, 6, 7})
+			Expect(t, "requests upstream", r.Produces.Load(), 1)
+			Expect(t, "offsets beside a repeat", offsetsOf(r.Dial(t).Burst(Singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
+			Expect(t, "log", r.Values(t), "aXbYcZdefXYghi")
+			Expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
 		}
 	})
 }
@@ -137,7 +139,7 @@ func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
 // mixedSingles returns a request without a producer id for each word. Only its small letters have an id.
 func mixedSingles(words string) (all []*kmsg.ProduceRequest) {
 	for word := range strings.FieldsSeq(words) {
-		all = append(all, produceRequest(9, 1, mixed(word)))
+		all = append(all, ProduceRequest(9, 1, Mixed(word)))
 	}
 	return all
 }
@@ -146,7 +148,7 @@ func mixedSingles(words string) (all []*kmsg.ProduceRequest) {
 // one, or in one batch with new records.
 func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
 	const backlog = "a A b B c C d D eE f F"
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct {
 			retry   []string // the bursts
 			offsets []int64  // nil if some may be unknown
@@ -161,29 +163,29 @@ func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
 		} {
 			var lies atomic.Bool
 			var produces atomic.Int32
-			r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 				produces.Add(1)
 				if lies.Load() {
-					return errorInstead(answer, wire.RequestTimedOut), false
+					return ErrorInstead(answer, wire.RequestTimedOut), false
 				}
 				return nil, false
-			}, byHeader, store)
-			l.tellProduce(l.f)
+			}, ByHeader, store)
+			l.TellProduce(l.F)
 			lies.Store(true)
-			for _, got := range r.dial(t).burst(mixedSingles(backlog)...) {
-				expect(t, "code", got[0].code, wire.RequestTimedOut)
+			for _, got := range r.Dial(t).Burst(mixedSingles(backlog)...) {
+				Expect(t, "code", got[0].Code, wire.RequestTimedOut)
 			}
-			expect(t, fmt.Sprint(produces.Load(), " requests upstream are few"), produces.Load() < 3, true)
+			Expect(t, fmt.Sprint(produces.Load(), " requests upstream are few"), produces.Load() < 3, true)
 			lies.Store(false)
 			var offsets []int64
-			again := r.dial(t)
+			again := r.Dial(t)
 			for _, burst := range c.retry {
-				offsets = append(offsets, offsetsOf(again.burst(mixedSingles(burst)...))...)
+				offsets = append(offsets, offsetsOf(again.Burst(mixedSingles(burst)...))...)
 			}
 			if c.offsets != nil {
-				expect(t, fmt.Sprint("offsets of ", c.retry), offsets, c.offsets)
+				Expect(t, fmt.Sprint("offsets of ", c.retry), offsets, c.offsets)
 			}
-			expect(t, fmt.Sprint("log after ", c.retry), r.values(t), c.log)
+			Expect(t, fmt.Sprint("log after ", c.retry), r.Values(t), c.log)
 		}
 	})
 }
@@ -191,31 +193,31 @@ func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
 // The batch gets an error that leaves its outcome open, and is not stored. Its retry has as many values without
 // an id as records with one. If those were written into its slot, the broker would take the others for stored.
 func TestValuesWithoutIDsNeverFillASlotWithIDs(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newRig(t, byHeader, store)
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			return refusal(req, wire.RequestTimedOut), nil, true
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewRig(t, ByHeader, store)
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return Refusal(req, wire.RequestTimedOut), nil, true
 		})
-		c := r.dial(t)
-		expect(t, "code", c.burst(mixedSingles("ABab")...)[0][0].code, wire.RequestTimedOut)
+		c := r.Dial(t)
+		Expect(t, "code", c.Burst(mixedSingles("ABab")...)[0][0].Code, wire.RequestTimedOut)
 		for _, word := range []string{"AB", "ab"} {
-			expect(t, "code", c.burst(mixedSingles(word)...)[0][0].code, 0)
+			Expect(t, "code", c.Burst(mixedSingles(word)...)[0][0].Code, 0)
 		}
-		expect(t, "log", r.values(t), "ABab")
+		Expect(t, "log", r.Values(t), "ABab")
 	})
 }
 
 // The broker names the records that it refuses. So it takes only one more request to store all others.
 func TestPartsThatTheBrokerBlamesAreTakenOutAtOnce(t *testing.T) {
 	t.Parallel()
-	for name, rules := range map[string]func(*Config){"no rule": withoutRules, "ids": byHeader} {
-		r := newRig(t, rules)
-		c := r.dial(t)
+	for name, rules := range map[string]func(*proxy.Config){"no rule": withoutRules, "ids": ByHeader} {
+		r := NewRig(t, rules)
+		c := r.Dial(t)
 		var produces atomic.Int32
-		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			r.broker.KeepControl()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
 			produces.Add(1)
-			resp := refusal(req, wire.InvalidRecord).(*kmsg.ProduceResponse)
+			resp := Refusal(req, wire.InvalidRecord).(*kmsg.ProduceResponse)
 			told := &resp.Topics[0].Partitions[0]
 			decoded, _ := records.Decode(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 			for i := range decoded.Len() {
@@ -226,22 +228,22 @@ func TestPartsThatTheBrokerBlamesAreTakenOutAtOnce(t *testing.T) {
 			}
 			return resp, nil, told.ErrorRecords != nil
 		})
-		all := singles(1, -1, "a b x c d ey f g z h i j")
-		c.sendAtOnce(all)
+		all := Singles(1, -1, "a b x c d ey f g z h i j")
+		c.SendAtOnce(all)
 		var offsets []int64
 		var blamed []int32
 		for i, req := range all {
-			told := c.receive(req, c.next-int32(len(all)-1-i)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			told := c.Receive(req, c.Next-int32(len(all)-1-i)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 			offsets = append(offsets, max(-1, told.BaseOffset)-int64(told.ErrorCode))
 			for _, e := range told.ErrorRecords {
 				blamed = append(blamed, e.RelativeOffset)
 			}
 		}
 		const refused = -1 - int64(wire.InvalidRecord)
-		expect(t, name+": offsets", offsets, []int64{0, 1, refused, 2, 3, refused, 4, 5, refused, 6, 7, 8})
-		expect(t, name+": records that are blamed", blamed, []int32{0, 1, 0})
-		expect(t, fmt.Sprint(name, ": ", produces.Load(), " requests upstream are few"), produces.Load() <= 3, true)
-		expect(t, name+": log", r.values(t), "abcdfghij")
+		Expect(t, name+": offsets", offsets, []int64{0, 1, refused, 2, 3, refused, 4, 5, refused, 6, 7, 8})
+		Expect(t, name+": records that are blamed", blamed, []int32{0, 1, 0})
+		Expect(t, fmt.Sprint(name, ": ", produces.Load(), " requests upstream are few"), produces.Load() <= 3, true)
+		Expect(t, name+": log", r.Values(t), "abcdfghij")
 	}
 }
 
@@ -251,31 +253,31 @@ func TestPartsOfAJoinedBacklogAreStoredOnce(t *testing.T) {
 	for _, stored := range []bool{false, true} {
 		for _, size := range []int{1, 2, 20} {
 			var produces atomic.Int32
-			r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 				if produces.Add(1) == 2 && stored {
-					return errorInstead(answer, wire.RequestTimedOut), false
+					return ErrorInstead(answer, wire.RequestTimedOut), false
 				}
 				return nil, false
 			})
-			l.tellProduce(l.f)
+			l.TellProduce(l.F)
 			var seen atomic.Int32
-			r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				if seen.Add(1) == 2 && !stored {
-					return refusal(req, wire.RequestTimedOut), nil, true
+					return Refusal(req, wire.RequestTimedOut), nil, true
 				}
 				return nil, nil, false
 			})
-			all := singles(1, -1, backlog+" m n")
-			got := r.dial(t).burst(all[:10]...)
-			expect(t, "the first and the last code", []int16{got[0][0].code, got[9][0].code}, []int16{0, wire.RequestTimedOut})
-			c := r.dial(t)
+			all := Singles(1, -1, backlog+" m n")
+			got := r.Dial(t).Burst(all[:10]...)
+			Expect(t, "the first and the last code", []int16{got[0][0].Code, got[9][0].Code}, []int16{0, wire.RequestTimedOut})
+			c := r.Dial(t)
 			got = nil
 			for some := range slices.Chunk(all[1:], size) {
-				got = append(got, c.burst(some...)...)
+				got = append(got, c.Burst(some...)...)
 			}
 			what := fmt.Sprintf("stored %t, %d at a time: ", stored, size)
-			expect(t, what+"offsets", offsetsOf(got), []int64{1, 2, 4, 5, 6, 7, 8, 10, 11, 12, 13})
-			expect(t, what+"log", r.values(t), "abcdefghijklmn")
+			Expect(t, what+"offsets", offsetsOf(got), []int64{1, 2, 4, 5, 6, 7, 8, 10, 11, 12, 13})
+			Expect(t, what+"log", r.Values(t), "abcdefghijklmn")
 		}
 	}
 }
@@ -289,30 +291,30 @@ func TestOnlyPartsWithoutASuccessAreRetries(t *testing.T) {
 		for r == nil {
 			r = missAnswers(t, received)
 		}
-		for _, got := range r.dial(t).burst(singles(1, -1, backlog)...) {
-			expect(t, "code", got[0].code, 0)
+		for _, got := range r.Dial(t).Burst(Singles(1, -1, backlog)...) {
+			Expect(t, "code", got[0].Code, 0)
 		}
-		expect(t, fmt.Sprint("log after ", received, " answers"), r.values(t), "abcdefghijkl"+want)
+		Expect(t, fmt.Sprint("log after ", received, " answers"), r.Values(t), "abcdefghijkl"+want)
 	}
 }
 
 // missAnswers returns a rig whose client has sent the backlog, and seems to have received only some answers.
 // It returns nil if the proxy's tick has come in between: that asks the kernel, which knows better.
-func missAnswers(t *testing.T, received int) *rig {
-	r := newRig(t)
-	began := r.clock.Seconds()
-	c := r.dial(t)
-	c.caughtUp()
-	s := r.theSession(t)
+func missAnswers(t *testing.T, received int) *Rig {
+	r := NewRig(t)
+	began := r.Common.Clock.Seconds()
+	c := r.Dial(t)
+	c.CaughtUp()
+	s := r.TheSession(t)
 	s.Unwatch()
 	s.UplinkMu.Lock() // the reader is the first to see the end, and only after this
 	before := s.Written.Load()
 	*s.Arrived = func() int64 { return before + (s.Written.Load()-before)/10*int64(received) + 3 }
 	s.UplinkMu.Unlock()
-	c.burst(singles(1, -1, backlog)...)
-	c.conn.Close()
-	r.awaitSessions(t, 0)
-	if r.clock.Seconds() != began {
+	c.Burst(Singles(1, -1, backlog)...)
+	c.Conn.Close()
+	r.AwaitSessions(t, 0)
+	if r.Common.Clock.Seconds() != began {
 		return nil
 	}
 	return r
@@ -321,27 +323,27 @@ func missAnswers(t *testing.T, received int) *rig {
 // Each batch that is sent to a former leader costs a producer id, and leaves a copy in doubt.
 func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
 	t.Parallel()
-	for name, rules := range map[string]func(*Config){"no rule": withoutRules, "ids": byHeader} {
-		broker := newBroker(t, kfake.NumBrokers(2))
-		r := newRigBefore(t, broker, broker.ListenAddrs()[:1], rules)
-		r.addr = r.Addr().String()
-		expect(t, "leader", broker.MoveTopicPartition(testTopic, 0, 0), nil)
-		expect(t, "leader", broker.MoveTopicPartition(testTopic, 1, 0), nil)
-		c, all := r.dial(t), singles(1, -1, "a b c d e")
-		expect(t, name+": before", c.produce(all[0])[0].code, 0)
+	for name, rules := range map[string]func(*proxy.Config){"no rule": withoutRules, "ids": ByHeader} {
+		broker := NewBroker(t, kfake.NumBrokers(2))
+		r := NewRigBefore(t, broker, broker.ListenAddrs()[:1], rules)
+		r.BrokerAddr = r.Addr().String()
+		Expect(t, "leader", broker.MoveTopicPartition(Topic, 0, 0), nil)
+		Expect(t, "leader", broker.MoveTopicPartition(Topic, 1, 0), nil)
+		c, all := r.Dial(t), Singles(1, -1, "a b c d e")
+		Expect(t, name+": before", c.Produce(all[0])[0].Code, 0)
 
-		expect(t, "move", broker.MoveTopicPartition(testTopic, 0, 1), nil)
-		produces := r.countProduces()
+		Expect(t, "move", broker.MoveTopicPartition(Topic, 0, 1), nil)
+		produces := r.CountProduces()
 		for _, req := range all[1:] {
-			expect(t, name+": at the former leader", c.produce(req)[0].code, wire.NotLeaderOrFollower)
+			Expect(t, name+": at the former leader", c.Produce(req)[0].Code, wire.NotLeaderOrFollower)
 		}
-		expect(t, name+": requests upstream", produces(), 1)
-		both := c.produce(produceRequest(9, 1, lettered(0, "f"), lettered(1, "g")))
-		expect(t, name+": beside another partition", []int16{both[0].code, both[1].code}, []int16{wire.NotLeaderOrFollower, 0})
+		Expect(t, name+": requests upstream", produces(), 1)
+		both := c.Produce(ProduceRequest(9, 1, Lettered(0, "f"), Lettered(1, "g")))
+		Expect(t, name+": beside another partition", []int16{both[0].Code, both[1].Code}, []int16{wire.NotLeaderOrFollower, 0})
 
-		expect(t, "move back", broker.MoveTopicPartition(testTopic, 0, 0), nil)
+		Expect(t, "move back", broker.MoveTopicPartition(Topic, 0, 0), nil)
 		for i, req := range all[1:] {
-			expect(t, name+": once it leads again", c.produce(req), []answerOf{{0, 0, int64(1 + i)}})
+			Expect(t, name+": once it leads again", c.Produce(req), []Answer{{0, 0, int64(1 + i)}})
 		}
 	}
 }
@@ -349,17 +351,17 @@ func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
 // Each batch is too large to be joined with another, and the broker is slow.
 func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	t.Parallel()
-	all := singles(1, -1, strings.Repeat("abc ", 80))
-	r := newStrictRig(t, len(all[0].Topics[0].Partitions[0].Records), withoutRules)
-	r.broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+	all := Singles(1, -1, strings.Repeat("abc ", 80))
+	r := NewStrictRig(t, len(all[0].Topics[0].Partitions[0].Records), withoutRules)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if len(r.Notices()) == 0 {
 			time.Sleep(coalesce.BehindFor / 20)
 		}
 		return nil, nil, false
 	})
-	c := r.dial(t)
+	c := r.Dial(t)
 	for _, req := range all {
-		c.send(req)
+		c.Send(req)
 	}
-	r.saidOnce(t, "sends faster than Oncegate can write for it", "more partitions")
+	r.SaidOnce(t, "sends faster than Oncegate can write for it", "more partitions")
 }

@@ -1,186 +1,74 @@
-package proxy
+package coalesce_test
 
 import (
 	"bytes"
-	"context"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/wait"
-	"github.com/oncegate/oncegate/upstream"
 )
 
-// burst sends requests in one write, so that all but the first wait. It returns their answers, unless acks is 0.
-func (c *testClient) burst(all ...*kmsg.ProduceRequest) (got [][]answerOf) {
-	c.t.Helper()
-	c.sendAtOnce(all)
-	for i, req := range all {
-		if req.Acks != 0 {
-			got = append(got, answersOf(c.receive(req, c.next-int32(len(all)-1-i))))
-		}
-	}
-	return got
-}
-
-// sendAtOnce sends requests in one write.
-func (c *testClient) sendAtOnce(all []*kmsg.ProduceRequest) {
-	c.t.Helper()
-	var frames []byte
-	for _, req := range all {
-		c.next++
-		request := wire.AppendRequest(make([]byte, 4), c.next, c.name, req)
-		binary.BigEndian.PutUint32(request, uint32(len(request)-4))
-		frames = append(frames, request...)
-	}
-	c.conn.SetDeadline(time.Now().Add(wait.Limit))
-	if _, err := c.conn.Write(frames); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// singles returns a request for each word, with a record for each letter.
-func singles(acks int16, pid int64, words string) (all []*kmsg.ProduceRequest) {
-	first := int32(0)
-	for word := range strings.FieldsSeq(words) {
-		b := lettered(0, word)
-		if pid >= 0 {
-			b.pid, b.epoch, b.first = pid, 0, first
-		}
-		all, first = append(all, produceRequest(9, acks, b)), first+int32(len(word))
-	}
-	return all
-}
-
-// strictRig is a rig whose broker refuses records with the value "!", and batches beyond a size.
-type strictRig struct {
-	*rig
-	produces, questions, tooLarge atomic.Int32
-}
-
-func newStrictRig(t *testing.T, mostBytes int, change ...func(*Config)) *strictRig {
-	broker, r := newBroker(t), new(strictRig)
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		h, _ := wire.ParseRequestHeader(x.Request)
-		if x.Key == kmsg.Metadata && string(h.ClientID) == "test" {
-			r.questions.Add(1)
-		}
-		var asked wire.Produce
-		if x.Key != kmsg.Produce || asked.Peek(x.Request) != nil {
-			x.Pass()
-			return
-		}
-		r.produces.Add(1)
-		codes := make([]int16, len(asked.Partitions))
-		for i := range codes {
-			if raw := asked.Records(x.Request, i); len(raw) > mostBytes {
-				codes[i] = wire.MessageTooLarge
-				r.tooLarge.Add(1)
-			} else if bytes.Contains(raw[wire.BatchHeaderLen:], []byte("\x02!\x02\x04id")) {
-				codes[i] = wire.InvalidRecord
-			}
-		}
-		x.Request = asked.AppendSplit(nil, x.Request, func(i int) bool { return codes[i] == 0 })
-		if asked.Acks == 0 {
-			x.Send()
-			return
-		}
-		var told wire.ProduceResponse
-		answer := x.Forward()
-		if told.Peek(h.Version, answer) == nil {
-			x.Answer(asked.AppendMerged(nil, &told, answer, func(i int) (wire.PartitionAnswer, bool) {
-				return wire.PartitionAnswer{ErrorCode: codes[i], BaseOffset: -1, LogAppendTime: -1}, codes[i] != 0
-			}))
-		}
-	}))
-	r.rig = newRigThrough(t, broker, addr, append([]func(*Config){byHeader}, change...)...)
-	return r
-}
-
-// newRigThrough returns a rig whose proxy makes all its connections to addr, whatever the broker advertises.
-func newRigThrough(t *testing.T, broker *kfake.Cluster, addr string, change ...func(*Config)) *rig {
-	everyWay := func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	}
-	r := startRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: everyWay}, broker, change...)
-	r.network = nil
-	return r
-}
-
-// wherever runs a test with each place for keys.
-func wherever(t *testing.T, test func(t *testing.T, store func(*Config))) {
-	inBothStores(t, test)
-	t.Run("with a journal", func(t *testing.T) {
-		t.Parallel()
-		test(t, func(c *Config) { c.Keys.Journal.Dir, c.Keys.Journal.Log = t.TempDir(), zap.NewNop() })
-	})
-}
-
 func TestWaitingRequestsShareTheirRoundTrips(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, idempotent := range []bool{false, true} {
-			r := newStrictRig(t, 1<<20, store)
-			send := func() [][]answerOf {
-				c, pid := r.dial(t), int64(-1)
+			r := NewStrictRig(t, 1<<20, store)
+			send := func() [][]Answer {
+				c, pid := r.Dial(t), int64(-1)
 				if idempotent {
-					pid = c.producerID()
+					pid = c.ProducerID()
 				}
-				return c.burst(singles(-1, pid, "a bc d a ef")...)
+				return c.Burst(Singles(-1, pid, "a bc d a ef")...)
 			}
-			want := [][]answerOf{{{0, 0, 0}}, {{0, 0, 1}}, {{0, 0, 3}}, {{0, 0, 0}}, {{0, 0, 4}}}
-			expect(t, "answers", send(), want)
-			if r.keys.AreVolatile() && idempotent { // the first repeat goes alone; see keys.Verdict.LeavesStep
-				expect(t, "fewer requests upstream", r.produces.Load() < 4, true)
+			want := [][]Answer{{{0, 0, 0}}, {{0, 0, 1}}, {{0, 0, 3}}, {{0, 0, 0}}, {{0, 0, 4}}}
+			Expect(t, "answers", send(), want)
+			if r.Keys.AreVolatile() && idempotent { // the first repeat goes alone; see keys.Verdict.LeavesStep
+				Expect(t, "fewer requests upstream", r.Produces.Load() < 4, true)
 			} else {
-				expect(t, "requests upstream", r.produces.Load(), 1)
+				Expect(t, "requests upstream", r.Produces.Load(), 1)
 			}
-			r.questions.Store(0)
-			expect(t, "answers to the repeats", send(), want)
-			expect(t, "at most two questions", r.questions.Load() <= 2, true)
-			expect(t, "log", r.values(t), "abcdef")
-			expect(t, "batches that were left out", r.Stats().Duplicates.Load(), 6)
-			expect(t, "batches that were written", r.Stats().Stamped.Load(), 4)
+			r.Questions.Store(0)
+			Expect(t, "answers to the repeats", send(), want)
+			Expect(t, "at most two questions", r.Questions.Load() <= 2, true)
+			Expect(t, "log", r.Values(t), "abcdef")
+			Expect(t, "batches that were left out", r.Stats().Duplicates.Load(), 6)
+			Expect(t, "batches that were written", r.Stats().Stamped.Load(), 4)
 		}
 	})
 }
 
 // Whatever waits gets the answers that it would get one after the other, and leaves the same log and counts.
 func TestTogetherIsAsOneAfterTheOther(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		var saved int32
 		for seed := range uint64(6) {
-			reject := func(c *Config) { c.Keys.Rules[0].RejectConflicts = seed%3 == 0 }
+			reject := func(c *proxy.Config) { c.Keys.Rules[0].RejectConflicts = seed%3 == 0 }
 			var results [2]string
 			for way := range results {
-				r := newStrictRig(t, 200, store, reject)
-				c, pid := r.dial(t), int64(-1)
+				r := NewStrictRig(t, 200, store, reject)
+				c, pid := r.Dial(t), int64(-1)
 				if seed%2 == 1 {
-					pid = c.producerID()
+					pid = c.ProducerID()
 				}
-				var got [][]answerOf
+				var got [][]Answer
 				all := randomRequests(rand.New(rand.NewPCG(seed, 0)), pid)
 				for some := range slices.Chunk(all, []int{1, 15}[way]) {
-					got = append(got, c.burst(some...)...)
+					got = append(got, c.Burst(some...)...)
 				}
 				s := r.Stats()
-				results[way] = fmt.Sprintln(got, r.describeLog(t), s.Duplicates.Load(), s.Keyless.Load(), s.KeysRejected.Load(), s.Refused.Load())
-				saved += r.produces.Load() * int32(1-2*way)
+				results[way] = fmt.Sprintln(got, describeLog(r.Rig, t), s.Duplicates.Load(), s.Keyless.Load(), s.KeysRejected.Load(), s.Refused.Load())
+				saved += r.Produces.Load() * int32(1-2*way)
 			}
 			if results[0] != results[1] {
 				same := 0
@@ -190,7 +78,7 @@ func TestTogetherIsAsOneAfterTheOther(t *testing.T) {
 				t.Errorf("seed %d: after %d characters, together has %.80q, and one by one %.80q", seed, same, results[1][same:], results[0][same:])
 			}
 		}
-		expect(t, "fewer requests have gone upstream", saved > 0, true)
+		Expect(t, "fewer requests have gone upstream", saved > 0, true)
 	})
 }
 
@@ -198,104 +86,104 @@ func TestTogetherIsAsOneAfterTheOther(t *testing.T) {
 func randomRequests(rnd *rand.Rand, pid int64) (all []*kmsg.ProduceRequest) {
 	var next [3]int32
 	for n := range 45 {
-		var some []testBatch
+		var some []Batch
 		for _, partition := range rnd.Perm(3)[:1+rnd.IntN(2)] {
-			b := plain(int32(partition), "", recent+int64(rnd.IntN(1000)))
+			b := Plain(int32(partition), "", Recent+int64(rnd.IntN(1000)))
 			for range 1 + rnd.IntN(3) {
 				id, astray := rnd.IntN(n+20), rnd.IntN(40)/39
-				b.ids = fmt.Sprintf("%s %d-%d", b.ids, partition+astray, id)
-				b.values += string(rune('a' + (id+rnd.IntN(40)/39)%26 - astray*('a'-'A')))
+				b.IDs = fmt.Sprintf("%s %d-%d", b.IDs, partition+astray, id)
+				b.Values += string(rune('a' + (id+rnd.IntN(40)/39)%26 - astray*('a'-'A')))
 			}
 			switch kind := rnd.IntN(20); {
 			case kind == 0:
-				b.ids = ""
+				b.IDs = ""
 			case kind == 1 && partition == 2 && (pid < 0 || n > 35):
-				b.ids, b.values = fmt.Sprint("with", n, " refused", n), "w!"
+				b.IDs, b.Values = fmt.Sprint("with", n, " refused", n), "w!"
 			}
 			if pid >= 0 {
-				b.pid, b.epoch, b.first = pid, 0, next[partition]
+				b.PID, b.Epoch, b.First = pid, 0, next[partition]
 			}
-			next[partition] += int32(len(b.values))
+			next[partition] += int32(len(b.Values))
 			some = append(some, b)
 		}
-		all = append(all, produceRequest(9, -1, some...))
+		all = append(all, ProduceRequest(9, -1, some...))
 	}
 	return all
 }
 
-func (r *rig) describeLog(t *testing.T) (all []string) {
+func describeLog(r *Rig, t *testing.T) (all []string) {
 	count := int64(0)
-	for _, n := range r.direct(t).ends(testPartitions) {
+	for _, n := range r.Direct(t).Ends(Partitions) {
 		count += n
 	}
-	for _, record := range r.readLog(t, int(count)) {
-		all = append(all, fmt.Sprintf("%d@%03d:%s%s+%d", record.Partition, record.Offset, record.Value, record.Headers, record.Timestamp.UnixMilli()-recent))
+	for _, record := range r.ReadLog(t, int(count)) {
+		all = append(all, fmt.Sprintf("%d@%03d:%s%s+%d", record.Partition, record.Offset, record.Value, record.Headers, record.Timestamp.UnixMilli()-Recent))
 	}
 	slices.Sort(all)
 	return all
 }
 
 func TestARefusedRecordFailsOnlyItsOwnBatch(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newStrictRig(t, 1<<20, store)
-		got := r.dial(t).burst(singles(1, -1, "a b c d! e f g")...)
-		expect(t, "answers", slices.Concat(got...), []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}, {0, wire.InvalidRecord, -1}, {0, 0, 3}, {0, 0, 4}, {0, 0, 5}})
-		expect(t, "log", r.values(t), "abcefg")
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewStrictRig(t, 1<<20, store)
+		got := r.Dial(t).Burst(Singles(1, -1, "a b c d! e f g")...)
+		Expect(t, "answers", slices.Concat(got...), []Answer{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}, {0, wire.InvalidRecord, -1}, {0, 0, 3}, {0, 0, 4}, {0, 0, 5}})
+		Expect(t, "log", r.Values(t), "abcefg")
 
-		r = newStrictRig(t, 1<<20, store)
-		c := r.dial(t)
-		c.burst(singles(0, -1, "a b a c! d e")...)
-		c.mustBeClosed()
-		expect(t, "log with acks=0", r.values(t), "abde")
+		r = NewStrictRig(t, 1<<20, store)
+		c := r.Dial(t)
+		c.Burst(Singles(0, -1, "a b a c! d e")...)
+		c.MustBeClosed()
+		Expect(t, "log with acks=0", r.Values(t), "abde")
 	})
 }
 
 func TestTheLimitOfSizeIsLearnt(t *testing.T) {
 	t.Parallel()
-	r := newStrictRig(t, 110, sharing(t, redis.Start(t)))
-	c := r.dial(t)
+	r := NewStrictRig(t, 110, Sharing(t, redis.Start(t)))
+	c := r.Dial(t)
 	for _, words := range []string{"a b c d e f g h", "i j k l m n o p", "q r s t u v w x"} {
-		r.tooLarge.Store(0)
-		for _, got := range c.burst(singles(1, -1, words)...) {
-			expect(t, "answer", got[0].code, 0)
+		r.TooLarge.Store(0)
+		for _, got := range c.Burst(Singles(1, -1, words)...) {
+			Expect(t, "answer", got[0].Code, 0)
 		}
-		expect(t, words+": a batch was too large", r.tooLarge.Load() > 0, words[0] == 'a')
+		Expect(t, words+": a batch was too large", r.TooLarge.Load() > 0, words[0] == 'a')
 	}
-	expect(t, "log", r.values(t), "abcdefghijklmnopqrstuvwx")
+	Expect(t, "log", r.Values(t), "abcdefghijklmnopqrstuvwx")
 }
 
 // The same key waits for two partitions. Nobody gets an error for that.
 func TestAKeyWaitsForTwoPartitions(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newStrictRig(t, 1<<20, store)
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewStrictRig(t, 1<<20, store)
 		var all []*kmsg.ProduceRequest
 		for i, word := range []string{"a", "b", "bc", "ad"} {
-			all = append(all, produceRequest(9, 1, lettered(int32(i%2), word)))
+			all = append(all, ProduceRequest(9, 1, Lettered(int32(i%2), word)))
 		}
-		for _, got := range r.dial(t).burst(all...) {
-			expect(t, "answer", got[0].code, 0)
+		for _, got := range r.Dial(t).Burst(all...) {
+			Expect(t, "answer", got[0].Code, 0)
 		}
-		expect(t, "log ends", r.direct(t).ends(2), []int64{3, 1})
+		Expect(t, "log ends", r.Direct(t).Ends(2), []int64{3, 1})
 	})
 }
 
 // The answer to a joined batch is lost, or is an error after the append. Its parts come again, in any grouping.
 func TestPartsOfAnUnansweredBatch(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, size := range []int{1, 2, 4} {
-			r, l := newLyingRig(t, func(_, answer []byte) ([]byte, bool) { return errorInstead(answer, wire.RequestTimedOut), false }, byHeader, store)
-			c := r.dial(t)
-			all := singles(-1, c.producerID(), "a bc d e")
-			l.once()
-			for _, got := range c.burst(all[:3]...) {
-				expect(t, "first answer", got[0].code, wire.RequestTimedOut)
+			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, wire.RequestTimedOut), false }, ByHeader, store)
+			c := r.Dial(t)
+			all := Singles(-1, c.ProducerID(), "a bc d e")
+			l.Once()
+			for _, got := range c.Burst(all[:3]...) {
+				Expect(t, "first answer", got[0].Code, wire.RequestTimedOut)
 			}
 			for some := range slices.Chunk(all, size) {
-				for attempt := 0; slices.ContainsFunc(c.burst(some...), func(got []answerOf) bool { return got[0].code != 0 }); attempt++ {
-					expect(t, "attempts end", attempt < 5, true)
+				for attempt := 0; slices.ContainsFunc(c.Burst(some...), func(got []Answer) bool { return got[0].Code != 0 }); attempt++ {
+					Expect(t, "attempts end", attempt < 5, true)
 				}
 			}
-			expect(t, "log", r.values(t), "abcde")
+			Expect(t, "log", r.Values(t), "abcde")
 		}
 	})
 }
@@ -304,33 +192,33 @@ func TestPartsOfAnUnansweredBatch(t *testing.T) {
 func TestPartsOfABorrowedBatchAfterARestart(t *testing.T) {
 	t.Parallel()
 	for _, mayRead := range []bool{true, false} {
-		r := newStrictRig(t, 1<<20)
+		r := NewStrictRig(t, 1<<20)
 		if !mayRead {
-			r.broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
-				r.broker.KeepControl()
+			r.Broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				r.Broker.KeepControl()
 				resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-				resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: testTopic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}}}
+				resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}}}
 				return resp, nil, true
 			})
 		}
-		c := r.dial(t)
-		all := singles(-1, c.producerID(), "a bc d")
-		c.burst(all...)
-		expect(t, "joined", r.produces.Load() == 1, mayRead)
-		c = newRigBefore(t, r.broker, r.broker.ListenAddrs(), byHeader).dial(t)
+		c := r.Dial(t)
+		all := Singles(-1, c.ProducerID(), "a bc d")
+		c.Burst(all...)
+		Expect(t, "joined", r.Produces.Load() == 1, mayRead)
+		c = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader).Dial(t)
 		for _, req := range all {
-			for attempt := 0; c.produce(req)[0].code != 0; attempt++ {
-				expect(t, "attempts end", attempt < 5, true)
+			for attempt := 0; c.Produce(req)[0].Code != 0; attempt++ {
+				Expect(t, "attempts end", attempt < 5, true)
 			}
 		}
-		expect(t, "log", r.values(t), "abcd")
+		Expect(t, "log", r.Values(t), "abcd")
 	}
 }
 
 func TestCompressedBatchesAreJoined(t *testing.T) {
 	t.Parallel()
 	for _, codec := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
-		r, all := newStrictRig(t, 1<<20), singles(1, -1, "a bc d")
+		r, all := NewStrictRig(t, 1<<20), Singles(1, -1, "a bc d")
 		compressor, _ := kgo.DefaultCompressor(codec)
 		for _, req := range all {
 			var b kmsg.RecordBatch
@@ -339,9 +227,9 @@ func TestCompressedBatchesAreJoined(t *testing.T) {
 			b.Attributes = int16(used)
 			req.Topics[0].Partitions[0].Records = batches.Encode(b, int(b.NumRecords), packed)
 		}
-		expect(t, "answers", slices.Concat(r.dial(t).burst(all...)...), []answerOf{{0, 0, 0}, {0, 0, 1}, {0, 0, 3}})
-		expect(t, "requests upstream", r.produces.Load(), 1)
-		expect(t, "log", r.values(t), "abcd")
+		Expect(t, "answers", slices.Concat(r.Dial(t).Burst(all...)...), []Answer{{0, 0, 0}, {0, 0, 1}, {0, 0, 3}})
+		Expect(t, "requests upstream", r.Produces.Load(), 1)
+		Expect(t, "log", r.Values(t), "abcd")
 	}
 }
 
@@ -350,25 +238,25 @@ func TestCompressedBatchesAreJoined(t *testing.T) {
 func TestRequestsWaitBehindTLS(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, _, pair := writePair(t, dir, "gate")
-	r := encrypted(t, dir, "", byHeader)
-	c, err := r.dialTLS(t, trusting(pair))
+	_, _, pair := WritePair(t, dir, "gate")
+	r := Encrypted(t, dir, "", ByHeader)
+	c, err := r.DialTLS(t, Trusting(pair))
 	if err != nil {
 		t.Fatal(err)
 	}
 	const letters = "a b c d e f g h i j k l m n o p q r s t u"
-	all, release := singles(1, c.producerID(), letters), make(chan struct{})
-	held := r.holdProduce(release)
+	all, release := Singles(1, c.ProducerID(), letters), make(chan struct{})
+	held := r.HoldProduce(release)
 	var ids []int32
 	for _, req := range all {
-		ids = append(ids, c.send(req))
+		ids = append(ids, c.Send(req))
 		<-held
 	}
 	close(release)
 	for i, id := range ids {
-		expect(t, "answer", answersOf(c.receive(all[i], id)), []answerOf{{0, 0, int64(i)}})
+		Expect(t, "answer", AnswersOf(c.Receive(all[i], id)), []Answer{{0, 0, int64(i)}})
 	}
-	expect(t, "log", r.values(t), strings.ReplaceAll(letters, " ", ""))
+	Expect(t, "log", r.Values(t), strings.ReplaceAll(letters, " ", ""))
 	if n := int(r.Stats().AcksRaised.Load()); n > len(all)/2 {
 		t.Errorf("%d requests went upstream as %d", len(all), n)
 	}
@@ -376,34 +264,34 @@ func TestRequestsWaitBehindTLS(t *testing.T) {
 
 // A client with acks=0 would fall behind without end if batches without ids had to go alone.
 func TestWithoutAcksBatchesWithoutIDsAreJoined(t *testing.T) {
-	wherever(t, func(t *testing.T, store func(*Config)) {
-		r := newStrictRig(t, 1<<20, store)
-		c := r.dial(t)
-		c.burst(singles(0, -1, "a X b X a Y c")...)
-		c.caughtUp()
-		expect(t, "log", r.values(t), "aXbXYc")
-		expect(t, "requests upstream", r.produces.Load(), 1)
-		expect(t, "records without an id", r.Stats().Keyless.Load(), 3)
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewStrictRig(t, 1<<20, store)
+		c := r.Dial(t)
+		c.Burst(Singles(0, -1, "a X b X a Y c")...)
+		c.CaughtUp()
+		Expect(t, "log", r.Values(t), "aXbXYc")
+		Expect(t, "requests upstream", r.Produces.Load(), 1)
+		Expect(t, "records without an id", r.Stats().Keyless.Load(), 3)
 	})
 }
 
 // After a refusal, the client's next connection would overtake what still waits on this one.
 func TestWithoutAcksTheEndComesBehindTheBacklog(t *testing.T) {
 	t.Parallel()
-	r := newStrictRig(t, 1<<20)
-	c := r.dial(t)
+	r := NewStrictRig(t, 1<<20)
+	c := r.Dial(t)
 	var frames []byte
-	for _, req := range singles(0, -1, "b! a") {
-		frames = append(frames, tap.Prefixed(wire.AppendRequest(nil, 1, c.name, req))...)
+	for _, req := range Singles(0, -1, "b! a") {
+		frames = append(frames, tap.Prefixed(wire.AppendRequest(nil, 1, c.Name, req))...)
 	}
-	c.conn.Write(frames[:len(frames)-1])
-	r.logged(t, "the broker refused a batch with acks=0")
+	c.Conn.Write(frames[:len(frames)-1])
+	r.Logged(t, "the broker refused a batch with acks=0")
 	release := make(chan struct{})
-	held := r.holdProduce(release)
-	c.conn.Write(frames[len(frames)-1:])
+	held := r.HoldProduce(release)
+	c.Conn.Write(frames[len(frames)-1:])
 	<-held
-	expect(t, "the client was told to stop", r.theSession(t).Client().Gone.Load(), false)
+	Expect(t, "the client was told to stop", r.TheSession(t).Client().Gone.Load(), false)
 	close(release)
-	c.mustBeClosed()
-	expect(t, "log", r.values(t), "a")
+	c.MustBeClosed()
+	Expect(t, "log", r.Values(t), "a")
 }

@@ -1,4 +1,4 @@
-package proxy
+package coalesce_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/upstream"
@@ -31,8 +32,8 @@ func TestOneSlowAnswerDoesNotEndGroups(t *testing.T) {
 	t.Cleanup(func() { way.Close() })
 	var produces atomic.Int32
 	var slow atomic.Bool
-	broker := newBroker(t)
-	addr := listenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+	broker := NewBroker(t)
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		if x.Key == kmsg.Produce {
 			if produces.Add(1); slow.Swap(false) {
 				time.Sleep(slowAnswer)
@@ -43,17 +44,17 @@ func TestOneSlowAnswerDoesNotEndGroups(t *testing.T) {
 	everyWay := func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
-	r := startRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: everyWay}, broker, sharing(t, &redis.Server{Addr: way.Addr().String()}))
-	r.network = nil
-	c, next := r.dial(t), 0
+	r := StartRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: everyWay}, broker, Sharing(t, &redis.Server{Addr: way.Addr().String()}))
+	r.Network = nil
+	c, next := r.Dial(t), 0
 	send := func(n int) {
 		var all []*kmsg.ProduceRequest
 		for range n {
 			next++
-			all = append(all, produceRequest(9, -1, withIDs(0, strconv.Itoa(next))))
+			all = append(all, ProduceRequest(9, -1, WithIDs(0, strconv.Itoa(next))))
 		}
-		for _, got := range c.burst(all...) {
-			expect(t, "error", got[0].code, 0)
+		for _, got := range c.Burst(all...) {
+			Expect(t, "error", got[0].Code, 0)
 		}
 	}
 	send(1)

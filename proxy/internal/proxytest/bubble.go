@@ -1,4 +1,4 @@
-package proxy
+package proxytest
 
 import (
 	"context"
@@ -10,51 +10,52 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// bubble is a network in memory, for tests of time limits. They run with the clock of
+// Bubble is a network in memory, for tests of time limits. They run with the clock of
 // testing/synctest, which goes on only while all goroutines wait. So a sleep takes no time, and
 // the machine's speed changes nothing.
-type bubble struct {
-	t     *testing.T
+type Bubble struct {
+	T     *testing.T
 	mu    sync.Mutex
 	ports map[int]*bubbleListener
 }
 
-// inBubble runs a test in a bubble. It can't have subtests.
-func inBubble(t *testing.T, test func(*testing.T, *bubble)) {
+// InBubble runs a test in a bubble. It can't have subtests.
+func InBubble(t *testing.T, test func(*testing.T, *Bubble)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(t, &bubble{t: t, ports: make(map[int]*bubbleListener)}) })
+	synctest.Test(t, func(t *testing.T) { test(t, &Bubble{T: t, ports: make(map[int]*bubbleListener)}) })
 }
 
-// newRig is newRig in the bubble.
-func (b *bubble) newRig(change ...func(*Config)) *rig {
-	b.t.Helper()
-	broker := b.newBroker()
-	return b.newRigBefore(broker, broker.ListenAddrs(), change...)
+// NewRig is NewRig in the bubble.
+func (b *Bubble) NewRig(change ...func(*proxy.Config)) *Rig {
+	b.T.Helper()
+	broker := b.NewBroker()
+	return b.NewRigBefore(broker, broker.ListenAddrs(), change...)
 }
 
-func (b *bubble) newBroker(opts ...kfake.Opt) *kfake.Cluster {
-	b.t.Helper()
-	return newBroker(b.t, append(opts, kfake.ListenFn(func(_, addr string) (net.Listener, error) { return b.listen(addr) }))...)
+func (b *Bubble) NewBroker(opts ...kfake.Opt) *kfake.Cluster {
+	b.T.Helper()
+	return NewBroker(b.T, append(opts, kfake.ListenFn(func(_, addr string) (net.Listener, error) { return b.Listen(addr) }))...)
 }
 
-func (b *bubble) newRigBefore(broker *kfake.Cluster, addrs []string, change ...func(*Config)) *rig {
-	b.t.Helper()
-	up := upstream.Config{Brokers: addrs, Network: func(_ context.Context, addr string) (net.Conn, error) { return b.dial(addr) }}
-	return startRig(b.t, up, broker, append([]func(*Config){func(c *Config) { c.Network = b.listen }}, change...)...)
+func (b *Bubble) NewRigBefore(broker *kfake.Cluster, addrs []string, change ...func(*proxy.Config)) *Rig {
+	b.T.Helper()
+	up := upstream.Config{Brokers: addrs, Network: func(_ context.Context, addr string) (net.Conn, error) { return b.Dial(addr) }}
+	return StartRig(b.T, up, broker, append([]func(*proxy.Config){func(c *proxy.Config) { c.Network = b.Listen }}, change...)...)
 }
 
-// listenBefore is listenBefore in the bubble.
-func (b *bubble) listenBefore(target string, serve tap.Handler) (addr string) {
-	l, _ := b.listen("127.0.0.1:0")
-	tap.Serve(b.t, l, func() (net.Conn, error) { return b.dial(target) }, serve)
+// ListenBefore is ListenBefore in the bubble.
+func (b *Bubble) ListenBefore(target string, serve tap.Handler) (addr string) {
+	l, _ := b.Listen("127.0.0.1:0")
+	tap.Serve(b.T, l, func() (net.Conn, error) { return b.Dial(target) }, serve)
 	return l.Addr().String()
 }
 
-func (b *bubble) listen(addr string) (net.Listener, error) {
+func (b *Bubble) Listen(addr string) (net.Listener, error) {
 	at, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (b *bubble) listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-func (b *bubble) dial(addr string) (net.Conn, error) {
+func (b *Bubble) Dial(addr string) (net.Conn, error) {
 	at, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
 		return nil, err

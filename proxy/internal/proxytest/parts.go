@@ -1,0 +1,93 @@
+package proxytest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/listen"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/relay"
+	"github.com/oncegate/oncegate/proxy/lanes"
+	"github.com/oncegate/oncegate/proxy/outcome"
+)
+
+// Parts are the unexported parts of a proxy. Tests wait for their states, and move their time on.
+// Reflection finds them, so that the binary needs no code for tests.
+type Parts struct {
+	Config     *proxy.Config
+	Kafka      *endpoint.Kafka
+	Common     *step.Common
+	Relay      *relay.Config
+	Listeners  *listen.Listeners
+	Memory     *budget.Budget
+	Receipts   *outcome.Receipts
+	Keys       *keyed.Keys
+	Producers  *lanes.Pool
+	Ends       *peer.Watch
+	Contact    *atomic.Uint64
+	Handshakes *atomic.Int64
+
+	Mu       *sync.Mutex // guards Sessions
+	Sessions map[*relay.Session]struct{}
+}
+
+// PartsOf returns the parts of a proxy.
+func PartsOf(p *proxy.Proxy) Parts {
+	return Parts{
+		Config:     field[proxy.Config](p, "cfg"),
+		Kafka:      *field[*endpoint.Kafka](p, "kafka"),
+		Common:     *field[*step.Common](p, "common"),
+		Relay:      *field[*relay.Config](p, "relay"),
+		Listeners:  *field[*listen.Listeners](p, "listeners"),
+		Memory:     *field[*budget.Budget](p, "budget"),
+		Receipts:   *field[*outcome.Receipts](p, "receipts"),
+		Keys:       *field[*keyed.Keys](p, "keys"),
+		Producers:  field[lanes.Pool](p, "producers"),
+		Ends:       *field[*peer.Watch](p, "ends"),
+		Contact:    field[atomic.Uint64](p, "contact"),
+		Handshakes: field[atomic.Int64](p, "handshakes"),
+		Mu:         field[sync.Mutex](p, "mu"),
+		Sessions:   *field[map[*relay.Session]struct{}](p, "sessions"),
+	}
+}
+
+// field returns the address of a field of the struct that of points to. With several names, it
+// goes down into nested structs. It panics if a field has been renamed, or has another type.
+func field[T any](of any, path ...string) *T {
+	v := reflect.ValueOf(of).Elem()
+	for _, name := range path {
+		v = v.FieldByName(name)
+		if !v.IsValid() {
+			panic(fmt.Sprintf("proxytest: %T has no field %v", of, path))
+		}
+	}
+	if want := reflect.TypeFor[T](); !v.Type().ConvertibleTo(want) || v.Kind() != want.Kind() {
+		panic(fmt.Sprintf("proxytest: field %v of %T is a %v, not a %v", path, of, v.Type(), want))
+	}
+	return (*T)(v.Addr().UnsafePointer())
+}
+
+// allSessions returns the sessions, oldest first.
+func (p *Parts) allSessions() []*relay.Session {
+	p.Mu.Lock()
+	defer p.Mu.Unlock()
+	byAge := func(a, b *relay.Session) int { return cmp.Compare(a.Client().Link, b.Client().Link) }
+	return slices.SortedFunc(maps.Keys(p.Sessions), byAge)
+}
+
+// WatchSessions has each session check its limits now, and not only at the next second.
+func (p *Parts) WatchSessions() {
+	for _, s := range p.allSessions() {
+		s.Watch(p.Common.Clock.Now(), p.Memory.IsScarce(), p.Relay.Room.IsAwaited())
+	}
+}

@@ -1,0 +1,10 @@
+// Tests of the whole proxy for topics with idempotency keys.
+package keys_test
+
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/proxy/internal/proxytest"
+)
+
+func TestMain(m *testing.M) { proxytest.Main(m) }

@@ -1,0 +1,10 @@
+// Tests of the whole proxy for producers without a producer id.
+package nonidempotent_test
+
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/proxy/internal/proxytest"
+)
+
+func TestMain(m *testing.M) { proxytest.Main(m) }
