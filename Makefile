@@ -127,6 +127,7 @@ suites: more-tools ## the simulation, attacks, logins, the documentation, the in
 
 suites-race:
 	@$(RACE) $(SUITES)
+	@$(RACE) -run $(call tests,Suites) $(call packages,Suites)
 
 suites-plain:
 	$(TEST) -timeout 25m ./test/simulate

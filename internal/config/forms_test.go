@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // formsOf returns a clean value for a setting, followed by other forms of it. home has a file named f.
@@ -68,6 +69,7 @@ func isPassword(s *setting) bool {
 
 // Each form of each setting gives the same configuration, warnings and faults as the clean form.
 func TestEverySettingInEveryForm(t *testing.T) {
+	tier.Exhaustive(t)
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	if err := os.WriteFile(filepath.Join(home, "f"), nil, 0o600); err != nil {

@@ -21,6 +21,12 @@ func Exhaustive(t *testing.T) {
 	belongsTo(t, "exhaustive")
 }
 
+// Suites marks a test that needs no real Kafka, but repeats its steps or random faults for seconds.
+func Suites(t *testing.T) {
+	t.Helper()
+	belongsTo(t, "suites")
+}
+
 // Clusters marks a test on real Kafka that starts its own cluster, installs client libraries, or
 // is about a rare case.
 func Clusters(t *testing.T) {

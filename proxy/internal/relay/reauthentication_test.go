@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -96,6 +97,7 @@ func TestRenewedTwiceWhileAClientIsSlow(t *testing.T) {
 
 // Whatever is in flight when a connection is replaced, each request gets its answer, in order.
 func TestRenewedOverAndOver(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)

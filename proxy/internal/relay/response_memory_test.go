@@ -7,12 +7,14 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Many connections keep their last requests until they know that the answers have arrived. They ask
 // in time, so that they stay within their share of the memory. Beyond it, answers would count as
 // arrived without a question.
 func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	const budget = 4 << 20
 	r := NewRig(t, func(c *proxy.Config) { c.MemoryBudget = budget })

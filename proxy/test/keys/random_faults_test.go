@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/frame"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Twelve programs send messages with ids. Pairs of them send the same ones. They crash, and
@@ -25,6 +26,7 @@ import (
 // Connections break on both sides. Each id is stored exactly once, though all messages are
 // equal.
 func TestEachKeyIsStoredOnce(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	for id, n := range crashes(t, 1, ByHeader) {
 		if n != 1 {
@@ -35,6 +37,7 @@ func TestEachKeyIsStoredOnce(t *testing.T) {
 
 // The same with three Oncegates that share their keys. Each program connects to any of them.
 func TestEachSharedKeyIsStoredOnce(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	server := redis.Start(t)
 	for id, n := range crashes(t, 3, Sharing(t, server)) {
@@ -46,6 +49,7 @@ func TestEachSharedKeyIsStoredOnce(t *testing.T) {
 
 // The control: without keys, the same programs store most messages several times.
 func TestWithoutKeysCrashesCauseDuplicates(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	twice := 0
 	for _, n := range crashes(t, 1, nil) {

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -31,6 +32,7 @@ const slippedThrough = 10
 // It is not parallel. The slower the proxy, the more these clients send. Among other tests that feeds
 // itself, until those get no turn for many seconds.
 func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
+	tier.Suites(t)
 	broker, addr := slowBroker(t, NewDice(3), impatientClients, 15, false)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
 	r.BrokerAddr = r.Addr().String()

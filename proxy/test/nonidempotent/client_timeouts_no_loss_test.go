@@ -15,6 +15,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of
@@ -61,6 +62,7 @@ const (
 // flight at the same time. They are refused, stored, or answered with an error. There must
 // never be more successes than copies in the log.
 func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	broker, addr := slowBroker(t, NewDice(1), 1, 20, true)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = impatience })
@@ -82,6 +84,7 @@ func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
 
 // The same while Oncegate is killed again and again.
 func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	luck := NewDice(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Clients read successes and reset their connections while other answers are on their way.
 // Each success must have its own copy.
 func TestSuccessesBeforeManyResets(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	const clientCount, resets = 3, 50
 	r := NewRig(t)

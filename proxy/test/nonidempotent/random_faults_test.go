@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Six producers with one client id send equal messages. What gets no success they send again,
@@ -16,6 +17,7 @@ import (
 // others that aren't. Connections break on both sides. There must never be more successes than
 // copies in the log.
 func TestSuccessesAreStored(t *testing.T) {
+	tier.Suites(t)
 	t.Parallel()
 	broken := NewDice(1)
 	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
