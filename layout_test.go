@@ -21,7 +21,7 @@ const module = "github.com/oncegate/oncegate/"
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
 	"cmd/oncegate":                        "audit certs check config credentials deadletter demo export identity inject journal keyed keystore match oauth peer proxy records redirect restore scan suggest telemetry upstream",
-	"cmd/oncegate/internal/check":         "deadletter fields identity journal logs match ports records sizing upstream",
+	"cmd/oncegate/internal/check":         "deadletter fields identity journal kafkalog match ports records sizing upstream",
 	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":        "certs config limit",
 	"cmd/oncegate/internal/limit":         "",
@@ -50,16 +50,16 @@ var allowed = map[string]string{
 	"internal/deadletter/restore":         "audit deadletter identity keys records",
 	"internal/faults":                     "peer",
 	"internal/frame":                      "",
-	"internal/grouping":                   "",
+	"internal/joinplan":                   "",
 	"internal/identity":                   "",
 	"internal/input":                      "",
 	"internal/journal":                    "frame keys stamp",
 	"internal/kafkaerr":                   "",
 	"internal/keystore":                   "certs keys",
-	"internal/logs":                       "emulate pool resolver",
+	"internal/kafkalog":                   "emulate pool resolver",
 	"internal/match":                      "",
-	"internal/meaning":                    "",
-	"internal/numbering":                  "",
+	"internal/produceerr":                 "",
+	"internal/sequencer":                  "",
 	"internal/oauth":                      "certs secrets",
 	"internal/peer":                       "",
 	"internal/pool":                       "",
@@ -73,8 +73,8 @@ var allowed = map[string]string{
 	"internal/secrets":                    "",
 	"internal/sizing":                     "keys",
 	"internal/wire":                       "",
-	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed lanes listen login notices outcome peer produce relay roster shortage stats step upstream windows writers",
-	"proxy/budget":                        "",
+	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed pidpool listen login notices receipts peer produce relay roster shortage stats step upstream windows writers",
+	"proxy/internal/budget":               "",
 	"proxy/frame":                         "frame",
 	"proxy/internal/clock":                "",
 	"proxy/internal/endpoint":             "topics upstream",
@@ -82,42 +82,48 @@ var allowed = map[string]string{
 	"proxy/internal/listen":               "clock dedup endpoint peer ports topics upstream",
 	"proxy/internal/login":                "credentials frame notices upstream",
 	"proxy/internal/notices":              "counts",
-	"proxy/internal/produce":              "ask counts dedup frame grouping journal keyed keying lanes notices outcome ownids peer roster stamping stats step topics tracking upstream windows writers",
-	"proxy/internal/produce/ask":          "backoff endpoint logs notices step topics upstream",
+	"proxy/internal/produce":              "ask counts dedup frame joinplan journal keyed keying pidpool notices receipts producerids peer roster stamping stats step topics tracking upstream windows writers",
+	"proxy/internal/produce/ask":          "backoff endpoint kafkalog notices step topics upstream",
 	"proxy/internal/produce/leaderchange": "notices step",
-	"proxy/internal/produce/keying":       "acks0 ask deadletter dedup frame grouping leaderchange identity keyed keys logs notices outcome ownids ownlogin records replay resolve resolver roster stamp stats step topics upstream windows",
-	"proxy/internal/produce/ownids":       "ask dedup lanes roster step topics upstream",
-	"proxy/internal/produce/ownlogin":     "ask backoff keyed keys logs notices records resolver step upstream",
-	"proxy/internal/produce/stamping":     "ask counts frame grouping journal logs notices outcome ownids peer records resolver retries stamp stats step topics upstream writers",
-	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame grouping keyed lanes logs notices outcome roster stamp stats topics upstream windows",
-	"proxy/internal/produce/coalesce":     "frame grouping intake notices produce records step topics",
-	"proxy/internal/produce/tracking":     "ask dedup logs notices records step topics upstream windows",
+	"proxy/internal/produce/keying":       "acks0 ask deadletter dedup frame joinplan leaderchange identity keyed keys kafkalog notices receipts producerids passthrough records replay resolve resolver roster stamp stats step topics upstream windows",
+	"proxy/internal/produce/producerids":  "ask dedup pidpool roster step topics upstream",
+	"proxy/internal/produce/passthrough":  "ask backoff keyed keys kafkalog notices records resolver step upstream",
+	"proxy/internal/produce/stamping":     "ask counts frame joinplan journal kafkalog notices receipts producerids peer records resolver retries stamp stats step topics upstream writers",
+	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame joinplan keyed pidpool kafkalog notices receipts roster stamp stats topics upstream windows",
+	"proxy/internal/produce/coalesce":     "frame joinplan intake notices produce records step topics",
+	"proxy/internal/produce/tracking":     "ask dedup kafkalog notices records step topics upstream windows",
 	"proxy/internal/relay":                "budget dedup endpoint frame intake listen login peer produce step stopwatch coalesce",
-	"proxy/internal/resolve":              "backoff logs resolver",
+	"proxy/internal/resolve":              "backoff kafkalog resolver",
 	"proxy/internal/roster":               "dedup",
 	"proxy/internal/shortage":             "keyed notices sizing",
 	"proxy/internal/stopwatch":            "clock stats step",
 	"proxy/keyed":                         "keyed keys records topics upstream",
-	"proxy/internal/keyed":                "identity journal keys keystore match outcome records replay stats topics upstream",
-	"proxy/lanes":                         "dedup numbering stamp topics",
-	"proxy/outcome":                       "frame journal logs records resolve resolver retries stamp upstream",
+	"proxy/internal/keyed":                "identity journal keys keystore match receipts records replay stats topics upstream",
+	"proxy/internal/pidpool":              "dedup sequencer stamp topics",
+	"proxy/internal/receipts":             "frame journal kafkalog records resolve resolver retries stamp upstream",
+	"proxy/budget":                        "budget",
+	"proxy/lanes":                         "dedup pidpool stamp topics",
+	"proxy/outcome":                       "frame receipts stamp upstream",
+	"proxy/topics":                        "topics",
+	"proxy/windows":                       "dedup windows",
+	"proxy/writers":                       "writers",
 	"proxy/stats":                         "counts",
-	"proxy/topics":                        "outcome",
-	"proxy/windows":                       "dedup",
-	"proxy/writers":                       "dedup topics",
-	"upstream":                            "backoff certs dial logs pool resolver sasl standin",
+	"proxy/internal/topics":               "receipts",
+	"proxy/internal/windows":              "dedup",
+	"proxy/internal/writers":              "dedup topics",
+	"upstream":                            "backoff certs dial kafkalog pool resolver sasl emulator",
 	"upstream/internal/dial":              "certs sasl",
 	"upstream/internal/sasl":              "oauth secrets",
-	"upstream/internal/standin":           "emulate logs records",
+	"upstream/internal/emulator":          "emulate kafkalog records",
 }
 
 // forTests lists the folders in the product's tree that only tests use. No package in allowed may import
 // them, or anything in test/, or package testing.
 var forTests = []string{"proxy/internal/produce/steptest", "proxy/internal/proxytest", "proxy/test"}
 
-const everywhere = "input kafkaerr meaning recent sequence wire"
+const everywhere = "input kafkaerr produceerr recent sequence wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/acks0", "internal/sequence", "internal/grouping", "internal/meaning", "internal/numbering", "internal/recent", "internal/replay", "internal/resolver"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/acks0", "internal/sequence", "internal/joinplan", "internal/produceerr", "internal/sequencer", "internal/recent", "internal/replay", "internal/resolver"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {
@@ -176,7 +182,7 @@ func TestImportsAreAllowed(t *testing.T) {
 // A core decides. A table locks. A step waits and asks. The relay carries. No entry in allowed may
 // cross these borders.
 func TestBordersOfTheProxy(t *testing.T) {
-	const steps, tables = "tracking stamping keying", "windows outcome keyed lanes writers"
+	const steps, tables = "tracking stamping keying", "windows receipts keyed pidpool writers"
 	never := map[string]string{
 		"proxy/internal/relay":            steps + " " + tables + " ask",
 		"proxy/internal/produce":          "relay listen login",

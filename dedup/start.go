@@ -3,7 +3,7 @@ package dedup
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/sequence"
 )
 
@@ -90,7 +90,7 @@ func (s *start) hold(b *Batch) Verdict {
 		s.held = append(s.held, heldBack{b.Link, b.First, 1})
 	}
 	v := Verdict{Kind: Hold, Code: s.code, MayBeStale: b.Known == NotAsked}
-	if meaning.OfCode(s.code).Retry != meaning.Always { // no broker has refused b, so every client must send it again
+	if produceerr.OfCode(s.code).Retry != produceerr.Always { // no broker has refused b, so every client must send it again
 		v.Code = CodeRequestTimedOut
 	}
 	return v

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 )
 
 // world is Oncegate, one or two replicas of it, between idempotent producers and a broker.
@@ -260,7 +260,7 @@ func (w *world) take(li int) {
 	case Duplicate:
 		w.tell(l, b, 0, v.Offset)
 	case Hold:
-		if meaning.OfCode(v.Code).Retry != meaning.Always {
+		if produceerr.OfCode(v.Code).Retry != produceerr.Always {
 			w.no = v.Code
 		}
 		w.tell(l, b, v.Code, -1)
@@ -291,11 +291,11 @@ func (w *world) answer(li int) {
 	l.down = l.down[1:]
 	if !s.marked {
 		batch := w.batch(li, s.batch)
-		m, code := meaning.Of(meaning.Answer{Code: s.code, Offset: s.offset}), s.code
-		if m.Retry == meaning.Sometimes && w.bug == rareIsFinal {
+		m, code := produceerr.Of(produceerr.Response{Code: s.code, Offset: s.offset}), s.code
+		if m.Retry == produceerr.Sometimes && w.bug == rareIsFinal {
 			code = CodeInvalidRecord
 		}
-		if m.Outcome == meaning.Stored || w.bug == errorIsStored {
+		if m.Outcome == produceerr.Stored || w.bug == errorIsStored {
 			w.wake(w.tables[l.table].Stored(batch, s.offset, 0, nil))
 			delete(w.refused, batch.ProducerID)
 		} else {

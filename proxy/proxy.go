@@ -25,20 +25,20 @@ import (
 	"github.com/oncegate/oncegate/internal/deadletter"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/budget"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
 	"github.com/oncegate/oncegate/proxy/internal/login"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
-	"github.com/oncegate/oncegate/proxy/lanes"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 	"github.com/oncegate/oncegate/proxy/stats"
-	"github.com/oncegate/oncegate/proxy/windows"
-	"github.com/oncegate/oncegate/proxy/writers"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -108,9 +108,9 @@ type Proxy struct {
 	budget    *budget.Budget
 	windows   *windows.Table
 	idle      *cold.Cache
-	receipts  *outcome.Receipts
+	receipts  *receipts.Table
 	keys      *keyed.Keys // nil if no topic has keys
-	producers lanes.Pool
+	producers pidpool.Pool
 	writers   writers.Table
 	ends      *peer.Watch
 	contact   atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
@@ -138,7 +138,7 @@ func Start(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg: cfg, log: cfg.Log, clock: clock.New(), budget: budget.New(cfg.MemoryBudget),
 		kafka:    endpoint.NewKafka(cfg.Dialer, cfg.Cluster, cfg.Bootstrap, cfg.Log),
-		receipts: outcome.New(outcome.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
+		receipts: receipts.New(receipts.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
 		sessions: make(map[*relay.Session]struct{}),
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
@@ -196,7 +196,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 	c := &p.cfg
 	steps := &produce.Config{
 		Common: p.common, Stamp: c.Stamp, RaiseAcks: c.RaiseAcks, MemoryBudget: c.MemoryBudget,
-		Windows: p.windows, Receipts: p.receipts, Keys: p.keys, Journal: c.Journal, Producers: &p.producers, Writers: &p.writers, Ends: p.ends, Contact: &p.contact,
+		Windows: p.windows, Receipts: p.receipts, Keys: p.keys, Journal: c.Journal, Producers: &p.producers, Writers: &p.writers, Ends: p.ends, ConnGeneration: &p.contact,
 	}
 	r := &relay.Config{
 		Common: p.common, MaxFrame: c.MaxFrame, FrameTimeout: c.FrameTimeout, MaxIdle: c.MaxIdle, Jitter: c.Jitter, Neighbour: peer.Neighbour,

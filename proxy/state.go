@@ -77,5 +77,5 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 			Promise: how.promise, Why: how.why,
 		})
 	}
-	return all, more || len(seen.Lines) >= roster.MostLines
+	return all, more || len(seen.Lines) >= roster.MaxLines
 }

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -72,7 +72,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		links:   links{inUse: make(map[string]chan struct{})},
 		watch:   watchlist{topics: make(map[string]*watched)},
 	}
-	c.clusterAccess = logs.NewClusterAccess(leaderBrokers{c})
+	c.clusterAccess = kafkalog.NewClusterAccess(leaderBrokers{c})
 	return c
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/standin"
+	"github.com/oncegate/oncegate/upstream/internal/emulator"
 )
 
 // Dialer opens connections to brokers, ready for requests.
@@ -19,14 +19,14 @@ type Dialer struct {
 	cfg    Config
 	direct *dial.Dialer // its connections bypass the emulator
 
-	emulator *standin.Emulator
+	emulator *emulator.Emulator
 	answered atomic.Pointer[Idempotence] // who has to check sequences; nil until a broker was asked
 }
 
 // NewDialer returns a dialer. Config.Check reports whether its settings can work.
 func NewDialer(cfg Config) *Dialer {
 	cfg = cfg.withDefaults()
-	emulator := standin.New(standin.Config{ClientID: cfg.ClientID, FailAmbiguous: cfg.FailAmbiguous, Log: cfg.Log})
+	emulator := emulator.New(emulator.Config{ClientID: cfg.ClientID, FailAmbiguous: cfg.FailAmbiguous, Log: cfg.Log})
 	return &Dialer{cfg: cfg, direct: dial.New(cfg.dial()), emulator: emulator}
 }
 

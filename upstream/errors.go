@@ -5,12 +5,12 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // ErrNotCommitted means that a batch can't be read yet.
-var ErrNotCommitted = logs.ErrNotCommitted
+var ErrNotCommitted = kafkalog.ErrNotCommitted
 
 // IsTemporary reports whether a search has failed for a reason that ends by itself, as while brokers
 // restart. Such a search proves nothing, however often it fails.
@@ -19,11 +19,11 @@ func IsTemporary(err error) bool {
 	if errors.As(err, &failed) && (failed.Step == dial.StepResolve || failed.Step == dial.StepConnect) {
 		return true
 	}
-	return logs.IsTemporary(err)
+	return kafkalog.IsTemporary(err)
 }
 
 // IsFinal reports whether a broker has refused a request in a way that asking again won't change.
-func IsFinal(err error) bool { return logs.IsFinal(err) }
+func IsFinal(err error) bool { return kafkalog.IsFinal(err) }
 
 // MayPass reports whether reading a log has failed for a reason that may be gone at the next attempt.
 func MayPass(err error) bool {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
@@ -19,7 +19,7 @@ import (
 type written struct {
 	kafka    *kfake.Cluster
 	cluster  *Cluster
-	log      logs.Log
+	log      kafkalog.Log
 	producer int64
 }
 
@@ -33,7 +33,7 @@ func writeLog(t *testing.T, policy string) *written {
 	w.cluster = run(t, cfg)
 	errands := new(Errands)
 	t.Cleanup(errands.Close)
-	w.log = logs.Log(errands.To(w.cluster, "orders", 0))
+	w.log = kafkalog.Log(errands.To(w.cluster, "orders", 0))
 	client := fake.Through(t, fake.Dial(t), w.kafka)
 	var err error
 	for range 3 {
@@ -68,15 +68,15 @@ var readers = map[string]func(*testing.T, *written) (seen bool, err error){
 		return batch != nil, err
 	},
 	"Find what is committed": func(t *testing.T, w *written) (bool, error) {
-		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: resolver.Committed})
+		found, err := w.log.Find(t.Context(), kafkalog.Search{ProducerID: w.producer, BaseSequence: 2, Reach: resolver.Committed})
 		return found.Batch != nil, err
 	},
 	"Find what is written": func(t *testing.T, w *written) (bool, error) {
-		found, err := w.log.Find(t.Context(), logs.Search{ProducerID: w.producer, First: 2, Reach: resolver.Written})
+		found, err := w.log.Find(t.Context(), kafkalog.Search{ProducerID: w.producer, BaseSequence: 2, Reach: resolver.Written})
 		return found.Batch != nil, err
 	},
 	"LastBatches": func(t *testing.T, w *written) (seen bool, err error) {
-		err = w.log.Run(t.Context(), func(r *logs.Reader) error {
+		err = w.log.Run(t.Context(), func(r *kafkalog.Reader) error {
 			batches, err := r.LastBatches(t.Context(), w.producer, time.Time{}, 1<<20)
 			seen = len(batches) == 3
 			return err
@@ -90,7 +90,7 @@ var readers = map[string]func(*testing.T, *written) (seen bool, err error){
 			return false, err
 		}
 		ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return d.Ask(ctx, conn, req) }
-		r := logs.Reader{Ask: ask, Topic: "orders"}
+		r := kafkalog.Reader{Ask: ask, Topic: "orders"}
 		_, err = r.ReadUpTo(t.Context(), 0, 3, 10, func(h *wire.BatchHeader, _ []byte) { seen = h.BaseOffset == 2 })
 		return seen, err
 	},

@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -69,12 +69,14 @@ func leaderIn(r *kmsg.MetadataResponse, index int32) (string, error) {
 }
 
 // logOf returns a log that asks for the leader and opens a new connection each time. It is for rare work.
-func (c *Cluster) logOf(topic string, index int32) logs.Log { return logs.Uncached(c, topic, index) }
+func (c *Cluster) logOf(topic string, index int32) kafkalog.Log {
+	return kafkalog.Uncached(c, topic, index)
+}
 
-// clusterAccess lets a logs.LeaderClient use a Cluster. The alias keeps the embedded field unexported.
-type clusterAccess = logs.ClusterAccess
+// clusterAccess lets a kafkalog.LeaderClient use a Cluster. The alias keeps the embedded field unexported.
+type clusterAccess = kafkalog.ClusterAccess
 
-// leaderBrokers implements logs.Brokers.
+// leaderBrokers implements kafkalog.Brokers.
 type leaderBrokers struct{ c *Cluster }
 
 func (b leaderBrokers) KnownLeader(topic string, index int32) (id int32, addr string, ok bool) {

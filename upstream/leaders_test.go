@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -34,14 +34,14 @@ func TestKnownLeadersAreUsed(t *testing.T) {
 			asked.Add(int32(len(req.(*kmsg.MetadataRequest).Topics)))
 			return nil, nil, false
 		})
-		leaders := new(logs.LeaderClient)
+		leaders := new(kafkalog.LeaderClient)
 		defer leaders.Close()
 		writeAll := func(when string, believed int32, wantAsked, wantResent int32) {
 			resent := int32(0)
 			for index := range int32(partitions) {
 				log := leaders.Log(c, "orders", index).Believing(believed)
 				a, err := log.Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
-				if err != nil || a.Answer().ErrorCode != 0 || a.Lost {
+				if err != nil || a.Partition().ErrorCode != 0 || a.Lost {
 					t.Fatalf("%s: %+v, %v", when, a, err)
 				}
 				if a.Resent {

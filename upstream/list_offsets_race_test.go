@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -19,7 +19,7 @@ func TestOffsetSinceWhileABatchIsStored(t *testing.T) {
 	k.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		offset := stored - 1
-		if req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp == logs.Newest {
+		if req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp == kafkalog.Newest {
 			offset = stored
 		}
 		stored = 1

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/fake"
 )
@@ -38,8 +38,8 @@ func TestLogIsRead(t *testing.T) {
 			}
 		}
 		read := func(topic string, from int64, each func(*wire.BatchHeader, []byte)) (behind int64, err error) {
-			err = c.logOf(topic, 0).Run(t.Context(), func(log *logs.Reader) error {
-				behind, err = log.Read(t.Context(), logs.Span{From: from, End: logs.ToCommitted}, each)
+			err = c.logOf(topic, 0).Run(t.Context(), func(log *kafkalog.Reader) error {
+				behind, err = log.Read(t.Context(), kafkalog.Span{From: from, End: kafkalog.ToCommitted}, each)
 				return err
 			})
 			return behind, err

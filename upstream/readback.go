@@ -7,7 +7,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -37,16 +37,16 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 // offset after the last batch, also with an error: the caller can go on from there.
 func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	next = from
-	err = c.logOf(topic, index).Run(ctx, func(log *logs.Reader) (err error) {
+	err = c.logOf(topic, index).Run(ctx, func(log *kafkalog.Reader) (err error) {
 		next, err = readBack(ctx, log, next, since, each)
 		return err
 	})
 	return next, err
 }
 
-func readBack(ctx context.Context, log *logs.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+func readBack(ctx context.Context, log *kafkalog.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
-	end, err := log.Offset(ctx, logs.AsReplica, logs.Newest)
+	end, err := log.Offset(ctx, kafkalog.AsReplica, kafkalog.Newest)
 	if err != nil {
 		return from, err
 	}
@@ -59,7 +59,7 @@ func readBack(ctx context.Context, log *logs.Reader, from int64, since time.Time
 	if from >= end {
 		return from, nil
 	}
-	next, err = log.Read(ctx, logs.Span{From: from, End: end, Patience: logs.UsualPatience}, each)
+	next, err = log.Read(ctx, kafkalog.Span{From: from, End: end, Patience: kafkalog.UsualPatience}, each)
 	if errors.Is(err, sarama.ErrOffsetOutOfRange) { // Kafka has deleted these records meanwhile
 		return -1, err
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // The names in this file exist for programs that were written for an earlier release. They are thin
-// wrappers of the internal package logs.
+// wrappers of the internal package kafkalog.
 
 // Temporary reports whether a request about a partition that failed with err may be answered later.
 // Unlike IsTemporary, it reports true for an error that it doesn't know, and false for an unknown topic.
@@ -37,7 +37,7 @@ func (c *Cluster) LeaderAddr(topic string, index int32) (string, error) {
 // OffsetSince asks a partition's leader for the offset of the first record with a timestamp not
 // before since. It returns the end of the log if there is none.
 func (c *Cluster) OffsetSince(topic string, index int32, since time.Time) (offset int64, err error) {
-	err = c.logOf(topic, index).Run(c.life, func(r *logs.Reader) error {
+	err = c.logOf(topic, index).Run(c.life, func(r *kafkalog.Reader) error {
 		offset, err = r.OffsetSince(c.life, since)
 		return err
 	})
@@ -56,7 +56,7 @@ func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch [
 	if err != nil {
 		return 0, 0, err
 	}
-	return a.Answer().ErrorCode, a.Answer().BaseOffset, nil
+	return a.Partition().ErrorCode, a.Partition().BaseOffset, nil
 }
 
 // FindBatch returns the batch of a producer that begins with a sequence, or nil. It searches from an offset
@@ -64,7 +64,7 @@ func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch [
 //
 // Deprecated: it is a part of the proxy's implementation.
 func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	found, err := c.logOf(topic, index).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})
+	found, err := c.logOf(topic, index).Find(ctx, kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since})
 	return found.Offset, found.Batch, err
 }
 
@@ -72,8 +72,8 @@ func (c *Cluster) FindBatch(ctx context.Context, topic string, index int32, prod
 //
 // Deprecated: it is a part of the proxy's implementation.
 func FindBatchBy(ctx context.Context, ask Ask, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	r := logs.Reader{Ask: ask, Topic: topic, Index: index}
-	found, err := r.Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})
+	r := kafkalog.Reader{Ask: ask, Topic: topic, Index: index}
+	found, err := r.Find(ctx, kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since})
 	return found.Offset, found.Batch, err
 }
 
@@ -89,12 +89,12 @@ func (c *Cluster) MayHaveForgotten(ctx context.Context, topic string, index int3
 // while. The zero value is ready for use.
 //
 // Deprecated: it is a part of the proxy's implementation.
-type Errands struct{ client logs.LeaderClient }
+type Errands struct{ client kafkalog.LeaderClient }
 
 // Errand reads and writes the log of one partition at its leader.
 //
 // Deprecated: it is a part of the proxy's implementation.
-type Errand logs.Log
+type Errand kafkalog.Log
 
 // To returns the Errand of a partition. It uses the known leader, and asks for the leader only after
 // a failure.
@@ -112,18 +112,18 @@ func (es *Errands) Close() { es.client.Close() }
 // only that connection's broker. It is for one goroutine.
 //
 // Deprecated: it is a part of the proxy's implementation.
-type Guest struct{ conn logs.ClientConn }
+type Guest struct{ conn kafkalog.ClientConn }
 
 // NewGuest returns a guest of the connection that ask uses.
 //
 // Deprecated: it is a part of the proxy's implementation.
-func NewGuest(ask Ask) *Guest { return &Guest{logs.ClientConn{Ask: ask}} }
+func NewGuest(ask Ask) *Guest { return &Guest{kafkalog.ClientConn{Ask: ask}} }
 
 // To returns an errand to a partition. If another broker leads it, see IsElsewhere.
 func (g *Guest) To(topic string, index int32) Errand { return Errand(g.conn.Log(topic, index)) }
 
 // IsElsewhere reports whether a broker has refused a request because it does not serve the partition.
-func IsElsewhere(err error) bool { return logs.IsElsewhere(err) }
+func IsElsewhere(err error) bool { return kafkalog.IsElsewhere(err) }
 
 // Appended is a broker's response to a batch.
 //
@@ -138,38 +138,38 @@ type Appended struct {
 
 // Append does the same as Cluster.Append.
 func (e Errand) Append(ctx context.Context, batch []byte) (Appended, error) {
-	a, err := logs.Log(e).Append(ctx, batch)
+	a, err := kafkalog.Log(e).Append(ctx, batch)
 	if err != nil {
 		return Appended{Sent: a.Sent, Resent: a.Resent}, err
 	}
-	whole := a.Answer()
+	whole := a.Partition()
 	return Appended{Code: whole.ErrorCode, Offset: whole.BaseOffset, Sent: a.Sent, Resent: a.Resent, Whole: whole}, nil
 }
 
 // FindBatch does the same as Cluster.FindBatch.
 func (e Errand) FindBatch(ctx context.Context, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	found, err := logs.Log(e).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since})
+	found, err := kafkalog.Log(e).Find(ctx, kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since})
 	return found.Offset, found.Batch, err
 }
 
 // FindBatchNow works like FindBatch, but does not expect that the batch is still on its way.
 func (e Errand) FindBatchNow(ctx context.Context, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error) {
-	found, err := logs.Log(e).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since, Reach: resolver.Written})
+	found, err := kafkalog.Log(e).Find(ctx, kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since, Reach: resolver.Written})
 	return found.Offset, found.Batch, err
 }
 
 // Glance looks for a batch as FindBatch does, but does not wait for it.
 func (e Errand) Glance(ctx context.Context, producerID int64, epoch int16, first int32, from int64) (offset int64, batch []byte, err error) {
-	found, err := logs.Log(e).Find(ctx, logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Reach: resolver.Committed})
+	found, err := kafkalog.Log(e).Find(ctx, kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Reach: resolver.Committed})
 	return found.Offset, found.Batch, err
 }
 
 // End does the same as Cluster.End.
-func (e Errand) End(ctx context.Context) (offset int64, err error) { return logs.Log(e).End(ctx) }
+func (e Errand) End(ctx context.Context) (offset int64, err error) { return kafkalog.Log(e).End(ctx) }
 
 // MayRead reports whether the leader lets the errand's user read the log. It tries that at an offset.
 func (e Errand) MayRead(ctx context.Context, offset int64) (bool, error) {
-	return logs.Log(e).MayRead(ctx, offset)
+	return kafkalog.Log(e).MayRead(ctx, offset)
 }
 
 // LastBatch is what a partition's leader knows of a producer's newest batch. Not all in-sync
@@ -184,8 +184,8 @@ type LastBatch struct {
 
 // LastBatch asks about a producer. It returns nil if the leader knows no batch of it.
 func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatch, err error) {
-	var p *logs.Producer
-	err = logs.Log(e).Run(ctx, func(r *logs.Reader) error {
+	var p *kafkalog.Producer
+	err = kafkalog.Log(e).Run(ctx, func(r *kafkalog.Reader) error {
 		p, err = r.Producer(ctx, producerID)
 		return err
 	})
@@ -198,7 +198,7 @@ func (e Errand) LastBatch(ctx context.Context, producerID int64) (last *LastBatc
 // LastBatches returns a producer's last batches, oldest first. It looks back no further than since,
 // unless that is the zero time, and stops when the next step would read more than maxBytes.
 func (e Errand) LastBatches(ctx context.Context, producerID int64, since time.Time, maxBytes int) (batches [][]byte, err error) {
-	err = logs.Log(e).Run(ctx, func(r *logs.Reader) error {
+	err = kafkalog.Log(e).Run(ctx, func(r *kafkalog.Reader) error {
 		batches, err = r.LastBatches(ctx, producerID, since, maxBytes)
 		return err
 	})
@@ -216,11 +216,11 @@ func (c *Cluster) FindAround(ctx context.Context, topic string, index int32, h *
 
 // LogView looks at a partition's log over somebody else's connection to its leader, and so with
 // that connection's rights.
-type LogView struct{ r logs.Reader }
+type LogView struct{ r kafkalog.Reader }
 
 // ViewLog returns a view of a log. ask must ask the partition's leader.
 func ViewLog(ask Ask, topic string, index int32) *LogView {
-	return &LogView{logs.Reader{Ask: ask, Topic: topic, Index: index}}
+	return &LogView{kafkalog.Reader{Ask: ask, Topic: topic, Index: index}}
 }
 
 // Compacts reports whether the topic is compacted. known is false if the broker does not say.

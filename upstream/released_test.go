@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
@@ -49,7 +49,7 @@ func TestReleasedErrands(t *testing.T) {
 		// The fake broker itself describes only producers in transactions.
 		k.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-			part := kmsg.DescribeProducersResponseTopicPartition{ActiveProducers: []logs.Producer{{ProducerID: id, LastSequence: 1}}}
+			part := kmsg.DescribeProducersResponseTopicPartition{ActiveProducers: []kafkalog.Producer{{ProducerID: id, LastSequence: 1}}}
 			resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: "orders", Partitions: []kmsg.DescribeProducersResponseTopicPartition{part}}}
 			return resp, nil, true
 		})

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -120,9 +120,9 @@ func (c *Cluster) AskName(id [16]byte) error {
 	return nil
 }
 
-// AboutSettings returns a request for some settings of topics.
+// DescribeConfigsRequest returns a request for some settings of topics.
 func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsRequest {
-	return logs.AboutSettings(topics, names...)
+	return kafkalog.DescribeConfigsRequest(topics, names...)
 }
 
 // Compacts reports whether a topic is compacted: then an older value of a record key may replace a
@@ -167,7 +167,7 @@ func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataRespons
 // broker may not know yet that the topic was deleted and created again.
 func (c *Cluster) HasTopic(ctx context.Context, topic string, index int32, id [16]byte) (bool, error) {
 	var resp kmsg.Response
-	err := c.logOf(topic, index).Run(ctx, func(r *logs.Reader) (err error) {
+	err := c.logOf(topic, index).Run(ctx, func(r *kafkalog.Reader) (err error) {
 		resp, err = r.Ask(ctx, AboutTopics(10, []string{topic})) // the first version with topic ids
 		return err
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -116,7 +116,7 @@ func (w *world) actions() (all []model.Action) {
 		})
 		if w.faults > 0 {
 			add(name+" and refuses it", func() { w.fail(r, model.Refusal) })
-			add(name+" and answers with a timeout", func() { w.fail(r, meaning.Answer{Code: 7, Offset: -1}) })
+			add(name+" and answers with a timeout", func() { w.fail(r, produceerr.Response{Code: 7, Offset: -1}) })
 		}
 		if w.faults > 0 && w.allErrors {
 			for _, a := range model.LateErrors(w.end()) {
@@ -153,8 +153,8 @@ func (w *world) breaks(c *client) {
 }
 
 // fail gives a client the broker's error. Its batches behind that one are still decided on.
-func (w *world) fail(r *request, a meaning.Answer) {
-	if w.misread.Of(a).Outcome != meaning.Refused {
+func (w *world) fail(r *request, a produceerr.Response) {
+	if w.misread.Of(a).Outcome != produceerr.Refused {
 		w.partition.Lost(r.Batch, true, 0)
 	}
 	w.faults--

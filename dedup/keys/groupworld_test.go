@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/test/model"
 	"github.com/oncegate/oncegate/test/tier"
 )
@@ -53,7 +53,7 @@ type groupWorld struct {
 	ids     int64
 	states  []int16 // of each request
 	offsets []int64
-	waiting []grouping.Batch
+	waiting []joinplan.Batch
 	of      []int // the request of each of waiting
 	busy    bool  // what waits is being decided, so nothing is added
 	wrong   string
@@ -106,7 +106,7 @@ func (w *groupWorld) actions() (all []model.Action) {
 
 func (w *groupWorld) arrives(i int) {
 	partition, first, words := w.batch(i)
-	b := grouping.Batch{Request: len(w.of), Place: int(partition), Kind: grouping.Kind{ProducerID: -1}, First: first, Records: int32(len(words)), Most: 8, HasIDs: true}
+	b := joinplan.Batch{Request: len(w.of), Place: int(partition), Kind: joinplan.Kind{ProducerID: -1}, BaseSequence: first, Records: int32(len(words)), MaxParts: 8, HasIDs: true}
 	if w.idempotent && w.bug != gapJoined {
 		b.Kind.ProducerID = lent
 	}
@@ -115,64 +115,64 @@ func (w *groupWorld) arrives(i int) {
 
 // route does what the proxy does for one request to the broker, which may have a trouble.
 func (w *groupWorld) route(trouble int16) {
-	at := slices.IndexFunc(w.waiting, func(b grouping.Batch) bool { return !b.Answered })
+	at := slices.IndexFunc(w.waiting, func(b joinplan.Batch) bool { return !b.Answered })
 	rest := w.waiting[at:]
 	seen := slices.Clone(rest)
 	for i := range seen {
-		seen[i].Independent = w.bug == overtakes && i > 0 && seen[i].Most < 2
+		seen[i].Independent = w.bug == overtakes && i > 0 && seen[i].MaxParts < 2
 	}
-	g := grouping.Next(seen, grouping.Limits{Records: 8})
+	g := joinplan.Next(seen, joinplan.Limits{Records: 8})
 	then := w.apart(g, at)
 	if g == nil {
-		g = grouping.Group{{0}}
+		g = joinplan.Group{{0}}
 	}
 	for n, parts := range g {
 		var requests []int
 		for _, i := range parts {
 			requests = append(requests, w.of[at+i])
 		}
-		code, next := int16(0), grouping.Answer
+		code, next := int16(0), joinplan.Respond
 		if then != nil {
 			next = then[n]
 		}
-		if next == grouping.Answer {
+		if next == joinplan.Respond {
 			code = w.write(requests, trouble)
-			next = grouping.After(code, len(parts))
+			next = joinplan.After(code, len(parts))
 		}
 		switch {
-		case w.bug == errorForAll && code != 0, w.bug == successForAll && next == grouping.Later:
-			next = grouping.Answer
+		case w.bug == errorForAll && code != 0, w.bug == successForAll && next == joinplan.Postpone:
+			next = joinplan.Respond
 		case w.bug == neverSmaller && code == invalidRecord && len(parts) > 1:
-			next = grouping.Later
+			next = joinplan.Postpone
 		}
-		if next.Apply(rest, parts); next == grouping.Answer {
+		if next.Apply(rest, parts); next == joinplan.Respond {
 			w.answer(requests, code)
 		}
 	}
-	if w.busy = slices.ContainsFunc(w.waiting, func(b grouping.Batch) bool { return !b.Answered }); !w.busy {
+	if w.busy = slices.ContainsFunc(w.waiting, func(b joinplan.Batch) bool { return !b.Answered }); !w.busy {
 		w.waiting, w.of = nil, nil
 	}
 }
 
 // apart returns which batches of a group are put off before anything is claimed.
-func (w *groupWorld) apart(g grouping.Group, at int) (then []grouping.Then) {
+func (w *groupWorld) apart(g joinplan.Group, at int) (then []joinplan.Action) {
 	for n, parts := range g {
 		partition, first, _ := w.batch(w.of[at+parts[0]])
 		lacks := slices.ContainsFunc(parts, func(i int) bool { r := w.requests[w.of[at+i]]; return r != strings.ToLower(r) })
 		if lacks && w.bug != withoutIDs || !w.inOrder(partition, first) {
 			if then == nil {
-				then = slices.Repeat([]grouping.Then{grouping.Later}, len(g))
+				then = slices.Repeat([]joinplan.Action{joinplan.Postpone}, len(g))
 			}
-			then[n] = grouping.Smaller
+			then[n] = joinplan.Split
 		}
 	}
 	if then != nil || w.bug == anyFirst {
 		return then
 	}
-	return grouping.Apart(len(g), func(n int, yield func(grouping.Use)) {
+	return joinplan.Apart(len(g), func(n int, yield func(joinplan.Use)) {
 		for _, i := range g[n] {
 			for _, r := range groupRecords(w.requests[w.of[at+i]][1:]) {
-				yield(grouping.Use{Key: r.Key[0], Content: r.Sum, Request: i})
+				yield(joinplan.Use{Key: r.Key[0], Content: r.Sum, Request: i})
 			}
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -314,8 +314,8 @@ func (w *world) fail(c *client) {
 }
 
 // hear handles a broker's error. If that means a refusal, it calls refused.
-func (w *world) hear(c *client, a meaning.Answer, refused func(*client)) {
-	if a.Slot = meaning.Mixed; w.misread.Of(a).Outcome == meaning.Refused {
+func (w *world) hear(c *client, a produceerr.Response, refused func(*client)) {
+	if a.Slot = produceerr.Mixed; w.misread.Of(a).Outcome == produceerr.Refused {
 		refused(c)
 	} else {
 		w.abandon(c)

@@ -186,8 +186,8 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 	return claims, first, written
 }
 
-// mostLooked limits how many equal records are compared with one record.
-const mostLooked = 100
+// maxLooked limits how many equal records are compared with one record.
+const maxLooked = 100
 
 // whole returns the copy that the whole batch is a retry of, nil if there is none. Equal
 // records of other copies are then left for their own retries.
@@ -196,7 +196,7 @@ func (p *place) whole(batch []Record) (best *Copy) {
 		return nil
 	}
 	all := p.byRecord[batch[0].Sum]
-	for _, c := range all[:min(len(all), mostLooked)] {
+	for _, c := range all[:min(len(all), maxLooked)] {
 		if c.At == 0 && c.Copy.isRetriedBy(batch) && (best == nil || c.record().Time > best.Records[0].Time) {
 			best = c.Copy
 		}
@@ -214,7 +214,7 @@ func (p *place) find(r Record, taken map[Claim]struct{}, from map[uint64]int) (b
 		begin++
 	}
 	from[r.Sum] = begin
-	for _, c := range all[begin:min(len(all), begin+mostLooked)] {
+	for _, c := range all[begin:min(len(all), begin+maxLooked)] {
 		if usedUp(c) || c.record().Time > r.Time {
 			continue
 		}

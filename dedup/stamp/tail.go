@@ -42,8 +42,8 @@ type value struct {
 	sum    uint64
 }
 
-// mostValues limits the memory of a Tail.
-const mostValues = 1 << 19
+// maxValues limits the memory of a Tail.
+const maxValues = 1 << 19
 
 // Asked records the answer to an Ask verdict. end is the offset of the log's next record. It does
 // not matter if the policy is Keeps.
@@ -58,7 +58,7 @@ func (l *Tail) End() int64 { return l.end }
 // Begin records that the log is read for a batch, from the offset of a Read verdict on. Each record
 // up to End must then be passed to Add or covered by Hide.
 func (l *Tail) Begin(batch []Record, from int64) {
-	l.read, l.from, l.hidden, l.room = true, from, 0, mostValues
+	l.read, l.from, l.hidden, l.room = true, from, 0, maxValues
 	l.values = make(map[uint64][]value)
 	for _, r := range batch {
 		l.values[r.Key] = nil

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -327,11 +327,11 @@ func (w *world) broker(name string, r *request, add func(string, func())) {
 		before := len(w.log)
 		switch offset, ok := w.store(r); {
 		case w.duplicates && len(w.log) == before:
-			w.hear(r, meaning.Answer{Code: 46, Offset: -1})
+			w.hear(r, produceerr.Response{Code: 46, Offset: -1})
 		case ok || w.bug == errorIsStored:
-			w.hear(r, meaning.Answer{Offset: offset})
+			w.hear(r, produceerr.Response{Offset: offset})
 		default:
-			w.hear(r, meaning.Answer{Code: 45, Offset: -1})
+			w.hear(r, produceerr.Response{Code: 45, Offset: -1})
 		}
 	})
 	if w.backs > 0 && r.Refilled() {
@@ -366,24 +366,24 @@ func (w *world) takeBack(r *request) {
 	w.resubmit()
 }
 
-// hear finds out what the broker's answer to a request means, as package outcome does.
-func (w *world) hear(r *request, a meaning.Answer) {
+// hear finds out what the broker's answer to a request means, as package receipts does.
+func (w *world) hear(r *request, a produceerr.Response) {
 	c := r.Copy
 	if r.filling != nil {
 		c = r.filling.Copy
 	}
 	switch {
 	case c != nil && c.Partly() && (w.bug != anySize || a.Code != 46):
-		a.Slot = meaning.Mixed
+		a.Slot = produceerr.Mixed
 	case r.filling != nil || r.Refilled():
-		a.Slot = meaning.Refilled
+		a.Slot = produceerr.Refilled
 	}
 	switch m := w.misread.Of(a); {
-	case m.Outcome == meaning.Stored:
+	case m.Outcome == produceerr.Stored:
 		w.learn(r, Stored, m.Offset)
 	case m.Taken:
 		w.learn(r, Taken, -1)
-	case m.Outcome == meaning.Refused:
+	case m.Outcome == produceerr.Refused:
 		w.refuse(r)
 	default:
 		w.learn(r, Unknown, -1)

@@ -5,7 +5,7 @@
 // retries itself. If they fail, it forwards the batch as it came: a duplicate is better than a loss.
 package acks0
 
-import "github.com/oncegate/oncegate/internal/meaning"
+import "github.com/oncegate/oncegate/internal/produceerr"
 
 const (
 	// MaxAttempts is how often a batch is tried.
@@ -56,21 +56,21 @@ func (b *Batch) StopRetries() {
 
 // Answered records the broker's answer to an attempt. It reports whether the broker has refused
 // the batch itself, as it would with acks=0.
-func (b *Batch) Answered(m meaning.Meaning) (refused bool) {
+func (b *Batch) Answered(m produceerr.Meaning) (refused bool) {
 	switch {
-	case m.Outcome == meaning.Stored:
+	case m.Outcome == produceerr.Stored:
 		b.Next = Done
 	case m.Taken: // the next attempt reads what the slot holds
-	case m.Cause == meaning.NotLeader: // the next attempt looks for the new leader
-	case m.Cause == meaning.SlowReplicas:
+	case m.Cause == produceerr.NotLeader: // the next attempt looks for the new leader
+	case m.Cause == produceerr.SlowReplicas:
 		b.appended, b.lagging = true, true
-	case m.Cause == meaning.LostReplicas:
+	case m.Cause == produceerr.LostReplicas:
 		b.appended, b.lagging = true, true
 		b.Next = GiveUp
 	case m.AboutBatch():
 		b.Next = Done
 		return true
-	case m.Outcome == meaning.Refused: // perhaps for the acks or the stamp, which the client has not asked for
+	case m.Outcome == produceerr.Refused: // perhaps for the acks or the stamp, which the client has not asked for
 		b.lagging = true
 		b.Next = GiveUp
 	}

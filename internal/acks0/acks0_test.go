@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 )
 
 // event is what can happen in one attempt.
@@ -40,7 +40,7 @@ func TestEverySeriesOfAnswers(t *testing.T) {
 			if e.broke {
 				b.ConnectionBroke()
 			} else {
-				refused = b.Answered(meaning.Of(meaning.Answer{Code: e.code, Offset: -1, Slot: meaning.Mixed}))
+				refused = b.Answered(produceerr.Of(produceerr.Response{Code: e.code, Offset: -1, Slot: produceerr.Mixed}))
 			}
 			b.EndAttempt(0, false)
 			has, history := inLeader || e.inLeader, append(history[:len(history):len(history)], e.name)
@@ -65,7 +65,7 @@ func TestEverySeriesOfAnswers(t *testing.T) {
 
 func TestRecordsWithoutAnIDAreNotSentAgain(t *testing.T) {
 	var b Batch
-	b.Answered(meaning.OfCode(6))
+	b.Answered(produceerr.OfCode(6))
 	b.StopRetries()
 	b.EndAttempt(0, false)
 	if b.Next != Done {
@@ -86,7 +86,7 @@ func TestPauses(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("error %d after %d ms", c.code, c.took), func(t *testing.T) {
 			var b Batch
-			b.Answered(meaning.OfCode(c.code))
+			b.Answered(produceerr.OfCode(c.code))
 			if got := b.EndAttempt(c.took, false); got != c.pause {
 				t.Errorf("paused for %d ms, want %d", got, c.pause)
 			}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 )
 
 // The dialogues in testdata are the rules. A goal begins a task, whose slot does not lie before offset 10.
@@ -44,14 +44,14 @@ func play(t *testing.T, td *datadriven.TestData, r *Resolver) {
 		repeat := "once"
 		td.MaybeScanArgs(t, "repeat", &repeat)
 		*r = New(Task{
-			Goal: Goal(goal), From: 10, Slot: meaning.Mixed, Repeat: Repeat(slices.Index(repeats, repeat)),
+			Goal: Goal(goal), From: 10, Slot: produceerr.Mixed, Repeat: Repeat(slices.Index(repeats, repeat)),
 			Sure: has("sure"), Resent: has("resent"), Joins: has("joins"), Old: has("old"), Emulated: has("emulated"),
-			Borrowed: has("borrowed"), Coalesced: has("coalesced"), Limited: has("limited"), Foreign: has("foreign"), Whole: has("whole"),
+			ReusesClientID: has("borrowed"), Coalesced: has("coalesced"), Limited: has("limited"), Foreign: has("foreign"), Whole: has("whole"),
 		})
 		return
 	}
 	if code, ok := codes[td.Cmd]; ok {
-		r.Answered(meaning.Answer{Code: code, Offset: number("offset"), LogStart: number("start"), Resent: has("resent")})
+		r.Answered(produceerr.Response{Code: code, Offset: number("offset"), LogStart: number("start"), Resent: has("resent")})
 		return
 	}
 	switch td.Cmd {

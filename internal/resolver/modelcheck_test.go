@@ -30,7 +30,7 @@ var (
 	// A borrowed slot counts as empty if the broker refuses it and the log has nothing there. That is wrong if
 	// the refusal was for a batch that is lost with its leader, and a late copy arrives afterwards. The records
 	// are then stored twice. So no leader is lost in this world.
-	borrowed = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{Borrowed: true}, faults: 1}
+	borrowed = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{ReusesClientID: true}, faults: 1}
 )
 
 // Each result is true, and stays so. No slot is filled twice. Without further faults, each taker comes to an end.

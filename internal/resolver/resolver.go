@@ -1,6 +1,6 @@
 package resolver
 
-import "github.com/oncegate/oncegate/internal/meaning"
+import "github.com/oncegate/oncegate/internal/produceerr"
 
 // Resolver works on one task. It is a value without pointers, so it may be copied.
 type Resolver struct {
@@ -32,7 +32,7 @@ const unknownOffset = -1
 
 // New begins a task.
 func New(t Task) Resolver {
-	r := Resolver{task: t, result: Result{Offset: unknownOffset, Answer: meaning.Meaning{Offset: unknownOffset}, Untouched: t.Goal != ReadClosed}}
+	r := Resolver{task: t, result: Result{Offset: unknownOffset, Answer: produceerr.Meaning{Offset: unknownOffset}, Untouched: t.Goal != ReadClosed}}
 	switch t.Goal {
 	case ReadTaken:
 		r.state = readingBack
@@ -84,7 +84,7 @@ func (r *Resolver) Next() Step {
 			find.Reach = Written
 		}
 	case readingBack:
-		if r.result.Answer.Outcome == meaning.Stored {
+		if r.result.Answer.Outcome == produceerr.Stored {
 			find.From = r.result.Answer.Offset
 		}
 	case readingEarlier:
@@ -131,7 +131,7 @@ func (r *Resolver) No() {
 	case joining: // a release that does not count its writers may have filled the slot
 		r.state = readingClosed
 	case readingBack:
-		if t.Borrowed && r.result.Answer.Taken {
+		if t.ReusesClientID && r.result.Answer.Taken {
 			r.state = readingEarlier
 			return
 		}
@@ -153,27 +153,27 @@ func (r *Resolver) Saw(offset int64) {
 
 // Answered reports the broker's answer to the batch, and returns its meaning. a.Resent says that the step has
 // sent the batch more than once. a.Slot is ignored.
-func (r *Resolver) Answered(a meaning.Answer) meaning.Meaning {
+func (r *Resolver) Answered(a produceerr.Response) produceerr.Meaning {
 	r.expect(Append)
 	t := &r.task
 	a.Resent, a.Slot = a.Resent || t.Resent || r.again, t.Slot
-	m := meaning.Of(a)
+	m := produceerr.Of(a)
 	r.result.Answer = m
-	isFull := m.Outcome == meaning.Stored || m.Taken
+	isFull := m.Outcome == produceerr.Stored || m.Taken
 	switch {
-	case m.Outcome == meaning.Deleted:
+	case m.Outcome == produceerr.Deleted:
 		r.end(Empty, unknownOffset)
-	case m.Outcome == meaning.Stored && t.Sure:
+	case m.Outcome == produceerr.Stored && t.Sure:
 		r.end(Stored, m.Offset)
 	case isFull && t.Goal == Write:
 		r.unknown(Full)
 	case isFull: // Kafka acknowledges equal sequences without comparing the records
 		r.state = readingBack
-	case t.Repeat == UntilLeader && m.Cause == meaning.NotLeader, t.Repeat == UntilFinal && m.Retry != meaning.Never:
+	case t.Repeat == UntilLeader && m.Cause == produceerr.NotLeader, t.Repeat == UntilFinal && m.Retry != produceerr.Never:
 		r.again = true
-	case t.Coalesced && m.Cause == meaning.Records: // Kafka may refuse what it has stored before
+	case t.Coalesced && m.Cause == produceerr.Records: // Kafka may refuse what it has stored before
 		r.state = readingClosed
-	case m.Outcome == meaning.Refused:
+	case m.Outcome == produceerr.Refused:
 		r.end(Refused, unknownOffset)
 	default:
 		r.unknown(Erred)

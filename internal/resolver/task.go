@@ -6,7 +6,7 @@
 // Done. The rules are the dialogues in testdata.
 package resolver
 
-import "github.com/oncegate/oncegate/internal/meaning"
+import "github.com/oncegate/oncegate/internal/produceerr"
 
 // Task is what the caller knows of a slot, and wants to know.
 type Task struct {
@@ -15,7 +15,7 @@ type Task struct {
 
 	// The rest is for a goal that writes.
 
-	Slot   meaning.Slot // what else may have been written into it
+	Slot   produceerr.Slot // what else may have been written into it
 	Repeat Repeat
 	Sure   bool // a success needs no read-back, since the caller knows all that was written into the slot
 	Resent bool // the batch went out before, and may be stored
@@ -24,9 +24,9 @@ type Task struct {
 	Old bool
 	// Emulated means that only Oncegate checks sequences. It does not know what another process has sent.
 	Emulated bool
-	// Borrowed means that the producer id is a client's. A batch may then lie before From, and a new epoch
+	// ReusesClientID means that the producer id is a client's. A batch may then lie before From, and a new epoch
 	// may have ended the slot.
-	Borrowed bool
+	ReusesClientID bool
 	// Coalesced means that all writers send this same batch. If Kafka refuses its records, nobody can fill the slot.
 	Coalesced bool
 
@@ -117,8 +117,8 @@ const (
 type Result struct {
 	Outcome Outcome
 	Why     Why
-	Offset  int64           // of the batch, for Stored and Holds; −1 if the broker did not say
-	Answer  meaning.Meaning // of the last write that was answered
+	Offset  int64              // of the batch, for Stored and Holds; −1 if the broker did not say
+	Answer  produceerr.Meaning // of the last write that was answered
 	// Untouched is set if the caller has neither tried to join the writers, nor written, nor closed the slot.
 	Untouched bool
 }

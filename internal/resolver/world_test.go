@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/test/model"
 )
 
@@ -80,7 +80,7 @@ func (s small) start() *world {
 // begin gives a taker a new task, as its client's next retry does.
 func (w *world) begin(t *taker) {
 	task := w.task
-	task.Slot = meaning.Mixed
+	task.Slot = produceerr.Mixed
 	alike := !slices.ContainsFunc(w.takers, func(records string) bool { return records != w.owner })
 	task.Sure = task.Sure && alike || w.bug == noReadBack
 	task.Whole = t.records == w.owner || w.bug == partIsWhole
@@ -153,7 +153,7 @@ func (w *world) actions() []model.Action {
 	}
 	if w.held.records != "" && !w.committed {
 		a.add("the followers catch up", func() { w.committed = true })
-		if !w.task.Borrowed { // see the worlds
+		if !w.task.ReusesClientID { // see the worlds
 			a.fault("the leader is lost with its batch", func() { w.held = write{} })
 		}
 	}
@@ -161,7 +161,7 @@ func (w *world) actions() []model.Action {
 	if w.task.Old && w.committed && !w.forgotten && isAtRest {
 		a.add("a day passes", func() { w.forgotten = true })
 	}
-	if w.task.Borrowed && !w.fenced {
+	if w.task.ReusesClientID && !w.fenced {
 		a.fault("the producer begins a new epoch", func() { w.fenced = true })
 	}
 	if w.task.Joins && w.writers == 0 && !w.closed {
@@ -220,7 +220,7 @@ func (w *world) takerActions(a *actions, n int, t *taker) {
 
 func (w *world) appendActions(a *actions, n int, t *taker) {
 	c := write{n, t.records}
-	answer := func(told meaning.Answer) {
+	answer := func(told produceerr.Response) {
 		if w.misread != 0 && told.Code == int16(w.misread) {
 			told = model.Refusal
 		}
@@ -228,10 +228,10 @@ func (w *world) appendActions(a *actions, n int, t *taker) {
 			t.r.end(Stored, unknownOffset)
 			return
 		}
-		t.r.Answered(meaning.Answer{Code: told.Code, Offset: told.Offset, Resent: told.Resent && w.bug != resentIgnored})
+		t.r.Answered(produceerr.Response{Code: told.Code, Offset: told.Offset, Resent: told.Resent && w.bug != resentIgnored})
 	}
 	a.add("%d writes %s", func() {
-		told := meaning.Answer{Code: w.arrive(c), Offset: -1}
+		told := produceerr.Response{Code: w.arrive(c), Offset: -1}
 		if told.Code == 0 {
 			w.committed, told.Offset = true, slotOffset
 		}
@@ -241,7 +241,7 @@ func (w *world) appendActions(a *actions, n int, t *taker) {
 	a.fault("%d writes %s, and gets no answer", func() { w.late = append(w.late, c); t.r.Failed(Failure) }, n, c.records)
 	a.fault("%d writes %s twice, and the second copy is refused", func() {
 		w.late = append(w.late, c)
-		answer(meaning.Answer{Code: model.Refusal.Code, Offset: -1, Resent: true})
+		answer(produceerr.Response{Code: model.Refusal.Code, Offset: -1, Resent: true})
 	}, n, c.records)
 	for _, late := range model.LateErrors(slotOffset) {
 		a.fault("%d writes %s, and gets error %d", func() { w.arrive(c); answer(late) }, n, c.records, late.Code)

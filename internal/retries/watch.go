@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// mostCompared is how many of a client's messages are compared after one was left without a success.
+	// maxCompared is how many of a client's messages are compared after one was left without a success.
 	// Comparing means decoding, and a retry that never comes must not slow a busy client down for long.
-	mostCompared = 100_000
+	maxCompared = 100_000
 	// Records whose receipts have ended are remembered up to this number, and for so many milliseconds.
-	mostEnded = 10_000
-	endedFor  = 3_600_000
+	maxEnded = 10_000
+	endedFor = 3_600_000
 )
 
 // Watch remembers the records for which a client got no success. Of equal records in a topic, it knows
@@ -120,7 +120,7 @@ func (w *Watch) end(at content, why counts.Exception, now int64) {
 	r.copy, r.why, r.ended = nil, why, now
 	w.put(at, r)
 	w.ended = append(w.ended, at)
-	if len(w.ended) > mostEnded {
+	if len(w.ended) > maxEnded {
 		w.forgetOldest()
 	}
 }
@@ -200,7 +200,7 @@ func (w *Watch) Wants(at stamp.Place, messages int, isNew bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	by := writer{at.Client, at.Topic}
-	if own, known := w.writers[by]; known && own.compared < mostCompared {
+	if own, known := w.writers[by]; known && own.compared < maxCompared {
 		own.compared += messages
 		w.writers[by] = own
 		return true

@@ -34,8 +34,8 @@ func TestComparingEnds(t *testing.T) {
 	if w.Wants(other, 1, false) || !w.Wants(other, 1, true) || w.Wants(stamp.Place{Client: "a", Topic: 2}, 1, true) {
 		t.Error("the wrong batches are compared")
 	}
-	if !w.Wants(place, mostCompared, false) || w.Wants(place, 1, false) {
-		t.Errorf("not %d messages are compared", mostCompared)
+	if !w.Wants(place, maxCompared, false) || w.Wants(place, 1, false) {
+		t.Errorf("not %d messages are compared", maxCompared)
 	}
 }
 
@@ -48,11 +48,11 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	if !empty(w) {
 		t.Errorf("a copy that is not stored leaves %+v", w.records)
 	}
-	w, _, change = opened(2 * mostEnded)
+	w, _, change = opened(2 * maxEnded)
 	w.Sweep(1, 1000)
 	change(func(t *stamp.Table) { t.Sweep(1, 1<<30) })
 	w.Sweep(1, 1000+endedFor)
-	if len(w.records) != mostEnded {
+	if len(w.records) != maxEnded {
 		t.Errorf("%d ended records are kept", len(w.records))
 	}
 	w.Sweep(1, 1001+endedFor)

@@ -23,7 +23,7 @@ func TestNoAllocations(t *testing.T) {
 				}
 			}
 			buffer := make([]byte, 0, 2*len(frame))
-			none := func(int) (PartitionAnswer, bool) { return PartitionAnswer{}, false }
+			none := func(int) (PartitionResponse, bool) { return PartitionResponse{}, false }
 			for _, c := range []struct {
 				name string
 				run  func()

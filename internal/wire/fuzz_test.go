@@ -47,11 +47,11 @@ func FuzzProduce(f *testing.F) {
 		if half := p.AppendSplit(nil, frame, func(i int) bool { return i%2 == 0 }); again.Peek(half) != nil || len(again.Partitions) != (len(p.Partitions)+1)/2 {
 			t.Fatalf("a split of half: %x", half)
 		}
-		resp := p.AppendResponse(nil, func(int) PartitionAnswer { return unanswered })
+		resp := p.AppendResponse(nil, func(int) PartitionResponse { return unanswered })
 		if err := r.Peek(p.Header.Version, resp); err != nil || len(r.Partitions) != len(p.Partitions) {
 			t.Fatalf("the answer to it: %v", err)
 		}
-		merged := p.AppendMerged(nil, &r, resp, func(int) (PartitionAnswer, bool) { return PartitionAnswer{}, false })
+		merged := p.AppendMerged(nil, &r, resp, func(int) (PartitionResponse, bool) { return PartitionResponse{}, false })
 		if !bytes.Equal(merged, resp) {
 			t.Fatalf("merged to\n%x\nwant\n%x", merged, resp)
 		}
@@ -92,7 +92,7 @@ func FuzzProduceResponse(f *testing.F) {
 		if err := p.Peek(encodeRequest(sampleRequest(version, 2, 2))); err != nil {
 			t.Fatal(err)
 		}
-		merged := p.AppendMerged(nil, &r, frame, func(int) (PartitionAnswer, bool) { return PartitionAnswer{}, false })
+		merged := p.AppendMerged(nil, &r, frame, func(int) (PartitionResponse, bool) { return PartitionResponse{}, false })
 		if err := again.Peek(version, merged); err != nil || len(again.Partitions) != len(p.Partitions) {
 			t.Fatalf("merged: %v\n%x", err, merged)
 		}

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 )
 
-// PartitionAnswer is an answer for one partition that Oncegate gives itself.
-type PartitionAnswer struct {
+// PartitionResponse is an answer for one partition that Oncegate gives itself.
+type PartitionResponse struct {
 	ErrorCode      int16
 	BaseOffset     int64
 	LogAppendTime  int64    // milliseconds, −1 on topics with CreateTime; sent from version 2
@@ -17,11 +17,11 @@ type PartitionAnswer struct {
 // its batch is stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it
 // has appended a batch but doesn't know whether the replicas have. After it, every client
 // sends the same batch again.
-var unanswered = PartitionAnswer{ErrorCode: RequestTimedOut, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+var unanswered = PartitionResponse{ErrorCode: RequestTimedOut, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 
 // AppendResponse appends a whole response to the peeked request, its header included. The
 // partitions are in the order of the request.
-func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer) []byte {
+func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionResponse) []byte {
 	flexible := p.Header.Version >= produceFlexible
 	start := len(dst)
 	var details map[int]*Details
@@ -53,7 +53,7 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionAnswer
 // answer takes precedence over the upstream's. A partition without any answer gets
 // REQUEST_TIMED_OUT, never a success. The upstream's answers for other partitions are left
 // out. Its answers, throttle time and tagged fields are copied byte for byte.
-func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own func(i int) (PartitionAnswer, bool)) []byte {
+func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own func(i int) (PartitionResponse, bool)) []byte {
 	p.match(r)
 	flexible := p.Header.Version >= produceFlexible
 	start := len(dst)
@@ -117,7 +117,7 @@ func (p *Produce) appendTopicHead(dst []byte, t *produceTopic) []byte {
 	return appendCount(dst, t.n, flexible)
 }
 
-func (p *Produce) appendAnswer(dst []byte, i int, a PartitionAnswer) []byte {
+func (p *Produce) appendAnswer(dst []byte, i int, a PartitionResponse) []byte {
 	version := p.Header.Version
 	flexible := version >= produceFlexible
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Partitions[i].Index))

@@ -19,7 +19,7 @@ type Details struct {
 
 // Refused returns a broker's refusal of some records as the response to the client's whole batch.
 // written has the index in that batch of each record that the broker got.
-func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionAnswer {
+func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionResponse {
 	resp.ErrorRecords = slices.Clone(resp.ErrorRecords)
 	for i := range resp.ErrorRecords {
 		e := &resp.ErrorRecords[i]
@@ -29,7 +29,7 @@ func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionAn
 		e.ErrorMessage = renumber(e.ErrorMessage, written)
 	}
 	resp.ErrorMessage = renumber(resp.ErrorMessage, written)
-	return PartitionAnswer{
+	return PartitionResponse{
 		ErrorCode: resp.ErrorCode, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: resp.LogStartOffset,
 		Details: &Details{Partition: &resp},
 	}
@@ -37,7 +37,7 @@ func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionAn
 
 // ForRecords narrows a refusal with record errors to a part of its batch. The part has count records, and
 // begins at the index first.
-func (a PartitionAnswer) ForRecords(first, count int32) PartitionAnswer {
+func (a PartitionResponse) ForRecords(first, count int32) PartitionResponse {
 	resp := *a.Details.Partition
 	all := resp.ErrorRecords
 	resp.ErrorRecords = slices.DeleteFunc(slices.Clone(all), func(e kmsg.ProduceResponseTopicPartitionErrorRecord) bool {
@@ -95,7 +95,7 @@ func (part *ProduceResponsePartition) Decode(version int16, frame []byte) (resp 
 }
 
 // collect adds the details of the response for partition i to all, which may be nil.
-func (a *PartitionAnswer) collect(all map[int]*Details, i int) map[int]*Details {
+func (a *PartitionResponse) collect(all map[int]*Details, i int) map[int]*Details {
 	if a.Details != nil {
 		if all == nil {
 			all = make(map[int]*Details)

@@ -48,8 +48,8 @@ func drawKept(t *rapid.T, p *Produce) []bool {
 	return rapid.SliceOfN(rapid.Bool(), len(p.Partitions), len(p.Partitions)).Draw(t, "kept")
 }
 
-func drawOwn(t *rapid.T) PartitionAnswer {
-	return PartitionAnswer{
+func drawOwn(t *rapid.T) PartitionResponse {
+	return PartitionResponse{
 		ErrorCode:      rapid.Int16().Draw(t, "own code"),
 		BaseOffset:     rapid.Int64().Draw(t, "own base offset"),
 		LogAppendTime:  rapid.Int64().Draw(t, "own append time"),
@@ -57,7 +57,7 @@ func drawOwn(t *rapid.T) PartitionAnswer {
 	}
 }
 
-func (a *PartitionAnswer) kmsg(partition int32) kmsg.ProduceResponseTopicPartition {
+func (a *PartitionResponse) kmsg(partition int32) kmsg.ProduceResponseTopicPartition {
 	out := kmsg.NewProduceResponseTopicPartition()
 	out.Partition, out.ErrorCode, out.BaseOffset = partition, a.ErrorCode, a.BaseOffset
 	out.LogAppendTime, out.LogStartOffset = a.LogAppendTime, a.LogStartOffset
@@ -89,13 +89,13 @@ func TestMergeAnswersEveryPartitionOnce(t *testing.T) {
 			t.Fatalf("%+v", r)
 		}
 		// Own answers replace some of the upstream's.
-		own := make(map[int]PartitionAnswer)
+		own := make(map[int]PartitionResponse)
 		for i := range p.Partitions {
 			if !sent[i] || rapid.IntRange(0, 5).Draw(t, "overruled") == 0 {
 				own[i] = drawOwn(t)
 			}
 		}
-		merged := p.AppendMerged([]byte("before"), &r, frame, func(i int) (PartitionAnswer, bool) { a, ok := own[i]; return a, ok })
+		merged := p.AppendMerged([]byte("before"), &r, frame, func(i int) (PartitionResponse, bool) { a, ok := own[i]; return a, ok })
 
 		want := *upstream
 		want.Topics = nil
@@ -113,7 +113,7 @@ func TestMergeAnswersEveryPartitionOnce(t *testing.T) {
 				case answers[i] != nil:
 					out.Partitions = append(out.Partitions, *answers[i])
 				default:
-					inDoubt := PartitionAnswer{ErrorCode: 7, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+					inDoubt := PartitionResponse{ErrorCode: 7, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 					out.Partitions = append(out.Partitions, inDoubt.kmsg(part.Partition))
 				}
 				i++
@@ -144,7 +144,7 @@ func TestOwnResponse(t *testing.T) {
 		if err := p.Peek(drawFrame(t, req)); err != nil {
 			t.Fatal(err)
 		}
-		var answers []PartitionAnswer
+		var answers []PartitionResponse
 		want := kmsg.NewPtrProduceResponse()
 		want.Version = version
 		for _, topic := range req.Topics {
@@ -157,7 +157,7 @@ func TestOwnResponse(t *testing.T) {
 			}
 			want.Topics = append(want.Topics, out)
 		}
-		got := p.AppendResponse(nil, func(i int) PartitionAnswer { return answers[i] })
+		got := p.AppendResponse(nil, func(i int) PartitionResponse { return answers[i] })
 		if expected := AppendResponse(nil, p.Header.CorrelationID, want); !bytes.Equal(got, expected) {
 			t.Fatalf("%x\nwant\n%x", got, expected)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -2,8 +2,8 @@ package stats
 
 import "sync"
 
-// mostCounted is how many batches Counted remembers at least.
-const mostCounted = 4096
+// maxCounted is how many batches Counted remembers at least.
+const maxCounted = 4096
 
 // Counted remembers the last stored batches whose records were counted. A broker acknowledges every
 // copy of a batch, and stores only one.
@@ -21,7 +21,7 @@ func (c *Counted) Add(place uint64, n int) (fresh int) {
 	if n <= before {
 		return 0
 	}
-	if len(c.newer) >= mostCounted {
+	if len(c.newer) >= maxCounted {
 		c.newer, c.older = c.older, c.newer
 		clear(c.newer)
 	}

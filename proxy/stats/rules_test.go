@@ -48,14 +48,14 @@ func TestOnlyRulesThatStayAreKept(t *testing.T) {
 func TestCountedIsBounded(t *testing.T) {
 	t.Parallel()
 	var c Counted
-	for place := range uint64(5 * mostCounted) {
+	for place := range uint64(5 * maxCounted) {
 		c.Add(place, 2)
 	}
-	const recent = 4 * mostCounted
+	const recent = 4 * maxCounted
 	if got := fmt.Sprint(c.Add(recent, 2), c.Add(recent, 3), c.Add(recent, 1), c.Add(0, 2)); got != "0 1 0 2" {
 		t.Errorf("the fresh records are %s", got)
 	}
-	if n := len(c.newer) + len(c.older); n > 2*mostCounted {
+	if n := len(c.newer) + len(c.older); n > 2*maxCounted {
 		t.Errorf("%d batches are remembered", n)
 	}
 }

@@ -25,8 +25,8 @@ const (
 	SentAgain            // Oncegate sent the batch again, and the broker stored it once
 )
 
-// mostStopped is how many duplicates are remembered.
-const mostStopped = 8
+// maxStopped is how many duplicates are remembered.
+const maxStopped = 8
 
 // Recent remembers the last duplicates, the newest first. Only a retry takes its lock.
 type Recent struct {
@@ -38,7 +38,7 @@ type Recent struct {
 func (r *Recent) Add(one Stopped) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last = slices.Insert(r.last[:min(len(r.last), mostStopped-1)], 0, one)
+	r.last = slices.Insert(r.last[:min(len(r.last), maxStopped-1)], 0, one)
 }
 
 // Last returns the duplicates that are remembered.

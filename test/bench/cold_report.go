@@ -20,9 +20,9 @@ type coldLine struct {
 	Questions     int64       `json:"questions"`      // all requests to Kafka but Produce
 }
 
-// mostGrowth is how many times the bytes may grow for ten times the partitions. It leaves room for
+// maxGrowth is how many times the bytes may grow for ten times the partitions. It leaves room for
 // one more refresh. Growth with the square would be 100.
-const mostGrowth = 1.5 * manyPartitions / fewPartitions
+const maxGrowth = 1.5 * manyPartitions / fewPartitions
 
 // coldMedians returns the medians of the rounds of one subject, and the sum of their failures.
 func coldMedians(all []coldLine, c cell, subject string, partitions int) (m coldLine) {
@@ -47,7 +47,7 @@ func judgeCold(few, many, base coldLine) string {
 	if base.Wait.P50 > 0 && (many.Wait.P50 > 2*base.Wait.P50 || many.Wait.P99 > 2*base.Wait.P99) {
 		misses = append(misses, "over twice the wait without a rule")
 	}
-	if float64(many.MetadataBytes) > mostGrowth*float64(few.MetadataBytes) {
+	if float64(many.MetadataBytes) > maxGrowth*float64(few.MetadataBytes) {
 		misses = append(misses, "bytes grow faster than partitions")
 	}
 	if failed := few.Failed + many.Failed; failed > 0 {

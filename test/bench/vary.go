@@ -59,7 +59,7 @@ const sharedPartitions = 100
 // runConnections varies the number of connections, each with one request in flight. It
 // also measures the cost of idle connections.
 func (b *bench) runConnections() error {
-	most, err := mostPairs()
+	most, err := maxPairs()
 	if err != nil {
 		return err
 	}
@@ -95,10 +95,10 @@ func (b *bench) runConnections() error {
 	return nil
 }
 
-// mostPairs returns how many connections a proxy can pass on. Each takes two open files,
-// and some are left for the proxy itself. mostPairs raises the limit of open files as far
+// maxPairs returns how many connections a proxy can pass on. Each takes two open files,
+// and some are left for the proxy itself. maxPairs raises the limit of open files as far
 // as allowed, for this process and those that it starts.
-func mostPairs() (int, error) {
+func maxPairs() (int, error) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return 0, err

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"path"
 	"slices"
 	"testing"
 
@@ -17,6 +18,7 @@ import (
 // reports the move and looks no further. So while it compares, each such type has its old name again.
 // Then it checks the type's fields and methods, and all signatures that name it.
 func changesOf(old, later *apidiff.Module) []apidiff.Change {
+	defer giveFormerNames(later)()
 	moved := make(map[*types.TypeName]bool)
 	for _, p := range later.Packages {
 		i := slices.IndexFunc(old.Packages, func(o *types.Package) bool { return o.Path() == p.Path() })
@@ -40,6 +42,36 @@ func changesOf(old, later *apidiff.Module) []apidiff.Change {
 		}
 	}
 	return apidiff.ModuleChanges(old, later).Changes
+}
+
+// renamed lists the internal types that released signatures mention, and that have other names now. A program can
+// have values of these types, but it can't name them.
+var renamed = []struct{ pkg, name, formerPkg, formerName string }{
+	{"internal/produceerr", "Meaning", "internal/meaning", "Meaning"},
+	{"internal/produceerr", "SequenceAction", "internal/meaning", "Fate"},
+}
+
+// giveFormerNames gives these types their former names, until undo is called.
+func giveFormerNames(m *apidiff.Module) (undo func()) {
+	real := make(map[*types.TypeName]types.TypeName)
+	for _, p := range m.Packages {
+		for _, imported := range p.Imports() {
+			for _, r := range renamed {
+				obj, _ := imported.Scope().Lookup(r.name).(*types.TypeName)
+				if _, done := real[obj]; done || obj == nil || imported.Path() != m.Path+"/"+r.pkg {
+					continue
+				}
+				real[obj] = *obj
+				former := types.NewPackage(m.Path+"/"+r.formerPkg, path.Base(r.formerPkg))
+				*obj = *types.NewTypeName(obj.Pos(), former, r.formerName, obj.Type())
+			}
+		}
+	}
+	return func() {
+		for obj, was := range real {
+			*obj = was
+		}
+	}
 }
 
 // declares reports whether a module has something with the path and name of obj.

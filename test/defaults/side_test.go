@@ -78,12 +78,12 @@ type side struct {
 	epochs     map[int32]int32 // by partition: the leader epoch of the last record
 }
 
-// mostQueued is more than any backlog.
-const mostQueued = 1 << 16
+// maxQueued is more than any backlog.
+const maxQueued = 1 << 16
 
 func newSide(bootstrap []string, topic string, withRows bool) *side {
 	return &side{
-		topic: topic, bootstrap: bootstrap, queue: make(chan *message, mostQueued), withRows: withRows,
+		topic: topic, bootstrap: bootstrap, queue: make(chan *message, maxQueued), withRows: withRows,
 		byName: make(map[string]*message), rows: make(map[place]*row), waits: make(map[int][]time.Duration),
 		ends: make(map[int32]int64), epochs: make(map[int32]int32),
 	}

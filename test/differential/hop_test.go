@@ -120,8 +120,8 @@ func (h *hops) serve(x *tap.Exchange) {
 		h.mu.Lock()
 		h.struck[produce.Partitions[0].Index]++
 		h.mu.Unlock()
-		answer = produce.AppendResponse(nil, func(int) wire.PartitionAnswer {
-			return wire.PartitionAnswer{ErrorCode: r.code, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+		answer = produce.AppendResponse(nil, func(int) wire.PartitionResponse {
+			return wire.PartitionResponse{ErrorCode: r.code, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 		})
 	}
 	if held != nil {

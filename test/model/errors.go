@@ -1,11 +1,11 @@
 package model
 
-import "github.com/oncegate/oncegate/internal/meaning"
+import "github.com/oncegate/oncegate/internal/produceerr"
 
 // LateErrors returns the errors that a broker may give after it has appended a batch. It is written
-// from Kafka's DelayedProduce and ReplicaManager, not from package meaning.
-func LateErrors(offset int64) []meaning.Answer {
-	return []meaning.Answer{
+// from Kafka's DelayedProduce and ReplicaManager, not from package produceerr.
+func LateErrors(offset int64) []produceerr.Response {
+	return []produceerr.Response{
 		{Code: 7, Offset: -1},  // REQUEST_TIMED_OUT
 		{Code: 20, Offset: -1}, // NOT_ENOUGH_REPLICAS_AFTER_APPEND
 		{Code: 6, Offset: -1},  // NOT_LEADER_OR_FOLLOWER
@@ -19,7 +19,7 @@ func LateErrors(offset int64) []meaning.Answer {
 }
 
 // Refusal is an error that a broker gives before it appends a batch: NOT_ENOUGH_REPLICAS.
-var Refusal = meaning.Answer{Code: 19, Offset: -1}
+var Refusal = produceerr.Response{Code: 19, Offset: -1}
 
 // Misread is a planted bug: the error with this code is taken for a refusal. 0 plants none.
 type Misread int16
@@ -34,9 +34,9 @@ var Misreadings = map[string]Misread{
 }
 
 // Of returns the meaning of an answer, with the bug.
-func (m Misread) Of(a meaning.Answer) meaning.Meaning {
+func (m Misread) Of(a produceerr.Response) produceerr.Meaning {
 	if m != 0 && a.Code == int16(m) {
 		a.Code, a.Offset = Refusal.Code, Refusal.Offset
 	}
-	return meaning.Of(a)
+	return produceerr.Of(a)
 }

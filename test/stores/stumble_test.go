@@ -19,8 +19,8 @@ import (
 const (
 	// recovery is how long producers may wait once the store is well again.
 	recovery = 12 * time.Second
-	// mostConnections is how many connections a stumble may cost Kafka.
-	mostConnections = 20
+	// maxConnections is how many connections a stumble may cost Kafka.
+	maxConnections = 20
 )
 
 // A master dies or hangs while records flow. Soon after the store is well, all of them have a success.
@@ -67,8 +67,8 @@ func TestMasterStumbles(t *testing.T) {
 			f.stop()
 			t.Logf("the producers had caught up %v after the store; Kafka got %d connections and has %d producer ids",
 				took.Round(100*time.Millisecond), connections, b.read(t, keyed).producers)
-			if took > recovery || connections > mostConnections {
-				t.Errorf("want at most %v and %d connections", recovery, mostConnections)
+			if took > recovery || connections > maxConnections {
+				t.Errorf("want at most %v and %d connections", recovery, maxConnections)
 			}
 			sent := f.sent.Load()
 			if got := b.read(t, keyed); got.ids != sent || f.acked.Load() != sent {
@@ -216,7 +216,7 @@ func TestOldRecordsForManyPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		took[age], connections = time.Since(well), b.connections.Load()-connections
-		if got := b.read(t, keyed); got.ids != 2*many || got.twice > 0 || connections > mostConnections || took[age] > recovery {
+		if got := b.read(t, keyed); got.ids != 2*many || got.twice > 0 || connections > maxConnections || took[age] > recovery {
 			t.Errorf("records of age %v: %+v after %v and %d connections", age, got, took[age], connections)
 		}
 	}

@@ -22,10 +22,10 @@ type Endpoint struct {
 	Spare int   // the port, if the listener is a spare one
 	// Pinned is set if the address is a bootstrap address, of which a redirected client has chosen
 	// this IP address.
-	Pinned   netip.AddrPort
-	Away     atomic.Bool // it could not be reached the last time, and the log says so
-	Versions atomic.Pointer[Versions]
-	Mute     Mute
+	Pinned                netip.AddrPort
+	Away                  atomic.Bool // it could not be reached the last time, and the log says so
+	Versions              atomic.Pointer[Versions]
+	InitProducerIDBreaker Breaker
 	// Asking has room for the sessions that ask for the producers of partitions at the same time.
 	// The answers can be large, and after a start of Oncegate all sessions ask at once.
 	Asking chan struct{}

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Mute tells whether a broker leaves InitProducerId without an answer: it closes the connection,
+// Breaker tells whether a broker leaves InitProducerId without an answer: it closes the connection,
 // or is silent until Oncegate does. Its clients would otherwise connect again for ever, and never
 // write anything.
-type Mute struct {
+type Breaker struct {
 	mu    sync.Mutex
 	times int       // in a row
 	last  time.Time // when it was noticed
@@ -21,7 +21,7 @@ const (
 )
 
 // Note records whether the broker has answered. Connections that break together count once.
-func (m *Mute) Note(asked time.Time, answered bool) {
+func (m *Breaker) Note(asked time.Time, answered bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -34,7 +34,7 @@ func (m *Mute) Note(asked time.Time, answered bool) {
 }
 
 // Is reports whether the broker should not be asked just now.
-func (m *Mute) Is() bool {
+func (m *Breaker) Is() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.times >= MuteAfter && time.Since(m.last) < muteFor

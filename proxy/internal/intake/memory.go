@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/budget"
 )
 
 // Reader takes memory for the frames of one client. It is for the goroutine that reads them, except for

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/replay"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // Config says which topics have ids, and where the ids are kept.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // memoryStore is the KeyStore of one process. The ids are in Keys.table, and in the journal if there is one.
@@ -101,7 +101,7 @@ func (m *memoryStore) SearchedInVain(c *keys.Claim) bool {
 	m.k.mu.Lock()
 	defer m.k.mu.Unlock()
 	c.Searches++
-	return c.Searches >= outcome.MostSearches
+	return c.Searches >= receipts.MaxSearches
 }
 
 func (m *memoryStore) stats() Stats {

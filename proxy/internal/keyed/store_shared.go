@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/keystore"
 	"github.com/oncegate/oncegate/internal/recent"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // sharedStore is the KeyStore of several Oncegates. The ids are in a server that speaks the Redis protocol.
@@ -131,7 +131,7 @@ func (s *sharedStore) SearchedInVain(c *keys.Claim) bool {
 	before, _ := s.searches.Get(c.Slot)
 	c.Searches = before + 1
 	s.searches.Put(c.Slot, c.Searches)
-	return c.Searches >= outcome.MostSearches
+	return c.Searches >= receipts.MaxSearches
 }
 
 // IsExpired can be true after a kill. A client gets its success before the server is told. If Oncegate dies

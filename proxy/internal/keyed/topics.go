@@ -1,6 +1,6 @@
 package keyed
 
-import "github.com/oncegate/oncegate/proxy/topics"
+import "github.com/oncegate/oncegate/proxy/internal/topics"
 
 // This file remembers what the brokers have said of topics and partitions, so that no connection asks again.
 

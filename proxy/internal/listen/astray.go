@@ -24,8 +24,8 @@ const (
 	// A client is stuck if it asks for the brokers so often in so short a time.
 	stuckAsks   = 5
 	stuckWithin = 15 * time.Second
-	// mostAskers limits the memory, since clients choose their names.
-	mostAskers = 10_000
+	// maxAskers limits the memory, since clients choose their names.
+	maxAskers = 10_000
 )
 
 // doubts holds the doubtful ports, and who has asked for the brokers since the last one was added.
@@ -74,7 +74,7 @@ func (d *doubts) told(name string, now asked) {
 	}
 	a := d.askers[name]
 	if a == nil {
-		if len(d.askers) == mostAskers {
+		if len(d.askers) == maxAskers {
 			return
 		}
 		a = &asker{first: now.newest}

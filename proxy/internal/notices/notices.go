@@ -40,8 +40,8 @@ type Said struct {
 // Limits of a board's memory. Clients choose names, so each kind has a share of its own. One kind
 // can't silence another.
 const (
-	mostKinds   = 100 // different values of What
-	mostPerKind = 100
+	maxKinds    = 100 // different values of What
+	maxPerKind  = 100
 	longestName = 256 // bytes; longer than the name of any topic
 )
 
@@ -65,7 +65,7 @@ type kind struct {
 func (b *Board) Say(log *zap.Logger, n Notice) {
 	n.Topic, n.Client, n.Detail = cut(n.Topic), cut(n.Client), cut(n.Detail)
 	b.mu.RLock()
-	skip, noRoom := b.skips(&n), b.kinds[n.What].count == mostPerKind
+	skip, noRoom := b.skips(&n), b.kinds[n.What].count == maxPerKind
 	b.mu.RUnlock()
 	if noRoom && b.Unlisted != nil {
 		b.Unlisted.Add(counts.Concern{What: n.What, Client: n.Client, Topic: n.Topic})
@@ -90,7 +90,7 @@ func (b *Board) skips(n *Notice) bool {
 	if k, known := b.kinds[n.What]; known {
 		return b.said[k.last].More
 	}
-	return len(b.kinds) >= mostKinds
+	return len(b.kinds) >= maxKinds
 }
 
 // add remembers n. full is true for the first notice of a kind that has no room.
@@ -104,7 +104,7 @@ func (b *Board) add(n Notice) (added, full bool) {
 		b.known, b.kinds = make(map[Notice]struct{}), make(map[string]kind)
 	}
 	k := b.kinds[n.What]
-	if k.count == mostPerKind {
+	if k.count == maxPerKind {
 		b.said[k.last].More = true
 		return false, true
 	}

@@ -29,21 +29,21 @@ func TestManyNamesNeitherFillMemoryNorSilenceOtherKinds(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	log := zap.New(core)
 	var b Board
-	for i := range 10 * mostPerKind {
+	for i := range 10 * maxPerKind {
 		b.Say(log, Notice{What: "off", Client: strconv.Itoa(i) + strings.Repeat("x", 30_000)})
 	}
 	b.Say(log, Notice{What: "weak"})
 	all := b.All()
-	if len(all) != mostPerKind+1 || !all[mostPerKind-1].More || all[mostPerKind].What != "weak" || len(all[0].Client) != longestName {
+	if len(all) != maxPerKind+1 || !all[maxPerKind-1].More || all[maxPerKind].What != "weak" || len(all[0].Client) != longestName {
 		t.Fatalf("kept %d notices", len(all))
 	}
-	if n := logs.FilterFieldKey("further_ones_not_logged").Len(); n != 1 || logs.Len() != mostPerKind+2 {
+	if n := logs.FilterFieldKey("further_ones_not_logged").Len(); n != 1 || logs.Len() != maxPerKind+2 {
 		t.Errorf("%d lines, of which %d say that there are more", logs.Len(), n)
 	}
-	for i := range 10 * mostKinds {
+	for i := range 10 * maxKinds {
 		b.Say(log, Notice{What: strconv.Itoa(i)})
 	}
-	if len(b.kinds) != mostKinds {
+	if len(b.kinds) != maxKinds {
 		t.Errorf("kept %d kinds", len(b.kinds))
 	}
 }

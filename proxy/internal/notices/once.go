@@ -13,8 +13,8 @@ type Once struct {
 	seen map[int64]struct{}
 }
 
-// mostSeen limits the memory. Beyond it, each may be logged once more.
-const mostSeen = 1 << 12
+// maxSeen limits the memory. Beyond it, each may be logged once more.
+const maxSeen = 1 << 12
 
 // For reports whether this is the first call for an id.
 func (o *Once) For(id int64) bool {
@@ -23,7 +23,7 @@ func (o *Once) For(id int64) bool {
 	if _, ok := o.seen[id]; ok {
 		return false
 	}
-	if o.seen == nil || len(o.seen) >= mostSeen {
+	if o.seen == nil || len(o.seen) >= maxSeen {
 		o.seen = make(map[int64]struct{})
 	}
 	o.seen[id] = struct{}{}

@@ -21,7 +21,7 @@ func (s *Pipeline) Pass(size int) bool {
 // WriteAcks0 checks the ids of a request with acks=0, and writes its batches. It returns a request with what
 // remains to be forwarded, or nil. If g is set, it learns which of its batches are done.
 func (s *Pipeline) WriteAcks0(request []byte, g *step.Group) (rest []byte, err error) {
-	if err := s.keying.Handover.Await(s.view.Partitions); err != nil {
+	if err := s.keying.LeaderChange.Await(s.view.Partitions); err != nil {
 		return nil, err
 	}
 	rest, err = s.keying.WriteAcks0(request, g)

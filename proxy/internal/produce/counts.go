@@ -5,7 +5,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
@@ -14,21 +14,21 @@ import (
 // countLocal counts the messages of batch i, which Oncegate answers itself.
 func (s *Pipeline) countLocal(p *step.Request, i int) {
 	b, part := &p.Batches[i], &s.view.Partitions[i]
-	if b.Answer.ErrorCode != wire.None || p.HasAnswer(i) {
+	if b.Response.ErrorCode != wire.None || p.HasResponse(i) {
 		return
 	}
 	s.countLeftOut(b)
 	if b.Tracked.Link == 0 {
 		s.list(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, b.LeftOut < b.Messages)
 	}
-	switch offset := b.Answer.BaseOffset; {
+	switch offset := b.Response.BaseOffset; {
 	case b.Tracked.Link != 0:
 		s.client.Counts().Idempotent.Add(uint64(b.Messages))
-	case b.LeftOut == 0 && offset >= 0 && offset < b.Answer.LogStartOffset:
-		s.client.Hit(counts.Deleted, part.Topic, part.TopicID, b.Messages)
+	case b.LeftOut == 0 && offset >= 0 && offset < b.Response.LogStartOffset:
+		s.client.CountException(counts.Deleted, part.Topic, part.TopicID, b.Messages)
 	}
 	if p.Group == nil { // a group looks at each of its parts
-		s.client.CountOffset(&b.Answer, part)
+		s.client.CountOffset(&b.Response, part)
 	}
 }
 
@@ -36,17 +36,17 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, code int16, offset int64) {
 	b := &p.Batches[i]
 	if p.AcksRaised && (told.ErrorCode == wire.NotEnoughReplicas || told.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
-		s.client.Hit(counts.TooFewReplicas, told.Topic, told.TopicID, b.Messages)
+		s.client.CountException(counts.TooFewReplicas, told.Topic, told.TopicID, b.Messages)
 	}
 	if code != wire.None && sent.stamped {
 		s.list(sent.to, sent.hasIDs)
 	}
-	if code != wire.None || b.Fate == step.Untracked {
+	if code != wire.None || b.Disposition == step.Untracked {
 		return
 	}
 	s.countLeftOut(b)
 	if offset < 0 && p.Group == nil {
-		s.client.Hit(counts.UnknownOffset, told.Topic, told.TopicID, b.Messages)
+		s.client.CountException(counts.UnknownOffset, told.Topic, told.TopicID, b.Messages)
 	}
 	if !sent.once || b.Retry {
 		s.countSentTwice(p, i, sent, told)
@@ -72,10 +72,10 @@ func (s *Pipeline) countLeftOut(b *step.Batch) {
 
 // countSentTwice counts the messages of batch i, which went into its slot a second time.
 func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition) {
-	if s.asked.ReadOnce(p.Frame) != nil {
+	if s.sent.ReadOnce(p.Frame) != nil {
 		return
 	}
-	h, all := &s.asked.Partitions[i].Batch, s.client.Counts()
+	h, all := &s.sent.Partitions[i].Batch, s.client.Counts()
 	success := step.Success{Version: p.Version, Code: told.ErrorCode, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
 	count := &all.ByID
 	switch {

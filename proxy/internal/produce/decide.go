@@ -10,7 +10,7 @@ import (
 )
 
 // Read reads a request. The methods in this file then refer to it.
-func (s *Pipeline) Read(h *wire.RequestHeader, request []byte) (wantsAnswer bool, err error) {
+func (s *Pipeline) Read(h *wire.RequestHeader, request []byte) (wantsResponse bool, err error) {
 	if err := s.view.Read(request); err != nil {
 		return false, unreadable(h, err)
 	}
@@ -104,7 +104,7 @@ func (s *Pipeline) watchWritten() {
 // confirmTopics makes sure that the topics are still those that Oncegate knew. If the client has logged
 // in to the broker itself, that is needed only for stamps.
 func (s *Pipeline) confirmTopics(p *step.Request) error {
-	ownLogin := s.client.OwnLogin.Load()
+	ownLogin := s.client.SASLPassthrough.Load()
 	if ownLogin {
 		if !s.stamping.Wants(p) {
 			return nil
@@ -129,7 +129,7 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 // records when the leader dies. The records of a batch with keys would be lost for good, since
 // their keys count as stored.
 func (s *Pipeline) raiseAcks(p *step.Request) {
-	if s.view.Acks != 1 || !(s.cfg.RaiseAcks && p.Repeatable()) && !p.HasKeys() {
+	if s.view.Acks != 1 || !(s.cfg.RaiseAcks && p.Repeatable()) && !p.HasIDs() {
 		return
 	}
 	body := s.view.Body()
@@ -144,24 +144,24 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 	s.completeSuccesses(p)
 	local := 0
 	for i := range p.Batches {
-		if b := &p.Batches[i]; b.Fate == step.Local {
+		if b := &p.Batches[i]; b.Disposition == step.Local {
 			s.countLocal(p, i)
-			if local++; p.Group == nil && !p.HasAnswer(i) { // a group counts its parts itself
-				s.client.CountOwn(b, &s.view.Partitions[i])
+			if local++; p.Group == nil && !p.HasResponse(i) { // a group counts its parts itself
+				s.client.CountLocalResponse(b, &s.view.Partitions[i])
 			}
 		}
 	}
 	s.countForwarded(p)
 	switch {
 	case local == len(p.Batches):
-		p.Answer = append(p.Answer[:0], 0, 0, 0, 0)
-		p.Answer = s.view.AppendResponse(p.Answer, func(i int) wire.PartitionAnswer { return p.Batches[i].Answer })
-		frame.SetLength(p.Answer)
-		if p.Answer, err = forClient(p, p.Answer); len(p.Answer) == 0 {
+		p.Response = append(p.Response[:0], 0, 0, 0, 0)
+		p.Response = s.view.AppendResponse(p.Response, func(i int) wire.PartitionResponse { return p.Batches[i].Response })
+		frame.SetLength(p.Response)
+		if p.Response, err = forClient(p, p.Response); len(p.Response) == 0 {
 			p.Batches = p.Batches[:0] // so that it does not count as forwarded
 		}
 	case local > 0:
-		keep := func(i int) bool { return p.Batches[i].Fate != step.Local }
+		keep := func(i int) bool { return p.Batches[i].Disposition != step.Local }
 		p.Split = s.view.AppendSplit(append(p.Split[:0], 0, 0, 0, 0), s.view.Body(), keep)
 		frame.SetLength(p.Split)
 		p.Sent = p.Split
@@ -174,7 +174,7 @@ func (s *Pipeline) Undo(p *step.Request) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	for i := range p.Batches {
-		if b := &p.Batches[i]; b.Fate == step.Tracked {
+		if b := &p.Batches[i]; b.Disposition == step.Tracked {
 			s.tracking.Lost(b)
 		}
 	}

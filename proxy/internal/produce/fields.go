@@ -6,7 +6,7 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // A broker answers the batch that it got. That may be shorter than the client's, or a duplicate that
@@ -26,7 +26,7 @@ type sentAs struct {
 func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePartition) (sent sentAs) {
 	b := &p.Batches[i]
 	sent.once = !p.Resent && !b.Retry
-	switch b.Fate {
+	switch b.Disposition {
 	case step.Tracked:
 		sent.to = topics.Partition{Topic: b.Tracked.Key.Topic, Index: b.Partition}
 		return sent
@@ -69,22 +69,22 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.Pro
 	if sent.to.Topic == 0 {
 		return
 	}
-	a := wire.PartitionAnswer{ErrorCode: told.ErrorCode, BaseOffset: told.BaseOffset, LogAppendTime: told.LogAppendTime, LogStartOffset: told.LogStartOffset}
+	a := wire.PartitionResponse{ErrorCode: told.ErrorCode, BaseOffset: told.BaseOffset, LogAppendTime: told.LogAppendTime, LogStartOffset: told.LogStartOffset}
 	asTold := a
-	if b.Own {
-		a.ErrorCode, a.BaseOffset = b.Answer.ErrorCode, b.Answer.BaseOffset
+	if b.HasLocalResponse {
+		a.ErrorCode, a.BaseOffset = b.Response.ErrorCode, b.Response.BaseOffset
 	}
 	switch {
 	case a.ErrorCode == wire.None:
 		s.setLogFields(p, i, sent, told, &a)
-	case b.Own:
+	case b.HasLocalResponse:
 		a.LogAppendTime = step.UnknownTimestamp
 	case sent.written != nil:
 		if part, err := told.Decode(p.Version, answer[frame.LengthPrefix:]); err == nil {
 			a = wire.Refused(part, sent.written)
 		}
 	}
-	if !b.Own && a == asTold {
+	if !b.HasLocalResponse && a == asTold {
 		return
 	}
 	if a.Details == nil && told.Tagged {
@@ -93,11 +93,11 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.Pro
 			a.Details = &wire.Details{Partition: &part}
 		}
 	}
-	b.Own, b.Answer = true, a
+	b.HasLocalResponse, b.Response = true, a
 }
 
 // setLogFields learns from a success, and corrects its log append time and log start offset.
-func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, a *wire.PartitionAnswer) {
+func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, a *wire.PartitionResponse) {
 	stored, hasStart := told.ErrorCode == wire.None, p.Version >= step.WithLogStart
 	// Without idempotence upstream, a success that lacks the log start is Oncegate's own.
 	appended := sent.once && stored && (!hasStart || told.LogStartOffset >= 0)
@@ -134,8 +134,8 @@ func (s *Pipeline) newestTime(p *step.Request, i int) int64 {
 		for _, r := range st.Copy.Records {
 			newest = max(newest, r.Time)
 		}
-	} else if s.asked.ReadOnce(p.Frame) == nil {
-		newest = s.asked.Partitions[i].Batch.MaxTimestamp
+	} else if s.sent.ReadOnce(p.Frame) == nil {
+		newest = s.sent.Partitions[i].Batch.MaxTimestamp
 	}
 	return newest
 }

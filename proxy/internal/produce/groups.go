@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -24,7 +24,7 @@ const (
 )
 
 // MaxInFlight is how many batches of a partition are in flight without being joined.
-const MaxInFlight = ownids.Most
+const MaxInFlight = producerids.MaxInFlight
 
 // Joining returns the view of the request, and how its batches may be joined: Never, ByStamp or ByIDs.
 func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
@@ -74,7 +74,7 @@ func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	waited, err := s.keying.Groups().AwaitTurn()
 	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
 		full = true
-		err = s.ids.AwaitAnswer()
+		err = s.pids.AwaitResponse()
 	}
 	if waited || full {
 		trip = max(1, time.Duration(s.cfg.Clock.Now()-since))
@@ -97,8 +97,8 @@ func (s *Pipeline) oldestInFlight() (since int64, queued int) {
 
 // isFull reports whether a batch without a producer id would have to wait for one of Oncegate's own.
 func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
-	limit := s.ids.Limit()
-	if part.Batch.ProducerID >= 0 || len(s.ids.All()) < limit {
+	limit := s.pids.Limit()
+	if part.Batch.ProducerID >= 0 || len(s.pids.All()) < limit {
 		return false
 	}
 	topic, count := s.client.Topics.Known(part.Topic, part.TopicID), 0
@@ -108,7 +108,7 @@ func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
 		p := s.conn.Queued(i)
 		for j := range p.Stamps {
 			at := &p.Stamps[j].Place
-			if at.Partition == part.Index && at.Topic == topic && p.Batches[j].HasOwnID() {
+			if at.Partition == part.Index && at.Topic == topic && p.Batches[j].IsStampedInFlight() {
 				count++
 				break
 			}
@@ -129,19 +129,19 @@ func (s *Pipeline) ReadWaiting(request []byte) (view *wire.Produce, memory int64
 
 // takeAnswers gives p's batches the answers that they have got in a group. It reports whether all have one.
 func takeAnswers(p *step.Request) bool {
-	for i, a := range p.Answers {
+	for i, a := range p.Responses {
 		if a != nil {
-			p.Batches[i].AnswerLocally(*a)
+			p.Batches[i].RespondLocally(*a)
 		}
 	}
-	return p.Answers != nil && !slices.Contains(p.Answers, nil)
+	return p.Responses != nil && !slices.Contains(p.Responses, nil)
 }
 
 // putOffOthers takes the batches out of a group that have got no producer id of Oncegate's own.
 func putOffOthers(p *step.Request) {
 	for i := range p.Batches {
-		if p.Batches[i].Fate == step.Untracked {
-			p.PutOff(i, grouping.Smaller)
+		if p.Batches[i].Disposition == step.Untracked {
+			p.Postpone(i, joinplan.Split)
 		}
 	}
 }

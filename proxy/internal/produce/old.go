@@ -36,7 +36,7 @@ func (s *Pipeline) IsOld() bool { return s.view.Header.Version < wire.MinProduce
 func (s *Pipeline) decideOld(p *step.Request) error {
 	for i := range p.Batches {
 		if !s.admitOld(i) {
-			p.Batches[i].AnswerLocally(step.Failure(wire.InvalidRecord))
+			p.Batches[i].RespondLocally(step.Failure(wire.InvalidRecord))
 		}
 	}
 	return s.dispatch(p)

@@ -3,7 +3,7 @@ package produce
 import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -23,13 +23,13 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 	var noStart, noTime []ownSuccess
 	for i := range p.Batches {
 		b, part := &p.Batches[i], &s.view.Partitions[i]
-		if b.Fate != step.Local || b.Answer.ErrorCode != wire.None || p.HasAnswer(i) {
+		if b.Disposition != step.Local || b.Response.ErrorCode != wire.None || p.HasResponse(i) {
 			continue
 		}
 		one := ownSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
-		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsFiltered()
+		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsCheckedForRetries()
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
-			a := &b.Answer
+			a := &b.Response
 			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just told it
 				l.Start, l.StartAt, hadCopy = a.LogStartOffset, s.cfg.Clock.Seconds(), false
 			}
@@ -70,7 +70,7 @@ func (s *Pipeline) askStarts(p *step.Request, all []ownSuccess) {
 	for _, one := range all {
 		start, ok := starts[one.at]
 		if ok && start.ErrorCode == wire.None {
-			p.Batches[one.i].Answer.LogStartOffset = start.Offset
+			p.Batches[one.i].Response.LogStartOffset = start.Offset
 			s.client.Topics.WithLog(one.at, func(l *topics.Log) { l.Start, l.StartAt = start.Offset, s.cfg.Clock.Seconds() })
 		}
 	}
@@ -83,7 +83,7 @@ func (s *Pipeline) readTimes(p *step.Request, all []ownSuccess) {
 	var clock topics.Clock
 	var hidden bool
 	for _, one := range all {
-		a := &p.Batches[one.i].Answer
+		a := &p.Batches[one.i].Response
 		if one.at.Topic != topic || clock != topics.Producers && !hidden {
 			h, err := s.ask.ViewLog(one.i).HeaderAt(s.client.Ctx, a.BaseOffset)
 			topic, clock, hidden = one.at.Topic, topics.UnknownClock, upstream.IsFinal(err)

@@ -10,15 +10,15 @@ import (
 // would cost several times as much.
 type partitionIndex struct{ at []int32 }
 
-// mostIndexed limits the partition numbers in the index. A session keeps four bytes for each.
-const mostIndexed = 4096
+// maxIndexed limits the partition numbers in the index. A session keeps four bytes for each.
+const maxIndexed = 4096
 
 // note records the positions of the batches. It returns false if there are none, or if a
 // partition's number is too large.
 func (p *partitionIndex) note(batches []step.Batch) bool {
 	for i := range batches {
 		n := batches[i].Partition
-		if n < 0 || n >= mostIndexed {
+		if n < 0 || n >= maxIndexed {
 			return false
 		}
 		if missing := int(n) + 1 - len(p.at); missing > 0 {

@@ -25,19 +25,19 @@ func TestPartitionIndex(t *testing.T) {
 	for _, c := range []struct {
 		of    []step.Batch
 		noted bool
-		asked []int32
+		sent  []int32
 		at    []int
 	}{
-		{of: request(), asked: []int32{0, -1}, at: []int{-1, -1}},
-		{of: request(7, 2, 9), noted: true, asked: []int32{9, 7, 2, 0, 8, 10, -1}, at: []int{2, 0, 1, -1, -1, -1, -1}},
+		{of: request(), sent: []int32{0, -1}, at: []int{-1, -1}},
+		{of: request(7, 2, 9), noted: true, sent: []int32{9, 7, 2, 0, 8, 10, -1}, at: []int{2, 0, 1, -1, -1, -1, -1}},
 		// Entries of earlier requests are not found.
-		{of: request(9), noted: true, asked: []int32{7, 2, 9}, at: []int{-1, -1, 0}},
-		{of: request(1, mostIndexed-1), noted: true, asked: []int32{mostIndexed - 1, mostIndexed}, at: []int{1, -1}},
-		{of: request(1, mostIndexed)},
+		{of: request(9), noted: true, sent: []int32{7, 2, 9}, at: []int{-1, -1, 0}},
+		{of: request(1, maxIndexed-1), noted: true, sent: []int32{maxIndexed - 1, maxIndexed}, at: []int{1, -1}},
+		{of: request(1, maxIndexed)},
 		{of: request(-1)},
 	} {
 		expect(t, "noted", p.note(c.of), c.noted)
-		expect(t, "found", find(c.of, c.asked...), c.at)
+		expect(t, "found", find(c.of, c.sent...), c.at)
 	}
 }
 

@@ -13,16 +13,16 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/stamping"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/tracking"
-	"github.com/oncegate/oncegate/proxy/lanes"
-	"github.com/oncegate/oncegate/proxy/outcome"
-	"github.com/oncegate/oncegate/proxy/windows"
-	"github.com/oncegate/oncegate/proxy/writers"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // Config is what the pipelines of all connections share. The settings are those of proxy.Config.
@@ -31,17 +31,17 @@ type Config struct {
 	Stamp, RaiseAcks bool
 	MemoryBudget     int64
 
-	Windows   *windows.Table
-	Receipts  *outcome.Receipts
-	Keys      *keyed.Keys      // nil if no topic has keys
-	Journal   *journal.Journal // nil for none
-	Producers *lanes.Pool
-	Writers   *writers.Table
-	Ends      *peer.Watch
-	Contact   *atomic.Uint64 // see ownids.Config
+	Windows        *windows.Table
+	Receipts       *receipts.Table
+	Keys           *keyed.Keys      // nil if no topic has keys
+	Journal        *journal.Journal // nil for none
+	Producers      *pidpool.Pool
+	Writers        *writers.Table
+	Ends           *peer.Watch
+	ConnGeneration *atomic.Uint64 // see producerids.Config
 
 	ask      ask.Config
-	ids      ownids.Config
+	pids     producerids.Config
 	tracking tracking.Config
 	stamping stamping.Config
 	keying   keying.Config
@@ -50,7 +50,7 @@ type Config struct {
 // Share gives each step its part of c, and returns c. It must be called before the first connection.
 func (c *Config) Share() *Config {
 	c.ask = ask.Config{Common: c.Common}
-	c.ids = ownids.Config{Common: c.Common, Pool: c.Producers, Contact: c.Contact}
+	c.pids = producerids.Config{Common: c.Common, Pool: c.Producers, ConnGeneration: c.ConnGeneration}
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
 	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends}
 	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
@@ -64,7 +64,7 @@ type Pipeline struct {
 	conn   step.Conn
 
 	ask      ask.Broker
-	ids      ownids.Producers
+	pids     producerids.Producers
 	tracking tracking.Step
 	stamping stamping.Step
 	keying   keying.Step
@@ -73,7 +73,7 @@ type Pipeline struct {
 	view step.View
 
 	// Used by the goroutine that reads the answers.
-	asked    step.View
+	sent     step.View
 	answered wire.ProduceResponse
 	index    partitionIndex
 	rewrite  Rewriter
@@ -89,10 +89,10 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
 	s.cfg, s.client, s.conn, s.rewrite = cfg, client, client.Conn, rewrite
 	replaceValues := s.stamping.ReplaceValues
 	s.ask.Init(&cfg.ask, client, &s.view)
-	s.ids.Init(&cfg.ids, client, &s.view, &s.ask)
-	s.tracking.Init(&cfg.tracking, client, &s.view, &s.asked, &s.ask, replaceValues)
-	s.stamping.Init(&cfg.stamping, client, &s.view, &s.asked, &s.ask, &s.ids)
-	s.keying.Init(&cfg.keying, client, &s.view, &s.asked, &s.ask, &s.ids, replaceValues)
+	s.pids.Init(&cfg.pids, client, &s.view, &s.ask)
+	s.tracking.Init(&cfg.tracking, client, &s.view, &s.sent, &s.ask, replaceValues)
+	s.stamping.Init(&cfg.stamping, client, &s.view, &s.sent, &s.ask, &s.pids)
+	s.keying.Init(&cfg.keying, client, &s.view, &s.sent, &s.ask, &s.pids, replaceValues)
 }
 
 // Join is called before the first request of a client, and again after Leave.
@@ -103,12 +103,12 @@ func (s *Pipeline) Leave() { s.stamping.Leave() }
 
 // Close is called when the connection is over, and all its requests are settled or lost.
 func (s *Pipeline) Close() {
-	s.keying.Handover.Leave()
+	s.keying.LeaderChange.Leave()
 	s.stamping.Leave()
-	s.ids.Close()
+	s.pids.Close()
 	s.noteDeparture()
 }
 
-// OwnIDs returns the connection's producer ids of Oncegate's own. Only with those does it matter which
+// ProducerIDs returns the connection's producer ids of Oncegate's own. Only with those does it matter which
 // answers arrive.
-func (s *Pipeline) OwnIDs() *ownids.Producers { return &s.ids }
+func (s *Pipeline) ProducerIDs() *producerids.Producers { return &s.pids }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -14,7 +14,7 @@ import (
 // Settle reports the broker's answer for each batch to its step. It returns the frame for the
 // client.
 func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
-	s.asked.Forget()
+	s.sent.Forget()
 	r := &s.answered
 	if err := r.Peek(p.Version, answer[frame.LengthPrefix:]); err != nil {
 		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.Version, err)}
@@ -28,10 +28,10 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 			return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be rewritten: %v", p.Version, err)}
 		}
 	}
-	if p.Resent && p.HasOwnSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
+	if p.Resent && p.HasClientSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, step.ErrCopyRefused
 	}
-	if s.keying.KeepReplaced(p, r, &s.asked) != nil {
+	if s.keying.KeepReplaced(p, r, &s.sent) != nil {
 		return nil, step.ErrCopyRefused
 	}
 	if !p.Resent {
@@ -39,7 +39,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	}
 	byNumber := isAbout(p, r) && s.index.note(p.Batches)
 	if !byNumber {
-		if err := s.asked.ReadOnce(p.Frame); err != nil {
+		if err := s.sent.ReadOnce(p.Frame); err != nil {
 			return nil, &step.ProtocolError{Fault: err.Error()}
 		}
 	}
@@ -50,7 +50,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		if byNumber {
 			i = s.index.find(p.Batches, told.Index)
 		} else {
-			i = s.asked.IndexOf(told, j)
+			i = s.sent.IndexOf(told, j)
 		}
 		if i < 0 || i >= len(p.Batches) {
 			return nil, &step.ProtocolError{Fault: "the broker's answer names a partition that is not in the request"}
@@ -61,19 +61,19 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		if err := s.settleBatch(p, i, told); err != nil {
 			return nil, err
 		}
-		if code != wire.None && sent.stamped && meaning.OfCode(code).Cause == meaning.NotLeader {
-			s.ids.LeaderMoved(sent.to, p.Version)
+		if code != wire.None && sent.stamped && produceerr.OfCode(code).Cause == produceerr.NotLeader {
+			s.pids.LeaderMoved(sent.to, p.Version)
 		}
 		s.setFields(p, i, sent, told, answer)
-		if b.Own {
-			reworded, code, offset = true, b.Answer.ErrorCode, b.Answer.BaseOffset
+		if b.HasLocalResponse {
+			reworded, code, offset = true, b.Response.ErrorCode, b.Response.BaseOffset
 		}
 		s.countSettled(p, i, sent, told, code, offset)
 		if code != wire.None {
 			if p.Group == nil { // a group counts its parts itself
 				s.cfg.Stats.Clients.Failed(s.client.Name(), code)
 			}
-		} else if p.Resent && b.Fate != step.Untracked {
+		} else if p.Resent && b.Disposition != step.Untracked {
 			s.cfg.Stats.Rescued.Add(1)
 			s.client.NoteStopped(stats.SentAgain, told.Topic, told.TopicID, told.Index, offset)
 		} else if b.Retry {
@@ -87,7 +87,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		}
 	}
 	for i := range p.Batches {
-		if f := p.Batches[i].Fate; f == step.Tracked || f == step.Stamped || f == step.Keyed {
+		if f := p.Batches[i].Disposition; f == step.Tracked || f == step.Stamped || f == step.Keyed {
 			return nil, &step.ProtocolError{Fault: "the broker's answer lacks a partition that is in the request"}
 		}
 	}
@@ -95,11 +95,11 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	if !reworded && !p.IsSplit() {
 		return forClient(p, answer)
 	}
-	if err := s.asked.ReadOnce(p.Frame); err != nil {
+	if err := s.sent.ReadOnce(p.Frame); err != nil {
 		return nil, &step.ProtocolError{Fault: err.Error()}
 	}
-	merged := s.asked.AppendMerged(make([]byte, frame.LengthPrefix, len(answer)+64*len(p.Batches)), r, answer[frame.LengthPrefix:], func(i int) (wire.PartitionAnswer, bool) {
-		return p.Batches[i].Answer, p.Batches[i].Own
+	merged := s.sent.AppendMerged(make([]byte, frame.LengthPrefix, len(answer)+64*len(p.Batches)), r, answer[frame.LengthPrefix:], func(i int) (wire.PartitionResponse, bool) {
+		return p.Batches[i].Response, p.Batches[i].HasLocalResponse
 	})
 	frame.SetLength(merged)
 	return forClient(p, merged)
@@ -107,19 +107,19 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 
 // isRefusedForNow reports whether an answer means "not stored, try again" to a client.
 func isRefusedForNow(told wire.ProduceResponsePartition) bool {
-	return meaning.OfCode(told.ErrorCode).LooksRefusedForNow()
+	return produceerr.OfCode(told.ErrorCode).LooksRefusedForNow()
 }
 
 // settleBatch tells the step of batch i the broker's answer.
 func (s *Pipeline) settleBatch(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
-	switch p.Batches[i].Fate {
+	switch p.Batches[i].Disposition {
 	case step.Stamped:
 		return s.stamping.Settle(p, i, told)
 	case step.Keyed:
 		m := s.keying.Settle(p, i, told)
 		s.stamping.SettleKeyed(p, i, m)
 	case step.Tracked:
-		defer s.ids.Answered() // a batch that gets a new rule waits for it
+		defer s.pids.NoteResponse() // a batch that gets a new rule waits for it
 		return s.tracking.Settle(p, i, told)
 	}
 	return nil
@@ -131,7 +131,7 @@ func (s *Pipeline) Lost(p *step.Request) {
 	defer s.conn.Unlock()
 	for i := range p.Batches {
 		b := &p.Batches[i]
-		switch b.Fate {
+		switch b.Disposition {
 		case step.Tracked:
 			s.tracking.Lost(b)
 		case step.Stamped:
@@ -141,7 +141,7 @@ func (s *Pipeline) Lost(p *step.Request) {
 		default:
 			continue
 		}
-		b.Fate = step.Settled
+		b.Disposition = step.Settled
 	}
 }
 
@@ -151,13 +151,13 @@ func (s *Pipeline) Lost(p *step.Request) {
 // An idempotent client could take any error for "not stored", and use the sequences for other records.
 // So GiveUp returns nil for its request. It only sees its connection end, as without Oncegate.
 func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
-	if s.asked.Read(p.Frame) != nil || p.HasOwnSequences() {
+	if s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
 		return nil
 	}
 	s.Lost(p)
-	answer := s.asked.AppendResponse(make([]byte, frame.LengthPrefix, 256), func(i int) wire.PartitionAnswer {
-		if p.Batches[i].Own {
-			return p.Batches[i].Answer
+	answer := s.sent.AppendResponse(make([]byte, frame.LengthPrefix, 256), func(i int) wire.PartitionResponse {
+		if p.Batches[i].HasLocalResponse {
+			return p.Batches[i].Response
 		}
 		if p.Group == nil {
 			s.cfg.Stats.Clients.Failed(s.client.Name(), code)
@@ -184,11 +184,11 @@ func (s *Pipeline) LeaderMoved() bool {
 	leads := false
 	for i := 0; s.conn.Queued(i) != nil; i++ {
 		p := s.conn.Queued(i)
-		if !p.IsForwarded() || s.asked.Read(p.Frame) != nil {
+		if !p.IsForwarded() || s.sent.Read(p.Frame) != nil {
 			continue
 		}
-		for j := range s.asked.Partitions {
-			part := &s.asked.Partitions[j]
+		for j := range s.sent.Partitions {
+			part := &s.sent.Partitions[j]
 			leader, ok := s.cfg.Cluster.Leader(s.client.Topics.Name(part.Topic, part.TopicID), part.Index)
 			if ok && leader != s.client.Endpoint.Node {
 				return true

@@ -12,7 +12,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 	var asTheyCame, stamped, unprotected, protectedRecords uint64
 	var how roster.How
 	for i := range p.Batches {
-		switch p.Batches[i].Fate {
+		switch p.Batches[i].Disposition {
 		case step.Tracked:
 			asTheyCame++
 		case step.Checked:
@@ -108,7 +108,7 @@ func (s *Pipeline) Look(v *roster.View) {
 		v.Lines[roster.Anywhere(owner, how)] = roster.Entry{}
 	}
 	s.countAwaited(v.InFlight)
-	s.ids.Look(v.Lines)
+	s.pids.Look(v.Lines)
 }
 
 // noteDeparture leaves on the status page how the client has written.
@@ -121,8 +121,8 @@ func (s *Pipeline) noteDeparture() {
 	}
 }
 
-// mostAwaited limits how long countAwaited holds a session's lock.
-const mostAwaited = 1024
+// maxAwaited limits how long countAwaited holds a session's lock.
+const maxAwaited = 1024
 
 // countAwaited counts the batches that have a sequence and no answer yet, by their windows.
 func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
@@ -135,7 +135,7 @@ func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
 			continue
 		}
 		for j := range p.Batches {
-			if looked++; looked > mostAwaited {
+			if looked++; looked > maxAwaited {
 				return
 			}
 			if b := &p.Batches[j].Tracked; b.Link != 0 {
@@ -158,7 +158,7 @@ func (s *Pipeline) InFlight() (requests, batches int) {
 		requests++
 		for j := range p.Batches {
 			// The fate of a tracked batch changes without the lock, so it is not read.
-			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Fate == step.Checked || b.Fate == step.Stamped || b.Fate == step.Keyed {
+			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Checked || b.Disposition == step.Stamped || b.Disposition == step.Keyed {
 				batches++
 			}
 		}

@@ -11,14 +11,14 @@ import (
 
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/budget"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
-	"github.com/oncegate/oncegate/proxy/lanes"
-	"github.com/oncegate/oncegate/proxy/outcome"
 )
 
 // Parts are the unexported parts of a proxy. Tests wait for their states, and move their time on.
@@ -30,9 +30,9 @@ type Parts struct {
 	Relay      *relay.Config
 	Listeners  *listen.Listeners
 	Memory     *budget.Budget
-	Receipts   *outcome.Receipts
+	Receipts   *receipts.Table
 	Keys       *keyed.Keys
-	Producers  *lanes.Pool
+	Producers  *pidpool.Pool
 	Ends       *peer.Watch
 	Contact    *atomic.Uint64
 	Handshakes *atomic.Int64
@@ -50,9 +50,9 @@ func PartsOf(p *proxy.Proxy) Parts {
 		Relay:      *field[*relay.Config](p, "relay"),
 		Listeners:  *field[*listen.Listeners](p, "listeners"),
 		Memory:     *field[*budget.Budget](p, "budget"),
-		Receipts:   *field[*outcome.Receipts](p, "receipts"),
+		Receipts:   *field[*receipts.Table](p, "receipts"),
 		Keys:       *field[*keyed.Keys](p, "keys"),
-		Producers:  field[lanes.Pool](p, "producers"),
+		Producers:  field[pidpool.Pool](p, "producers"),
 		Ends:       *field[*peer.Watch](p, "ends"),
 		Contact:    field[atomic.Uint64](p, "contact"),
 		Handshakes: field[atomic.Int64](p, "handshakes"),

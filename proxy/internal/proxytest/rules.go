@@ -83,7 +83,7 @@ type StrictRig struct {
 	Produces, Questions, TooLarge atomic.Int32
 }
 
-func NewStrictRig(t *testing.T, mostBytes int, change ...func(*proxy.Config)) *StrictRig {
+func NewStrictRig(t *testing.T, maxBytes int, change ...func(*proxy.Config)) *StrictRig {
 	broker, r := NewBroker(t), new(StrictRig)
 	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
 		h, _ := wire.ParseRequestHeader(x.Request)
@@ -98,7 +98,7 @@ func NewStrictRig(t *testing.T, mostBytes int, change ...func(*proxy.Config)) *S
 		r.Produces.Add(1)
 		codes := make([]int16, len(asked.Partitions))
 		for i := range codes {
-			if raw := asked.Records(x.Request, i); len(raw) > mostBytes {
+			if raw := asked.Records(x.Request, i); len(raw) > maxBytes {
 				codes[i] = wire.MessageTooLarge
 				r.TooLarge.Add(1)
 			} else if bytes.Contains(raw[wire.BatchHeaderLen:], []byte("\x02!\x02\x04id")) {
@@ -113,8 +113,8 @@ func NewStrictRig(t *testing.T, mostBytes int, change ...func(*proxy.Config)) *S
 		var told wire.ProduceResponse
 		answer := x.Forward()
 		if told.Peek(h.Version, answer) == nil {
-			x.Answer(asked.AppendMerged(nil, &told, answer, func(i int) (wire.PartitionAnswer, bool) {
-				return wire.PartitionAnswer{ErrorCode: codes[i], BaseOffset: -1, LogAppendTime: -1}, codes[i] != 0
+			x.Answer(asked.AppendMerged(nil, &told, answer, func(i int) (wire.PartitionResponse, bool) {
+				return wire.PartitionResponse{ErrorCode: codes[i], BaseOffset: -1, LogAppendTime: -1}, codes[i] != 0
 			}))
 		}
 	}))

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/budget"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
 	"github.com/oncegate/oncegate/proxy/internal/login"

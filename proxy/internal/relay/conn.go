@@ -15,7 +15,7 @@ type conn struct{ s *Session }
 func (c conn) Lock()                               { c.s.mu.Lock() }
 func (c conn) Unlock()                             { c.s.mu.Unlock() }
 func (c conn) Wake()                               { c.s.wakeUp() }
-func (c conn) FlushAnswers()                       { c.s.out.flush() }
+func (c conn) FlushResponses()                     { c.s.out.flush() }
 func (c conn) LookForEnd(now int64, mayProbe bool) { c.s.out.lookForEnd(now, mayProbe) }
 func (c conn) End()                                { c.s.out.clientEnds(anything) }
 func (c conn) Kill()                               { c.s.Kill() }
@@ -28,11 +28,11 @@ func (c conn) StopReading()                        { c.s.reader.in.Stop() }
 func (c conn) StopWhenCaughtUp()                   { c.s.reader.stop.whenCaughtUp = true }
 func (c conn) Log() *zap.Logger                    { return c.s.client.Log() }
 func (c conn) SetUser(user string)                 { c.s.reader.setUser(user) }
-func (c conn) LogsInItself()                       { c.s.client.OwnLogin.Store(true) }
+func (c conn) LogsInItself()                       { c.s.client.SASLPassthrough.Store(true) }
 
 func (c conn) Flush() { c.s.reader.block() }
 
-func (c conn) Question(req kmsg.Request) func() ([]byte, error) { return c.s.reader.question(req) }
+func (c conn) RoundTrip(req kmsg.Request) func() ([]byte, error) { return c.s.reader.roundTrip(req) }
 
 func (c conn) Wait(changed <-chan struct{}, giveUp <-chan time.Time) error {
 	return c.s.reader.await(changed, giveUp)

@@ -12,7 +12,7 @@ import (
 func (o *outbox) noteEnd() {
 	o.s.client.Gone.Store(true)
 	ended := func() {}
-	if o.s.pipe.OwnIDs().HadAny() {
+	if o.s.pipe.ProducerIDs().HadAny() {
 		ended = o.s.pipe.Ending()
 	}
 	o.s.cfg.endings.Go(func() {

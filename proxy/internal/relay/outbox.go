@@ -84,7 +84,7 @@ func (o *outbox) gather(p *pending, answer []byte) {
 		o.size += int64(len(answer))
 	}
 	p.upTo = o.written.Load() + o.size
-	if !o.s.client.Ended.Load() && p.TellsOfStamps() {
+	if !o.s.client.Ended.Load() && p.ReportsStampedSuccess() {
 		if p.cost > 0 {
 			o.s.memory.Release(p.cost)
 			p.cost = 0
@@ -117,7 +117,7 @@ func (o *outbox) gatherReady() {
 	defer o.s.mu.Unlock()
 	for o.s.pending.size > 0 && o.s.pending.at(0).reply == replyLocal {
 		p := o.s.popPending()
-		o.gather(p, p.Answer)
+		o.gather(p, p.Response)
 	}
 }
 
@@ -127,7 +127,7 @@ func (o *outbox) flush() {
 	o.s.watch.Writing(o.s.cfg.Clock, &o.s.cfg.Stats.Added)
 	if len(o.parts) > 0 && !o.s.client.Gone.Load() {
 		now := o.s.cfg.Clock.Now()
-		if o.s.pipe.OwnIDs().HadAny() && o.hasBacklog(now) {
+		if o.s.pipe.ProducerIDs().HadAny() && o.hasBacklog(now) {
 			o.writeFirstByte(now)
 		}
 		o.wroteAt.Store(now)

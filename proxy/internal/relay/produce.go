@@ -13,19 +13,19 @@ import (
 func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) error {
 	s := r.s
 	s.watch.Arrive(s.cfg.Clock)
-	wantsAnswer, err := s.pipe.Read(h, request)
+	wantsResponse, err := s.pipe.Read(h, request)
 	if err != nil {
 		s.memory.Release(cost)
 		return err
 	}
-	if !wantsAnswer && s.pipe.IsOld() {
+	if !wantsResponse && s.pipe.IsOld() {
 		if rest := s.pipe.PassOld(request); rest != nil {
 			r.forward(nil, rest)
 		}
 		r.passed(cost)
 		return nil
 	}
-	if !wantsAnswer && s.pipe.Pass(len(request)) {
+	if !wantsResponse && s.pipe.Pass(len(request)) {
 		r.forward(nil, request)
 		r.passed(cost)
 		return nil
@@ -33,26 +33,26 @@ func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 	if cost, err = r.reserveProduce(len(request), cost); err != nil {
 		return err
 	}
-	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsAnswer: wantsAnswer})
+	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsResponse: wantsResponse})
 }
 
 // routeReserved is routeProduce for a request that has its memory.
 func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	s := r.s
-	if !next.WantsAnswer {
+	if !next.WantsResponse {
 		return r.routeUnheard(&next)
 	}
-	begun := next.Answers != nil // some of it is stored with a group
+	begun := next.Responses != nil // some of it is stored with a group
 	mustStop := func() bool { return !begun && (s.isDropped(next.Group != nil) || s.isTooLate()) }
 	if mustStop() {
 		s.memory.Release(next.Cost)
 		return frame.ErrStopped
 	}
-	if len(s.pipe.OwnIDs().All()) > 0 {
+	if len(s.pipe.ProducerIDs().All()) > 0 {
 		s.out.forgetIfMany()
 	}
 	p := s.newPending(&next.Header)
-	p.reply, p.Group, p.Answers, p.Delivery = replyProduce, next.Group, next.Answers, next.Delivery
+	p.reply, p.Group, p.Responses, p.Delivery = replyProduce, next.Group, next.Responses, next.Delivery
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	s.deciding.Store(p.Since)
 	err = s.pipe.Decide(&p.Request)
@@ -86,7 +86,7 @@ func (r *requests) forwardProduce(p *pending) error {
 		return err
 	}
 	// The next requests are read right into the journal, unless the client may send its password again.
-	if r.in.Memory == nil && len(p.Stamps) > 0 && !s.client.OwnLogin.Load() {
+	if r.in.Memory == nil && len(p.Stamps) > 0 && !s.client.SASLPassthrough.Load() {
 		r.in.Memory = s.cfg.Journal
 	}
 	missed := s.push(p)

@@ -132,7 +132,7 @@ func (s *Session) push(p *pending) produce.Missed {
 
 // popPending removes the oldest request from the queue; mu is held.
 func (s *Session) popPending() *pending {
-	if s.pending.size == mostPending {
+	if s.pending.size == maxPending {
 		s.wakeUp()
 	}
 	return s.pending.pop()

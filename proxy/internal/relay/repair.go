@@ -81,7 +81,7 @@ func (a *answers) resume(up net.Conn, cause error) bool {
 func (u *uplink) resumable() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	if u.s.client.OwnLogin.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.standsIn {
+	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.standsIn {
 		return time.Time{}, false
 	}
 	oldest := int64(0)

@@ -89,16 +89,16 @@ func (r *requests) noteServing() {
 	r.s.mu.Unlock()
 }
 
-// mostPending is how many requests of one connection may be unanswered. The bookkeeping for a
+// maxPending is how many requests of one connection may be unanswered. The bookkeeping for a
 // small request takes many times its size. Without a limit, a client that keeps sending and
 // reads no answers would use up the memory.
-const mostPending = 1024
+const maxPending = 1024
 
 // awaitRoom waits while too many requests are unanswered. It runs before each request.
 func (r *requests) awaitRoom() error {
 	for {
 		r.s.mu.Lock()
-		full := r.s.pending.size >= mostPending
+		full := r.s.pending.size >= maxPending
 		r.s.reads++
 		r.s.serving = false
 		r.s.up.standsIn = r.s.up.standsIn && r.in.HasMore()
@@ -195,8 +195,8 @@ func (r *requests) routeToken(request []byte) error {
 		r.forward(p, request)
 	default:
 		p := r.s.newPending(&wire.RequestHeader{})
-		p.Answer = append(append(p.Answer[:0], 0, 0, 0, 0), answer...)
-		frame.SetLength(p.Answer)
+		p.Response = append(append(p.Response[:0], 0, 0, 0, 0), answer...)
+		frame.SetLength(p.Response)
 		r.enqueueAnswered(p)
 	}
 	return err
@@ -253,8 +253,8 @@ func (r *requests) block() {
 // answerWith queues one of Oncegate's own answers.
 func (r *requests) answerWith(h *wire.RequestHeader, answer kmsg.Response) {
 	p := r.s.newPending(h)
-	p.Answer = wire.AppendResponse(append(p.Answer[:0], 0, 0, 0, 0), h.CorrelationID, answer)
-	frame.SetLength(p.Answer)
+	p.Response = wire.AppendResponse(append(p.Response[:0], 0, 0, 0, 0), h.CorrelationID, answer)
+	frame.SetLength(p.Response)
 	r.enqueueAnswered(p)
 }
 
@@ -268,9 +268,9 @@ func (r *requests) enqueueAnswered(p *pending) {
 	r.s.pipe.ReadMissed(missed)
 }
 
-// question sends a request of Oncegate's own over the session's connection. await waits for the
+// roundTrip sends a request of Oncegate's own over the session's connection. await waits for the
 // answer.
-func (r *requests) question(req kmsg.Request) (await func() ([]byte, error)) {
+func (r *requests) roundTrip(req kmsg.Request) (await func() ([]byte, error)) {
 	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, r.s.client.Name(), req)
 	frame.SetLength(request)

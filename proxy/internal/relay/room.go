@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/budget"
+	"github.com/oncegate/oncegate/proxy/internal/budget"
 )
 
 // Answers that carry addresses are held in memory until the client has taken them. The memory

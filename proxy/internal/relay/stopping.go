@@ -15,9 +15,9 @@ import (
 // The client gets no answer for the rest, and none of that is stored.
 
 const (
-	// mostBacklog limits what is read of such a client, in bytes. By default, its kernel holds at most
+	// maxBacklog limits what is read of such a client, in bytes. By default, its kernel holds at most
 	// half as much.
-	mostBacklog = 8 << 20
+	maxBacklog = 8 << 20
 	// tlsBuffer is more than TLS reads ahead, in bytes.
 	tlsBuffer = 64 << 10
 )
@@ -91,7 +91,7 @@ func (r *requests) afterStop(read int, midFrame bool) (more, wait bool) {
 	withoutAcks := r.s.up.renewal.withoutAcks
 	r.s.mu.Unlock()
 	switch {
-	case r.s.client.Ctx.Err() != nil || read >= mostBacklog:
+	case r.s.client.Ctx.Err() != nil || read >= maxBacklog:
 		return false, false
 	case r.s.client.Gone.Load() && !r.stop.told || r.s.hasClosed():
 		return true, true

@@ -9,30 +9,30 @@ import (
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/internal/backoff"
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/resolver"
 )
 
 // Job is a task, and what its steps need.
 type Job struct {
 	resolver.Task
-	Log    logs.PartitionLog
-	Search logs.Search // names the slot; the resolver sets From and Reach
-	Batch  []byte      // with the slot's stamp
-	Until  time.Time   // no write is repeated after it; zero for the end of the context
+	Log    kafkalog.PartitionLog
+	Search kafkalog.Search // names the slot; the resolver sets From and Reach
+	Batch  []byte          // with the slot's stamp
+	Until  time.Time       // no write is repeated after it; zero for the end of the context
 
-	Join    func(context.Context) (open bool, err error)            // needed if the task Joins
-	MayRead func(ctx context.Context, offset int64) (bool, error)   // needed if it is Limited
-	Wrote   func(a logs.Appended, m meaning.Meaning, failure error) // is told of each write; it may be nil
+	Join    func(context.Context) (open bool, err error)                   // needed if the task Joins
+	MayRead func(ctx context.Context, offset int64) (bool, error)          // needed if it is Limited
+	Wrote   func(a kafkalog.Appended, m produceerr.Meaning, failure error) // is told of each write; it may be nil
 }
 
 // Result is the end of a job.
 type Result struct {
 	resolver.Result
-	Held     []byte        // the slot's batch, if the outcome is Holds
-	Appended logs.Appended // the last write
-	Err      error         // of the last step
+	Held     []byte            // the slot's batch, if the outcome is Holds
+	Appended kafkalog.Appended // the last write
+	Err      error             // of the last step
 }
 
 // Run works on a job until it has a result.
@@ -55,13 +55,13 @@ func Run(ctx context.Context, job Job) (res Result) {
 	return res
 }
 
-func (job *Job) append(ctx context.Context, r *resolver.Resolver) (logs.Appended, error) {
+func (job *Job) append(ctx context.Context, r *resolver.Resolver) (kafkalog.Appended, error) {
 	a, err := job.Log.Append(ctx, job.Batch)
-	var m meaning.Meaning
+	var m produceerr.Meaning
 	if err != nil {
 		r.Failed(resolver.Failure)
 	} else {
-		m = r.Answered(meaning.Answer{Code: a.Answer().ErrorCode, Offset: a.Answer().BaseOffset, Resent: a.Resent})
+		m = r.Answered(produceerr.Response{Code: a.Partition().ErrorCode, Offset: a.Partition().BaseOffset, Resent: a.Resent})
 	}
 	if job.Wrote != nil {
 		job.Wrote(a, m, err)
@@ -76,7 +76,7 @@ func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.St
 	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.Failed(resolver.Unreadable)
-	case logs.IsElsewhere(err):
+	case kafkalog.IsElsewhere(err):
 		r.Failed(resolver.Elsewhere)
 	case err != nil:
 		r.Failed(resolver.Failure)
@@ -95,7 +95,7 @@ func (job *Job) ask(ctx context.Context, r *resolver.Resolver, kind resolver.Kin
 	case resolver.Locate:
 		_, err = job.Log.End(ctx)
 		yes = err == nil
-		if logs.IsElsewhere(err) {
+		if kafkalog.IsElsewhere(err) {
 			err = nil
 		}
 	case resolver.TryRead:

@@ -45,16 +45,16 @@ type Entry struct {
 	Used             time.Time // when the last one came; zero if it is not known
 }
 
-// MostLines limits how many lines there are, and how many clients that have gone are known.
-const MostLines = 10_000
+// MaxLines limits how many lines there are, and how many clients that have gone are known.
+const MaxLines = 10_000
 
-// Lines holds at most MostLines entries.
+// Lines holds at most MaxLines entries.
 type Lines map[Line]Entry
 
 // Add adds w to what is known of a line.
 func (all Lines) Add(at Line, w Entry) {
 	was, known := all[at]
-	if !known && len(all) >= MostLines {
+	if !known && len(all) >= MaxLines {
 		return
 	}
 	w.Stored = min(w.Stored+was.Stored, dedup.MaxInFlight)
@@ -87,7 +87,7 @@ func (d *Departed) Note(at Line, w Entry) {
 	w.InFlight = 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.lines == nil || len(d.lines) >= MostLines {
+	if d.lines == nil || len(d.lines) >= MaxLines {
 		d.lines = make(Lines)
 	}
 	d.lines.Add(at, w)
@@ -97,7 +97,7 @@ func (d *Departed) Note(at Line, w Entry) {
 func (d *Departed) NoteProducer(id int64, of Owner) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.owners == nil || len(d.owners) >= MostLines {
+	if d.owners == nil || len(d.owners) >= MaxLines {
 		d.owners = make(map[int64]Owner)
 	}
 	d.owners[id] = of

@@ -8,12 +8,12 @@ import (
 // Clients can invent any number of names. Those that are listed are still counted.
 func TestLinesAreLimited(t *testing.T) {
 	all := make(Lines)
-	for i := range int32(MostLines + 1) {
+	for i := range int32(MaxLines + 1) {
 		all.Add(Line{Partition: i}, Entry{InFlight: 1})
 	}
 	all.Add(Line{Partition: 0}, Entry{InFlight: 1})
-	if len(all) != MostLines {
-		t.Errorf("%d lines, want %d", len(all), MostLines)
+	if len(all) != MaxLines {
+		t.Errorf("%d lines, want %d", len(all), MaxLines)
 	}
 	if n := all[Line{Partition: 0}].InFlight; n != 2 {
 		t.Errorf("%d batches in flight, want 2", n)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
@@ -109,7 +109,7 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 		}
 		req := ProduceRequest(9, -1, b)
 		if by != "name" {
-			req.Version, req.Topics[0].TopicID = ownids.NamesByID, broker.TopicInfo(Topic).TopicID
+			req.Version, req.Topics[0].TopicID = producerids.NamesByID, broker.TopicInfo(Topic).TopicID
 		}
 		return req
 	}

@@ -167,7 +167,7 @@ func TestMissingTopic(t *testing.T) {
 // them again for each request.
 func TestRequestsForManyTopics(t *testing.T) {
 	t.Parallel()
-	names := make([]string, ask.MostConfirmed+500)
+	names := make([]string, ask.MaxConfirmed+500)
 	for i := range names {
 		names[i] = fmt.Sprint("topic-", i)
 	}

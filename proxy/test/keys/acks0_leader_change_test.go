@@ -63,8 +63,8 @@ func TestBatchWithoutAcksFollowsItsLeader(t *testing.T) {
 					if appended {
 						x.Forward()
 					}
-					x.Answer(asked.AppendResponse(nil, func(int) wire.PartitionAnswer {
-						return wire.PartitionAnswer{ErrorCode: wire.NotLeaderOrFollower, BaseOffset: -1}
+					x.Answer(asked.AppendResponse(nil, func(int) wire.PartitionResponse {
+						return wire.PartitionResponse{ErrorCode: wire.NotLeaderOrFollower, BaseOffset: -1}
 					}))
 				}))
 				r := NewRigThrough(t, broker, addr, keep, func(c *proxy.Config) { c.GiveUp = time.Minute })

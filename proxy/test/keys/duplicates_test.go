@@ -14,8 +14,8 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/proxy/outcome"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -291,7 +291,7 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 	})
 	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, 19)
 	Expect(t, "again", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, 7)
-	claimOf(r, t).Searches = outcome.MostSearches - 1
+	claimOf(r, t).Searches = receipts.MaxSearches - 1
 	Expect(t, "the last try", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent))), []Answer{{0, 0, 0}})
 	Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 1)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // The leader has a batch, but a follower hangs. Meanwhile its records come again in other batches,
@@ -27,7 +27,7 @@ func TestKeysWhileAFollowerLags(t *testing.T) {
 	var lags atomic.Bool
 	lags.Store(true)
 	r.LagsWhile(&lags)
-	claimOf(r, t).Searches = outcome.MostSearches - 1
+	claimOf(r, t).Searches = receipts.MaxSearches - 1
 	Expect(t, "while it lags", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "b", Recent)))[0].Code, 7)
 	lags.Store(false)
 	Expect(t, "after that", r.Insist(t, Plain(0, "ab", Recent)).Code, 0)

@@ -42,7 +42,7 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 			}
 			Eventually(t, "the last batch waits, or has overtaken", func() (waits bool) {
 				for _, s := range r.Probes() {
-					waits = waits || s.Pipeline().OwnIDs().Awaits()
+					waits = waits || s.Pipeline().ProducerIDs().Awaits()
 				}
 				return waits || direct.End(0) > 0
 			})

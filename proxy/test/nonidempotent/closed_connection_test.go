@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
@@ -19,16 +19,16 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	c := r.Dial(t)
 	release := make(chan struct{})
 	r.HoldProduce(release)
-	sendTogether(c, strings.Split(letters[:ownids.Most], ""))
-	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == ownids.Most })
-	sendTogether(c, strings.Split(letters[ownids.Most:], ""))
+	sendTogether(c, strings.Split(letters[:producerids.MaxInFlight], ""))
+	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == producerids.MaxInFlight })
+	sendTogether(c, strings.Split(letters[producerids.MaxInFlight:], ""))
 	client := r.TheSession(t).Client().Digest()
 	r.Receipts.Ending(client) // recording the end takes a while
 	c.Conn.Close()
-	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == ownids.Most })
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == producerids.MaxInFlight })
 	close(release)
 	direct := r.Direct(t)
-	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) >= ownids.Most })
+	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) >= producerids.MaxInFlight })
 	Eventually(t, "all are answered", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 0 })
 	r.Receipts.Ended(client)
 	Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })

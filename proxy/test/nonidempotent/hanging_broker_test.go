@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -100,7 +100,7 @@ func (l leaving) stored(t *testing.T, h *hanging, resume func(*Session) bool) (t
 		for i, c := range clients {
 			c.Send(next[i](rune('a' + n)))
 		}
-		Eventually(t, "the first requests go one by one", func() bool { return s.Counts().Queued == min(n+1, ownids.Most) })
+		Eventually(t, "the first requests go one by one", func() bool { return s.Counts().Queued == min(n+1, producerids.MaxInFlight) })
 	}
 	Eventually(t, "the broker has a batch of each", func() bool { return h.stores.Load() == 2 })
 	for _, c := range clients {

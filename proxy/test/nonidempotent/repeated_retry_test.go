@@ -30,7 +30,7 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 					conn := s.Client().Conn
 					conn.Lock()
 					defer conn.Unlock()
-					return conn.Queued(0).Batches[0].Fate == step.Settled
+					return conn.Queued(0).Batches[0].Disposition == step.Settled
 				})
 				c.Conn.Close()
 				Eventually(t, "the end is noticed", s.Client().Gone.Load)

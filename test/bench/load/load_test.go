@@ -234,7 +234,7 @@ func TestOrderIsChecked(t *testing.T) {
 	if err := view.Peek(wire.AppendRequest(nil, 4, "", req)); err != nil {
 		t.Fatal(err)
 	}
-	frame := view.AppendResponse(nil, func(int) wire.PartitionAnswer { return wire.PartitionAnswer{} })
+	frame := view.AppendResponse(nil, func(int) wire.PartitionResponse { return wire.PartitionResponse{} })
 	if err := p.check(flight{correlation: 3}, frame); err == nil {
 		t.Error("the answer to request 4 was taken for that to request 3")
 	}

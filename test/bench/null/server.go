@@ -186,17 +186,17 @@ func (s *session) answer(frame []byte) error {
 }
 
 // store answers for one partition of the request, and advances its offset.
-func (s *session) store(i int) wire.PartitionAnswer {
+func (s *session) store(i int) wire.PartitionResponse {
 	p := &s.produce.Partitions[i]
 	known := string(p.Topic) == Topic || s.produce.Header.Version >= 13 && p.TopicID == TopicID
 	if !known || p.Index < 0 || int(p.Index) >= len(s.broker.partitions) {
-		return wire.PartitionAnswer{ErrorCode: errUnknownTopic, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
+		return wire.PartitionResponse{ErrorCode: errUnknownTopic, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 	}
 	if p.Problem != wire.BatchOK {
-		return wire.PartitionAnswer{ErrorCode: 87, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1} // INVALID_RECORD
+		return wire.PartitionResponse{ErrorCode: 87, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1} // INVALID_RECORD
 	}
 	n := int64(p.Batch.RecordCount)
-	return wire.PartitionAnswer{BaseOffset: s.broker.partitions[p.Index].next.Add(n) - n, LogAppendTime: -1}
+	return wire.PartitionResponse{BaseOffset: s.broker.partitions[p.Index].next.Add(n) - n, LogAppendTime: -1}
 }
 
 var errUnknownRequest = errors.New("the null broker doesn't know this api key")

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
@@ -71,7 +71,7 @@ func (n *tailReader) read(ctx context.Context, t *topic, each visitor) (firstErr
 		}
 		err := fmt.Errorf("partition %d has no leader", p.index)
 		if p.leader != "" {
-			err = left.readEnd(ctx, &logs.Reader{Ask: n.ask(p.leader), Topic: t.name, Index: p.index}, share, each)
+			err = left.readEnd(ctx, &kafkalog.Reader{Ask: n.ask(p.leader), Topic: t.name, Index: p.index}, share, each)
 		}
 		if upstream.IsFinal(err) || ctx.Err() != nil {
 			return err
@@ -87,7 +87,7 @@ func (n *tailReader) read(ctx context.Context, t *topic, each visitor) (firstErr
 type budget struct{ records, bytes int }
 
 // readEnd calls each for the records at the last offsets of a log.
-func (left *budget) readEnd(ctx context.Context, log *logs.Reader, offsets int, each visitor) error {
+func (left *budget) readEnd(ctx context.Context, log *kafkalog.Reader, offsets int, each visitor) error {
 	start, err := log.Start(ctx)
 	if err != nil {
 		return err

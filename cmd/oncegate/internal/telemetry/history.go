@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	sampleEach  = 5 * time.Second
-	mostSamples = int(15*time.Minute/sampleEach) + 1
+	sampleEach = 5 * time.Second
+	maxSamples = int(15*time.Minute/sampleEach) + 1
 )
 
 // sample is what the counters showed at one moment.
@@ -36,7 +36,7 @@ type history struct {
 func (h *history) add(s sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.samples) == mostSamples {
+	if len(h.samples) == maxSamples {
 		h.samples = h.samples[:copy(h.samples, h.samples[1:])]
 	}
 	h.samples = append(h.samples, s)

@@ -158,9 +158,9 @@ type question struct {
 }
 
 const (
-	fewProducers  = 50  // returned by default
-	mostProducers = 500 // returned at most
-	mostWords     = 10  // of a search, since each one takes time
+	fewProducers = 50  // returned by default
+	maxProducers = 500 // returned at most
+	maxWords     = 10  // of a search, since each one takes time
 )
 
 // orders are what producers can be sorted by.
@@ -190,7 +190,7 @@ func ask(q url.Values) question {
 		limit = fewProducers
 	}
 	words := strings.Fields(strings.ToLower(q.Get("q")))
-	return question{words[:min(len(words), mostWords)], by, descending, min(limit, mostProducers)}
+	return question{words[:min(len(words), maxWords)], by, descending, min(limit, maxProducers)}
 }
 
 // compare orders producers that are otherwise equal, so that they keep their places.

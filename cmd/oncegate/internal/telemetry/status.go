@@ -16,7 +16,7 @@ var page embed.FS
 
 // Limits of the status page.
 const (
-	mostStreams  = 8               // of events at a time
+	maxStreams   = 8               // of events at a time
 	eventEach    = 2 * time.Second // on each stream
 	readWithin   = 5 * time.Second // otherwise a stream ends
 	snapshotFor  = time.Second     // how long a list of the producers is used for all callers
@@ -42,7 +42,7 @@ type status struct {
 // ShowStatus serves the status page until stop is called. With local, only callers on this
 // machine can see it.
 func (s *Server) ShowStatus(local bool) (stop func()) {
-	p := &status{Server: s, started: time.Now(), streams: make(chan struct{}, mostStreams), end: make(chan struct{})}
+	p := &status{Server: s, started: time.Now(), streams: make(chan struct{}, maxStreams), end: make(chan struct{})}
 	for path, h := range map[string]http.HandlerFunc{
 		"/{$}":        func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.html") },
 		"/status.css": func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.css") },

@@ -177,8 +177,8 @@ func TestQuestions(t *testing.T) {
 			t.Errorf("%q: %v, not %s", query, got, want)
 		}
 	}
-	many := make([]proxy.ProducerState, 2*mostProducers)
-	for limit, want := range map[string]int{"": fewProducers, "-1": fewProducers, "x": fewProducers, "100000": mostProducers} {
+	many := make([]proxy.ProducerState, 2*maxProducers)
+	for limit, want := range map[string]int{"": fewProducers, "-1": fewProducers, "x": fewProducers, "100000": maxProducers} {
 		q := ask(map[string][]string{"limit": {limit}})
 		if list, matching := q.answer(many); len(list) != want || matching != len(many) {
 			t.Errorf("limit=%s: %d of %d", limit, len(list), matching)
@@ -190,7 +190,7 @@ func TestQuestions(t *testing.T) {
 func TestHistory(t *testing.T) {
 	var h history
 	var s sample
-	for range 3 * mostSamples {
+	for range 3 * maxSamples {
 		h.add(s)
 		s.stopped++
 		s.protected += 10
@@ -288,8 +288,8 @@ func TestPagesOfOtherSites(t *testing.T) {
 // Each word of a search is compared with each producer. So only the first words count.
 func TestLongSearch(t *testing.T) {
 	q := ask(map[string][]string{"q": {strings.Repeat("d ", 4000)}})
-	if len(q.words) != mostWords {
-		t.Errorf("the search has %d words, want %d", len(q.words), mostWords)
+	if len(q.words) != maxWords {
+		t.Errorf("the search has %d words, want %d", len(q.words), maxWords)
 	}
 }
 
@@ -329,7 +329,7 @@ func TestEvents(t *testing.T) {
 	}
 	var streams []*bufio.Scanner
 	began := time.Now()
-	for range mostStreams {
+	for range maxStreams {
 		answer := open()
 		defer answer.Body.Close()
 		if kind := answer.Header.Get("Content-Type"); answer.StatusCode != http.StatusOK || kind != "text/event-stream" {

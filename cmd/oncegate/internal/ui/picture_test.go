@@ -14,8 +14,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// mostBytes limits the size of a picture.
-const mostBytes = 200 << 10
+// maxBytes limits the size of a picture.
+const maxBytes = 200 << 10
 
 // picture saves a picture of the page.
 func (b *tab) picture(scheme, name string) {
@@ -35,8 +35,8 @@ func (b *tab) picture(scheme, name string) {
 	if err := encoder.Encode(&small, fewColours(full.(*image.RGBA))); err != nil {
 		b.t.Fatal(err)
 	}
-	if small.Len() > mostBytes {
-		b.t.Errorf("%s takes %d bytes, more than %d", name, small.Len(), mostBytes)
+	if small.Len() > maxBytes {
+		b.t.Errorf("%s takes %d bytes, more than %d", name, small.Len(), maxBytes)
 	}
 	if err := os.WriteFile(filepath.Join(*images, name), small.Bytes(), 0o644); err != nil {
 		b.t.Fatal(err)

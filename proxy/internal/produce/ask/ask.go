@@ -15,7 +15,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -37,7 +37,7 @@ type Broker struct {
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
 
-	logs           logs.ClientConn
+	logs           kafkalog.ClientConn
 	confirmed      map[uint32]struct{} // see ConfirmTopics; by handle
 	rights         map[uint32]access   // by handle
 	doubts         atomic.Bool         // see Doubt
@@ -62,7 +62,7 @@ func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) { return b.post(r
 
 // post is Send for a caller that waits later.
 func (b *Broker) post(req kmsg.Request) answer {
-	await := b.conn.Question(req)
+	await := b.conn.RoundTrip(req)
 	return func() (kmsg.Response, error) {
 		a, err := await()
 		if err != nil {
@@ -167,32 +167,32 @@ func (b *Broker) ConfirmLogin() error {
 	}
 	nothing := kmsg.NewPtrProduceRequest()
 	nothing.Version, nothing.Acks, nothing.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
-	_, err := b.conn.Question(nothing)()
+	_, err := b.conn.RoundTrip(nothing)()
 	b.loginConfirmed = err == nil
 	return err
 }
 
 // ViewLog returns a reader of the log that batch i is for. It uses the client's connection.
-func (b *Broker) ViewLog(i int) *logs.Reader {
+func (b *Broker) ViewLog(i int) *kafkalog.Reader {
 	part := &b.view.Partitions[i]
-	return &logs.Reader{Ask: b.SendIfOffered, Topic: b.client.Topics.Name(part.Topic, part.TopicID), Index: part.Index}
+	return &kafkalog.Reader{Ask: b.SendIfOffered, Topic: b.client.Topics.Name(part.Topic, part.TopicID), Index: part.Index}
 }
 
 // Log returns a partition's log. If the client has logged in to the broker itself, it is reached over the
 // client's connection. Otherwise Oncegate's own connections are used: they follow the leader, have time
 // limits, and leave the client's connection repairable.
-func (b *Broker) Log(topic string, index int32) logs.Log {
-	if b.client.OwnLogin.Load() {
+func (b *Broker) Log(topic string, index int32) kafkalog.Log {
+	if b.client.SASLPassthrough.Load() {
 		return b.logs.Log(topic, index)
 	}
 	return b.cfg.Leaders.Log(b.cfg.Cluster, topic, index)
 }
 
 // LogOf is Log for the partition of batch i. The client may know its leader better than Oncegate does.
-func (b *Broker) LogOf(i int) logs.Log {
+func (b *Broker) LogOf(i int) kafkalog.Log {
 	part := &b.view.Partitions[i]
 	topic := b.client.Topics.Name(part.Topic, part.TopicID)
-	if b.client.OwnLogin.Load() {
+	if b.client.SASLPassthrough.Load() {
 		return b.logs.Log(topic, part.Index)
 	}
 	return b.client.LeaderLog(topic, part.Index)

@@ -8,7 +8,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -45,7 +45,7 @@ type access struct{ write, read right }
 
 // noteRights records the list of rights for the topic with this handle.
 func (b *Broker) noteRights(topic uint32, all rights) {
-	if b.rights == nil || len(b.rights) >= 2*MostConfirmed {
+	if b.rights == nil || len(b.rights) >= 2*MaxConfirmed {
 		b.rights = make(map[uint32]access)
 	}
 	b.rights[topic] = access{all.to(kmsg.ACLOperationWrite), all.to(kmsg.ACLOperationRead)}
@@ -99,7 +99,7 @@ func (b *Broker) Verify(i int) error {
 	switch r := b.rights[topic].write; {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		delete(b.rights, topic)
-	case err != nil, r == granted, r == untold && !b.client.OwnLogin.Load():
+	case err != nil, r == granted, r == untold && !b.client.SASLPassthrough.Load():
 		return err
 	}
 	if refused := b.TryWriting(i); refused != nil || err != nil {
@@ -118,7 +118,7 @@ func (b *Broker) TryWriting(i int) error {
 	if err != nil {
 		return err
 	}
-	if code := resp.Topics[0].Partitions[0].ErrorCode; code != wire.None && meaning.OfCode(code).Cause != meaning.Records {
+	if code := resp.Topics[0].Partitions[0].ErrorCode; code != wire.None && produceerr.OfCode(code).Cause != produceerr.Records {
 		return Refusal(code)
 	}
 	return nil

@@ -61,7 +61,7 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 	if b.cfg.Dialer.Emulates() {
 		return b.cfg.Cluster.LeaseProducerID("")
 	}
-	if b.client.Endpoint.Mute.Is() {
+	if b.client.Endpoint.InitProducerIDBreaker.Is() {
 		b.StopStamping("they give no answer to InitProducerId")
 		return 0, 0, ErrUnstampable
 	}
@@ -70,7 +70,7 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 	for {
 		asked := time.Now()
 		resp, err := b.Send(kmsg.NewPtrInitProducerIDRequest())
-		b.client.Endpoint.Mute.Note(asked, err == nil)
+		b.client.Endpoint.InitProducerIDBreaker.Note(asked, err == nil)
 		if err != nil {
 			return 0, 0, err
 		}

@@ -20,7 +20,7 @@ import (
 // the broker has just said that it does not know a topic.
 func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	b.justConfirmed = nil
-	if !b.client.OwnLogin.Load() && b.cfg.Cluster.Guarded() {
+	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.Guarded() {
 		return false, nil
 	}
 	last := -1
@@ -84,7 +84,7 @@ func (b *Broker) IsConfirmed(topic uint32) bool {
 func (b *Broker) Confirmed() map[uint32]struct{} { return b.confirmed }
 
 func (b *Broker) confirm(names []string) {
-	if b.confirmed == nil || len(b.confirmed) >= MostConfirmed {
+	if b.confirmed == nil || len(b.confirmed) >= MaxConfirmed {
 		b.confirmed = make(map[uint32]struct{})
 	}
 	for _, name := range names {
@@ -92,9 +92,9 @@ func (b *Broker) confirm(names []string) {
 	}
 }
 
-// MostConfirmed is how many confirmed topics a session remembers, besides those of its last
+// MaxConfirmed is how many confirmed topics a session remembers, besides those of its last
 // request.
-const MostConfirmed = 1000
+const MaxConfirmed = 1000
 
 // WithTopicIDs is the first Metadata version with topic ids (KIP-516, Kafka 2.8).
 const WithTopicIDs = 10
@@ -105,7 +105,7 @@ var ErrNoTopic = errors.New("there is no such topic")
 // Topics asks for the ids of topics. The session's topics learn them. It asks the broker that the
 // session writes to: another one may not know yet that a topic was deleted and created again.
 func (b *Broker) Topics(names ...string) error {
-	passed, cluster := b.client.OwnLogin.Load(), b.cfg.Cluster
+	passed, cluster := b.client.SASLPassthrough.Load(), b.cfg.Cluster
 	if !passed && cluster.Guarded() {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (b *Broker) NameOf(part *wire.ProducePartition) (name string, err error) {
 		return name, nil
 	}
 	b.conn.Flush()
-	if b.client.OwnLogin.Load() {
+	if b.client.SASLPassthrough.Load() {
 		_, err = b.askNames([][16]byte{part.TopicID})
 	} else {
 		err = b.cfg.Cluster.AskName(part.TopicID)

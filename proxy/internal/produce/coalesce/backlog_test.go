@@ -64,7 +64,7 @@ func TestWhatWaitsForASlotIsJoined(t *testing.T) {
 	r.HoldProduce(release)
 	for i, req := range all[:6] {
 		c.Send(req)
-		Eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.TheSession(t).Pipeline().OwnIDs().Awaits() })
+		Eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.TheSession(t).Pipeline().ProducerIDs().Awaits() })
 	}
 	c.Send(all[6])
 	c.Send(all[7])

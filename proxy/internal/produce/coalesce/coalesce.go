@@ -4,7 +4,7 @@
 // to the store, for a producer id, or for a question about a retry. Some clients send hundreds of requests
 // without waiting for an answer. One after the other, these would fall further and further behind. So the
 // requests that have arrived meanwhile become one request, with one batch for each partition, and that takes
-// the usual way. Its answer is split into theirs. internal/grouping has the rules.
+// the usual way. Its answer is split into theirs. internal/joinplan has the rules.
 //
 // A request that need not wait is forwarded as it is. Nothing is sent while a joined request is in flight:
 // if the broker refuses it, its parts are written again, and no later batch may overtake them.
@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/intake"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
@@ -26,15 +26,15 @@ import (
 
 // Request is a Produce request that has not been decided yet.
 type Request struct {
-	Header      wire.RequestHeader
-	Frame       []byte
-	Chunk       *frame.Chunk // holds Frame, unless it is nil
-	Cost        int64        // what it has of the memory budget
-	WantsAnswer bool
+	Header        wire.RequestHeader
+	Frame         []byte
+	Chunk         *frame.Chunk // holds Frame, unless it is nil
+	Cost          int64        // what it has of the memory budget
+	WantsResponse bool
 
-	Group    *step.Group // see step.Request
-	Answers  []*wire.PartitionAnswer
-	Delivery *step.Delivery
+	Group     *step.Group // see step.Request
+	Responses []*wire.PartitionResponse
+	Delivery  *step.Delivery
 }
 
 const (
@@ -86,7 +86,7 @@ func (c *Writer) Write(first Request) error {
 	}
 	if c.rests > 0 {
 		c.rests--
-		c.watchLag(blocked, first.WantsAnswer)
+		c.watchLag(blocked, first.WantsResponse)
 		return c.alone(first)
 	}
 	trip, full, err := c.Pipe.AwaitTurn()
@@ -100,10 +100,10 @@ func (c *Writer) Write(first Request) error {
 	if full && len(first.Frame) > maxSmall {
 		c.widen()
 	}
-	c.watchLag(blocked || trip > 0, first.WantsAnswer)
+	c.watchLag(blocked || trip > 0, first.WantsResponse)
 	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
-	serial := joining == produce.ByIDs && (idempotent || !first.WantsAnswer || c.Pipe.IsSerial() || c.decision >= c.spare/8)
+	serial := joining == produce.ByIDs && (idempotent || !first.WantsResponse || c.Pipe.IsSerial() || c.decision >= c.spare/8)
 	switch {
 	case serial, (blocked || trip > 0) && len(first.Frame) <= maxSmall:
 		return c.gather(first, idempotent, serial, full)
@@ -116,7 +116,7 @@ func (c *Writer) Write(first Request) error {
 // widen allows more batches in flight, for a client whose large batches wait for round trips.
 func (c *Writer) widen() {
 	if c.trip >= minFar {
-		c.Pipe.OwnIDs().Widen()
+		c.Pipe.ProducerIDs().Widen()
 	}
 }
 
@@ -190,7 +190,7 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 	if !ok || !isAlike(view, &first.view) || !w.Memory.TakeIfPlenty(more) {
 		return next, false
 	}
-	next = Request{Header: view.Header, Cost: w.lent + more, WantsAnswer: first.WantsAnswer}
+	next = Request{Header: view.Header, Cost: w.lent + more, WantsResponse: first.WantsResponse}
 	w.lent = 0
 	next.Frame, next.Chunk, _ = w.In.Whole(size)
 	return next, true
@@ -201,6 +201,6 @@ func isAlike(a, b *wire.Produce) bool {
 	return a.Acks == b.Acks && a.TimeoutMillis == b.TimeoutMillis && string(a.Header.ClientID) == string(b.Header.ClientID)
 }
 
-func (c *Writer) limits() grouping.Limits {
-	return grouping.Limits{Records: maxRecords, Compressed: max(minCompressed, int(max(c.trip, c.decision).Seconds()*bytesPerSecond))}
+func (c *Writer) limits() joinplan.Limits {
+	return joinplan.Limits{Records: maxRecords, Compressed: max(minCompressed, int(max(c.trip, c.decision).Seconds()*bytesPerSecond))}
 }

@@ -31,18 +31,18 @@ type lag struct {
 }
 
 // watchLag is called before a request is routed. blocked reports whether the last one was held up.
-func (c *Writer) watchLag(blocked, wantsAnswer bool) {
+func (c *Writer) watchLag(blocked, wantsResponse bool) {
 	switch {
 	case !blocked:
 	case c.lag.since == 0 || !c.In.HasMore():
 		c.lag = lag{since: c.Client.Common.Clock.Now()}
 	default:
-		c.noteDelay(wantsAnswer)
+		c.noteDelay(wantsResponse)
 	}
 }
 
 // noteDelay counts a request that has waited for others, and says so if the client has been ahead for long.
-func (c *Writer) noteDelay(wantsAnswer bool) {
+func (c *Writer) noteDelay(wantsResponse bool) {
 	now := c.Client.Common.Clock.Now()
 	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(BehindFor) { // a single hang is no backlog, and neither is a pause
 		c.lag = lag{since: now}
@@ -51,7 +51,7 @@ func (c *Writer) noteDelay(wantsAnswer bool) {
 	c.lag.delays++
 	switch {
 	case c.lag.delays < minDelays || now-c.lag.since < int64(BehindFor):
-	case wantsAnswer:
+	case wantsResponse:
 		c.Client.NoticeOnce(fallsBehind)
 	default:
 		c.Client.NoticeOnce(fallsBehindUnheard)

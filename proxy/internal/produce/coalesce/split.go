@@ -7,15 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // split gives the parts of a group's batches their answers. It returns the frames for the requests at the
 // beginning that are complete now.
-func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (frames []byte, err error) {
+func (w *waiting) split(p *step.Request, sent joinplan.Group, answer []byte) (frames []byte, err error) {
 	told, err := wire.DecodeResponse(int16(kmsg.Produce), p.Version, slices.Clone(answer[frame.LengthPrefix:]))
 	if err != nil {
 		return nil, &step.ProtocolError{Fault: "the broker's answer can't be read: " + err.Error()}
@@ -28,11 +28,11 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 		if !ok {
 			a = step.Failure(wire.RequestTimedOut)
 		}
-		switch then := cmp.Or(j.Then, grouping.After(a.ErrorCode, len(parts))); {
-		case then == grouping.Answer:
+		switch then := cmp.Or(j.Action, joinplan.After(a.ErrorCode, len(parts))); {
+		case then == joinplan.Respond:
 			then.Apply(w.batches, parts)
 			w.answerParts(parts, a, &p.Batches[i], j)
-		case j.Then == grouping.Answer && part.Batch.ProducerID < 0 && (a.ErrorCode == wire.InvalidRecord || a.ErrorCode == wire.InvalidTimestamp):
+		case j.Action == joinplan.Respond && part.Batch.ProducerID < 0 && (a.ErrorCode == wire.InvalidRecord || a.ErrorCode == wire.InvalidTimestamp):
 			w.refuse(parts, a, &p.Batches[i], j)
 		default:
 			then.Apply(w.batches, parts)
@@ -41,19 +41,19 @@ func (w *waiting) split(p *step.Request, sent grouping.Group, answer []byte) (fr
 	}
 	for ; w.done < len(w.requests); w.done++ {
 		m := w.requests[w.done]
-		if m.Answers == nil || slices.Contains(m.Answers, nil) {
+		if m.Responses == nil || slices.Contains(m.Responses, nil) {
 			break
 		}
 		start := len(frames)
-		frames = m.view.AppendResponse(append(frames, 0, 0, 0, 0), func(i int) wire.PartitionAnswer { return *m.Answers[i] })
+		frames = m.view.AppendResponse(append(frames, 0, 0, 0, 0), func(i int) wire.PartitionResponse { return *m.Responses[i] })
 		frame.SetLength(frames[start:])
 	}
 	return frames, nil
 }
 
 // refuse handles the answer that some records of the joined batch b are invalid.
-func (w *waiting) refuse(parts []int, a wire.PartitionAnswer, b *step.Batch, j *step.Joined) {
-	r := grouping.Refusal{Serial: w.serial}
+func (w *waiting) refuse(parts []int, a wire.PartitionResponse, b *step.Batch, j *step.Joined) {
+	r := joinplan.Refusal{Serial: w.serial}
 	if a.Details != nil && a.Details.Partition != nil {
 		for _, e := range a.Details.Partition.ErrorRecords {
 			r.Records = append(r.Records, e.RelativeOffset)
@@ -88,18 +88,18 @@ func (w *waiting) noteRefusal(code int16, parts []int) {
 	w.tooLarge[topicOf(&m.view.Partitions[i])] = size
 	for n := range w.batches {
 		if b := &w.batches[n]; b.Place == w.batches[parts[0]].Place {
-			b.MostBytes = size / 2
+			b.MaxBytes = size / 2
 		}
 	}
 }
 
 // answersIn returns what a response says of each partition.
-func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionAnswer {
-	all := make(map[place]wire.PartitionAnswer)
+func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionResponse {
+	all := make(map[place]wire.PartitionResponse)
 	for _, t := range r.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			a := wire.PartitionAnswer{ErrorCode: p.ErrorCode, BaseOffset: p.BaseOffset, LogAppendTime: p.LogAppendTime, LogStartOffset: p.LogStartOffset}
+			a := wire.PartitionResponse{ErrorCode: p.ErrorCode, BaseOffset: p.BaseOffset, LogAppendTime: p.LogAppendTime, LogStartOffset: p.LogStartOffset}
 			if p.ErrorCode != wire.None || r.ThrottleMillis > 0 || p.UnknownTags.Len() > 0 {
 				a.Details = &wire.Details{Partition: p, Brokers: r.Brokers, ThrottleMillis: r.ThrottleMillis}
 			}
@@ -110,7 +110,7 @@ func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionAnswer {
 }
 
 // answerParts gives each part of the joined batch b its share of the answer.
-func (w *waiting) answerParts(parts []int, a wire.PartitionAnswer, b *step.Batch, j *step.Joined) {
+func (w *waiting) answerParts(parts []int, a wire.PartitionResponse, b *step.Batch, j *step.Joined) {
 	w.Client.Common.Stats.Keyless.Add(uint64(j.Keyless))
 	for n, batch := range parts {
 		w.answerPart(batch, a, b, j, n)
@@ -121,7 +121,7 @@ func (w *waiting) answerParts(parts []int, a wire.PartitionAnswer, b *step.Batch
 }
 
 // answerPart gives part n of the joined batch b its share of the answer, and counts it.
-func (w *waiting) answerPart(batch int, a wire.PartitionAnswer, b *step.Batch, j *step.Joined, n int) {
+func (w *waiting) answerPart(batch int, a wire.PartitionResponse, b *step.Batch, j *step.Joined, n int) {
 	m, i := w.of(batch)
 	part, counters := &m.view.Partitions[i], w.Client.Common.Stats
 	known := j.Known != nil && j.Known[n]
@@ -136,8 +136,8 @@ func (w *waiting) answerPart(batch int, a wire.PartitionAnswer, b *step.Batch, j
 	}
 	switch {
 	case j.Forwarded:
-	case b.Fate == step.Local || known:
-		w.Client.CountOwn(&step.Batch{Answer: a, Written: !known}, part)
+	case b.Disposition == step.Local || known:
+		w.Client.CountLocalResponse(&step.Batch{Response: a, Written: !known}, part)
 	case a.ErrorCode != wire.None:
 		counters.Clients.Failed(w.Client.Name(), a.ErrorCode)
 		fallthrough
@@ -146,11 +146,11 @@ func (w *waiting) answerPart(batch int, a wire.PartitionAnswer, b *step.Batch, j
 	}
 }
 
-func (m *member) answer(i int, a wire.PartitionAnswer) {
-	if m.Answers == nil {
-		m.Answers = make([]*wire.PartitionAnswer, len(m.view.Partitions))
+func (m *member) answer(i int, a wire.PartitionResponse) {
+	if m.Responses == nil {
+		m.Responses = make([]*wire.PartitionResponse, len(m.view.Partitions))
 	}
-	m.Answers[i] = &a
+	m.Responses[i] = &a
 }
 
 // appendTime returns when the broker has appended a record, if it sets the time, and that is known.
@@ -165,10 +165,10 @@ func (w *waiting) appendTime(part *wire.ProducePartition, offset int64) int64 {
 }
 
 // noteUnheard is split for a group with acks=0.
-func (w *waiting) noteUnheard(g *step.Group, sent grouping.Group) {
+func (w *waiting) noteUnheard(g *step.Group, sent joinplan.Group) {
 	for i, parts := range sent {
 		j := g.Joined[i]
-		if j.Then.Apply(w.batches, parts); j.Then != grouping.Answer {
+		if j.Action.Apply(w.batches, parts); j.Action != joinplan.Respond {
 			w.noteRefusal(j.Code, parts)
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
@@ -19,7 +19,7 @@ import (
 type waiting struct {
 	*Writer
 	requests []*member
-	batches  []grouping.Batch  // those of all requests, also of the ones that are done
+	batches  []joinplan.Batch  // those of all requests, also of the ones that are done
 	joining  []produce.Joining // of each batch
 	places   map[place]int
 	serial   bool // it would take round trips to decide the requests one by one
@@ -69,13 +69,13 @@ func (w *waiting) add(r Request) {
 		if _, known := w.places[at]; !known {
 			w.places[at] = len(w.places)
 		}
-		b := grouping.Batch{
-			Request: len(w.requests), Place: w.places[at], First: h.BaseSequence, Records: h.RecordCount, Bytes: part.End - part.Start,
-			Kind: grouping.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&7 != 0,
+		b := joinplan.Batch{
+			Request: len(w.requests), Place: w.places[at], BaseSequence: h.BaseSequence, Records: h.RecordCount, Bytes: part.End - part.Start,
+			Kind: joinplan.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&7 != 0,
 		}
-		b.MostBytes = maxBytes
+		b.MaxBytes = maxBytes
 		if size := w.tooLarge[topicOf(part)]; size > 0 {
-			b.MostBytes = min(size/2, maxBytes)
+			b.MaxBytes = min(size/2, maxBytes)
 		}
 		w.batches, w.joining = append(w.batches, b), append(w.joining, w.Pipe.JoiningOf(part))
 	}
@@ -90,7 +90,7 @@ func (w *waiting) chooseBatches(full bool) {
 		b := &w.batches[i]
 		switch {
 		case joining == produce.ByIDs && (w.serial || w.backlog), joining == produce.ByStamp && w.backlog:
-			b.Most = maxRequests
+			b.MaxParts = maxRequests
 		case joining == produce.ByStamp, joining == produce.Never:
 			b.Independent = true
 		}
@@ -129,11 +129,11 @@ func (w *waiting) of(batch int) (*member, int) {
 func (w *waiting) routeAll() (err error) {
 	tried := false
 	for err == nil && w.done < len(w.requests) {
-		w.noteDelay(w.requests[0].WantsAnswer)
+		w.noteDelay(w.requests[0].WantsResponse)
 		at := w.requests[w.done].at
-		g := grouping.Next(w.batches[at:], w.limits())
+		g := joinplan.Next(w.batches[at:], w.limits())
 		if g == nil || !w.serial && !w.isWorthWaitingFor(g, at) {
-			if b := &w.batches[at]; w.backlog && b.Bytes > b.MostBytes/produce.MaxInFlight {
+			if b := &w.batches[at]; w.backlog && b.Bytes > b.MaxBytes/produce.MaxInFlight {
 				w.widen()
 			}
 			err = w.routeFirst()
@@ -146,7 +146,7 @@ func (w *waiting) routeAll() (err error) {
 		}
 		tried, err = true, w.routeGroup(g)
 	}
-	if err == nil && tried && !slices.ContainsFunc(w.batches, func(b grouping.Batch) bool { return b.Answered }) {
+	if err == nil && tried && !slices.ContainsFunc(w.batches, func(b joinplan.Batch) bool { return b.Answered }) {
 		w.rests = restFor
 	}
 	return err
@@ -154,11 +154,11 @@ func (w *waiting) routeAll() (err error) {
 
 // isWorthWaitingFor reports whether a group does more in its round trip than its requests would do in flight together.
 // Its indexes count from the batch at.
-func (w *waiting) isWorthWaitingFor(g grouping.Group, at int) bool {
+func (w *waiting) isWorthWaitingFor(g joinplan.Group, at int) bool {
 	last := 0
 	for _, parts := range g {
 		b := &w.batches[at+parts[len(parts)-1]]
-		if b.Most < maxRequests { // it is a part of a refused batch, and must not be overtaken either
+		if b.MaxParts < maxRequests { // it is a part of a refused batch, and must not be overtaken either
 			return true
 		}
 		last = max(last, b.Request)
@@ -175,14 +175,14 @@ func (w *waiting) routeFirst() error {
 	w.done++
 	r := m.Request
 	m.Cost = 0
-	if !r.WantsAnswer && r.Answers != nil {
-		if !slices.Contains(r.Answers, nil) {
+	if !r.WantsResponse && r.Responses != nil {
+		if !slices.Contains(r.Responses, nil) {
 			m.Cost = r.Cost
 			return nil
 		}
-		r.Frame = m.view.AppendSplit(make([]byte, frame.LengthPrefix), r.Frame[frame.LengthPrefix:], func(i int) bool { return r.Answers[i] == nil })
+		r.Frame = m.view.AppendSplit(make([]byte, frame.LengthPrefix), r.Frame[frame.LengthPrefix:], func(i int) bool { return r.Responses[i] == nil })
 		frame.SetLength(r.Frame)
-		r.Chunk, r.Answers = nil, nil
+		r.Chunk, r.Responses = nil, nil
 	}
 	if _, err := w.Pipe.Read(&r.Header, r.Frame); err != nil {
 		m.Cost = r.Cost
@@ -192,7 +192,7 @@ func (w *waiting) routeFirst() error {
 }
 
 // routeGroup routes one request for a group, and waits for its answer.
-func (w *waiting) routeGroup(g grouping.Group) error {
+func (w *waiting) routeGroup(g joinplan.Group) error {
 	began := time.Now()
 	request, chunk, sent := w.join(g)
 	if request == nil {
@@ -200,7 +200,7 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 	}
 	defer chunk.Release()
 	defer w.Client.Conn.FlushRequests()
-	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsAnswer: w.requests[0].WantsAnswer, Delivery: &w.delivery}
+	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsResponse: w.requests[0].WantsResponse, Delivery: &w.delivery}
 	r.Group = &step.Group{Backlog: w.backlog}
 	if !w.Memory.TakeIfPlenty(r.Cost) {
 		return w.routeFirst()
@@ -233,7 +233,7 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 	if err := w.Route(r); err != nil {
 		return err
 	}
-	if !r.WantsAnswer {
+	if !r.WantsResponse {
 		w.trip = time.Since(began)
 		w.noteUnheard(r.Group, sent)
 		return nil
@@ -254,11 +254,11 @@ func (w *waiting) routeGroup(g grouping.Group) error {
 
 // join returns a request for a group, the chunk in which it lies, and the parts of each of its batches. It
 // returns nil if some batches can't be joined.
-func (w *waiting) join(g grouping.Group) (request []byte, chunk *frame.Chunk, sent grouping.Group) {
+func (w *waiting) join(g joinplan.Group) (request []byte, chunk *frame.Chunk, sent joinplan.Group) {
 	first := w.requests[w.done]
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = first.Header.Version, first.view.Acks, first.view.TimeoutMillis
-	var byTopic []grouping.Group
+	var byTopic []joinplan.Group
 	size := first.Header.Len + 64
 	for _, parts := range g {
 		raw, bytes := make([][]byte, len(parts)), 0
@@ -274,7 +274,7 @@ func (w *waiting) join(g grouping.Group) (request []byte, chunk *frame.Chunk, se
 			defer room.Release()
 			var err error
 			if joined, err = records.Join(room.Bytes(), raw); err != nil {
-				grouping.Smaller.Apply(w.batches, parts)
+				joinplan.Split.Apply(w.batches, parts)
 				return nil, nil, nil
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/acks0"
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -92,8 +92,8 @@ func (s *Step) retryAcks0(r *acks0Request, group *step.Group) error {
 		}
 		if err == nil {
 			p := &step.Request{
-				Version: s.view.Header.Version, Since: s.cfg.Clock.Now(), WithoutAcks: true,
-				Frame: request, Sent: request, Group: group.Some(indexes),
+				Version: s.view.Header.Version, Since: s.cfg.Clock.Now(), Acks0: true,
+				Frame: request, Sent: request, Group: group.Subset(indexes),
 			}
 			err = s.attemptAcks0(p, r.at(indexes))
 		}
@@ -115,14 +115,14 @@ func (s *Step) retryAcks0(r *acks0Request, group *step.Group) error {
 // the leader. Forwarding such a batch would make the former leader end the connection, and the backlog of the
 // other partitions would be lost, too.
 func (s *Step) dropStranded(r *acks0Request) {
-	if !s.login.IsOwn() {
+	if !s.login.IsPassthrough() {
 		return
 	}
 	for i := range r.batches {
 		part := &r.view.Partitions[i]
-		if r.batches[i].Next == acks0.Write && s.Handover.HasMoved(part) {
+		if r.batches[i].Next == acks0.Write && s.LeaderChange.HasMoved(part) {
 			r.batches[i].Next = acks0.Done
-			s.Handover.Stranded(part)
+			s.LeaderChange.Stranded(part)
 		}
 	}
 }
@@ -132,11 +132,11 @@ func (r *acks0Request) putOffUnwritten(group *step.Group) {
 	for i := range r.batches {
 		b, j := &r.batches[i], group.Joined[i]
 		switch {
-		case j.Then == grouping.Answer && b.Next == acks0.Done:
-		case j.Then == grouping.Answer && b.Next == acks0.GiveUp && b.done != nil:
+		case j.Action == joinplan.Respond && b.Next == acks0.Done:
+		case j.Action == joinplan.Respond && b.Next == acks0.GiveUp && b.done != nil:
 			j.Forwarded = true
 		default:
-			j.Then = cmp.Or(j.Then, grouping.Smaller)
+			j.Action = cmp.Or(j.Action, joinplan.Split)
 			b.Next = acks0.Done
 		}
 	}

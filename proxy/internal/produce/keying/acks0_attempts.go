@@ -2,8 +2,8 @@ package keying
 
 import (
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 )
 
@@ -60,12 +60,12 @@ func (a *attempts) note(slot keys.Slot, now progress) {
 }
 
 // noteWrite records the result of a write that the resolver has made. m is the meaning of result, unless err is set.
-func (a *attempts) noteWrite(slot keys.Slot, result logs.Appended, m meaning.Meaning, err error) {
+func (a *attempts) noteWrite(slot keys.Slot, result kafkalog.Appended, m produceerr.Meaning, err error) {
 	switch {
 	case !result.Sent:
-	case err != nil, result.Lost, m.Outcome == meaning.Stored, m.Cause == meaning.SlowReplicas, m.Cause == meaning.LostReplicas:
+	case err != nil, result.Lost, m.Outcome == produceerr.Stored, m.Cause == produceerr.SlowReplicas, m.Cause == produceerr.LostReplicas:
 		a.note(slot, appended)
-	case m.Outcome != meaning.Refused:
+	case m.Outcome != produceerr.Refused:
 		a.note(slot, inDoubt)
 	}
 }

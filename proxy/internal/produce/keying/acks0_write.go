@@ -10,9 +10,9 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/acks0"
-	"github.com/oncegate/oncegate/internal/grouping"
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/joinplan"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -40,14 +40,14 @@ func (s *Step) attemptAcks0(p *step.Request, batches []*acks0Batch) error {
 		return err
 	}
 	for i := range p.Batches {
-		switch p.Batches[i].Fate {
+		switch p.Batches[i].Disposition {
 		case step.Untracked:
 			batches[i].Next = acks0.Forward
 		case step.Local:
 			s.takeLocalAnswer(p, i)
 		}
 	}
-	if !p.HasKeys() {
+	if !p.HasIDs() {
 		return nil
 	}
 	return s.sendAcks0(p)
@@ -62,26 +62,26 @@ func (s *Step) endAttempt(p *step.Request) {
 	}
 	s.acks0 = nil
 	for i := range p.Stamps {
-		if p.Batches[i].Fate == step.Keyed {
+		if p.Batches[i].Disposition == step.Keyed {
 			s.cfg.Keys.NoteFailed(p.Stamps[i].Keyed)
 		}
-		if p.Batches[i].Fate != step.Settled {
-			p.Stamps[i].Leave()
+		if p.Batches[i].Disposition != step.Settled {
+			p.Stamps[i].ReleaseSlot()
 		}
 	}
 }
 
 // takeLocalAnswer handles the answer that Decide has given to batch i.
 func (s *Step) takeLocalAnswer(p *step.Request, i int) {
-	b, part, answer := s.acks0[i], &s.view.Partitions[i], &p.Batches[i].Answer
-	m := meaning.OfCode(answer.ErrorCode)
+	b, part, answer := s.acks0[i], &s.view.Partitions[i], &p.Batches[i].Response
+	m := produceerr.OfCode(answer.ErrorCode)
 	switch {
 	case answer.ErrorCode == wire.None:
 		b.Next = acks0.Done
 		if p.Group == nil {
-			s.client.CountOwn(&p.Batches[i], part)
+			s.client.CountLocalResponse(&p.Batches[i], part)
 		}
-	case p.Group != nil && (p.Group.Joined[i].Then != grouping.Answer || m.AboutBatch()):
+	case p.Group != nil && (p.Group.Joined[i].Action != joinplan.Respond || m.AboutBatch()):
 		b.Next = acks0.Forward
 	case answer.Details == rejectedByRule:
 		s.client.Log().Info("a rule has refused a batch with acks=0; closing the client's connection, as Kafka does", zap.String("topic", s.client.Topics.Name(part.Topic, part.TopicID)))
@@ -90,8 +90,8 @@ func (s *Step) takeLocalAnswer(p *step.Request, i int) {
 	case m.AboutBatch() && m.Final():
 		b.Next = acks0.Done
 		s.brokerRefused(answer.ErrorCode)
-	case m.Cause == meaning.NotLeader && s.login.IsOwn() && !b.attempts.hasClaim() && counting{s}.topicOf(part) != "":
-		s.Handover.Moved(part) // without a claim, the error is about this partition, not about the slot of another
+	case m.Cause == produceerr.NotLeader && s.login.IsPassthrough() && !b.attempts.hasClaim() && counting{s}.topicOf(part) != "":
+		s.LeaderChange.Moved(part) // without a claim, the error is about this partition, not about the slot of another
 	case answer.ErrorCode != wire.RequestTimedOut:
 		b.Next = acks0.GiveUp
 	}
@@ -116,7 +116,7 @@ func (s *Step) sendAcks0(p *step.Request) error {
 		for n := range topic.Partitions {
 			answer := &topic.Partitions[n]
 			i := s.view.Find([]byte(topic.Topic), topic.TopicID, answer.Partition)
-			if i >= 0 && p.Batches[i].Fate == step.Keyed {
+			if i >= 0 && p.Batches[i].Disposition == step.Keyed {
 				s.takeBrokerAnswer(ctx, p, i, answer, answeredAt)
 			}
 		}
@@ -131,7 +131,7 @@ func (s *Step) requestWithAcks(p *step.Request) *kmsg.ProduceRequest {
 	lastTopic := -1
 	for i := range p.Batches {
 		part := &s.view.Partitions[i]
-		if p.Batches[i].Fate != step.Keyed {
+		if p.Batches[i].Disposition != step.Keyed {
 			continue
 		}
 		if part.TopicIndex != lastTopic {
@@ -152,7 +152,7 @@ func (s *Step) requestWithAcks(p *step.Request) *kmsg.ProduceRequest {
 // noteBrokenConnection records that the batches of p may be stored. From now on, only a copy in the same slot is safe.
 func (s *Step) noteBrokenConnection(p *step.Request) {
 	for i, b := range s.acks0 {
-		if p.Batches[i].Fate != step.Keyed {
+		if p.Batches[i].Disposition != step.Keyed {
 			continue
 		}
 		kb := p.Stamps[i].Keyed
@@ -168,15 +168,15 @@ func (s *Step) noteBrokenConnection(p *step.Request) {
 func (s *Step) takeBrokerAnswer(ctx context.Context, p *step.Request, i int, answer *kmsg.ProduceResponseTopicPartition, answeredAt time.Time) {
 	b, kb, part := s.acks0[i], p.Stamps[i].Keyed, &s.view.Partitions[i]
 	resent := p.Resent
-	if meaning.OfCode(answer.ErrorCode).Cause == meaning.NotLeader {
-		s.Handover.Moved(part)
+	if produceerr.OfCode(answer.ErrorCode).Cause == produceerr.NotLeader {
+		s.LeaderChange.Moved(part)
 		if newer := s.followLeader(ctx, kb, answeredAt); newer != nil {
 			answer, resent = newer, true
 		}
 	}
 	m := meaningOf(answer.ErrorCode, answer.BaseOffset, resent)
 	s.recordKeyed(p, i, m)
-	if m.Outcome == meaning.Unknown {
+	if m.Outcome == produceerr.Unknown {
 		b.attempts.note(kb.NewSlot, inDoubt)
 	}
 	if p.Group != nil && m.AboutBatch() { // perhaps only one of its parts is to blame
@@ -191,8 +191,8 @@ func (s *Step) takeBrokerAnswer(ctx context.Context, p *step.Request, i int, ans
 	if !m.Taken && hasRecordWithoutID(kb) {
 		b.StopRetries()
 	}
-	if m.Cause == meaning.NotLeader && b.Next == acks0.GiveUp {
-		s.Handover.Stranded(part)
+	if m.Cause == produceerr.NotLeader && b.Next == acks0.GiveUp {
+		s.LeaderChange.Stranded(part)
 	}
 }
 
@@ -203,22 +203,22 @@ const electionTime = 500 * time.Millisecond
 // stored it. The stamp makes that safe also for records without an id; a new attempt would store those again.
 // followLeader returns the new leader's answer if that says that the slot is full, and nil otherwise.
 func (s *Step) followLeader(ctx context.Context, kb *keyed.Batch, answeredAt time.Time) *kmsg.ProduceResponseTopicPartition {
-	if s.login.IsOwn() { // it reaches no other broker
+	if s.login.IsPassthrough() { // it reaches no other broker
 		return nil
 	}
 	res := resolve.Run(ctx, resolve.Job{
-		Task:  resolver.Task{Goal: resolver.Write, Slot: meaning.Mixed, Repeat: resolver.UntilLeader, Resent: true},
+		Task:  resolver.Task{Goal: resolver.Write, Slot: produceerr.Mixed, Repeat: resolver.UntilLeader, Resent: true},
 		Log:   s.ask.Log(kb.Topic, kb.Producer.Partition),
 		Batch: s.view.RecordsOf(kb.Index),
 		Until: answeredAt.Add(electionTime),
-		Wrote: func(result logs.Appended, m meaning.Meaning, err error) {
+		Wrote: func(result kafkalog.Appended, m produceerr.Meaning, err error) {
 			s.attemptsOn(kb.Index).noteWrite(kb.NewSlot, result, m, err)
 		},
 	})
 	if res.Why != resolver.Full {
 		return nil
 	}
-	return res.Appended.Answer()
+	return res.Appended.Partition()
 }
 
 func hasRecordWithoutID(kb *keyed.Batch) bool {

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // noticeEarlier says so if a partition has messages whose ids a restart has lost. It is told the partition's end
@@ -83,19 +83,19 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 	for i := range p.Batches {
 		concerned = concerned || p.Batches[i].NoIDs != nil
 	}
-	if !concerned || s.asked.ReadOnce(p.Frame) != nil {
+	if !concerned || s.sent.ReadOnce(p.Frame) != nil {
 		return
 	}
 	for j := range r.Partitions {
 		told := &r.Partitions[j]
-		i := s.asked.IndexOf(told, j)
+		i := s.sent.IndexOf(told, j)
 		if i < 0 || told.ErrorCode != wire.None || told.BaseOffset < 0 {
 			continue
 		}
 		if rule := p.Batches[i].NoIDs; rule != nil {
-			counting{s}.countWithoutIDs(&s.asked.Partitions[i], rule, told.BaseOffset)
+			counting{s}.countWithoutIDs(&s.sent.Partitions[i], rule, told.BaseOffset)
 		} else if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
-			counting{s}.seeKeys(&s.asked.Partitions[i], s.asked.RecordsOf(i), rule, told.BaseOffset)
+			counting{s}.seeKeys(&s.sent.Partitions[i], s.sent.RecordsOf(i), rule, told.BaseOffset)
 		}
 	}
 }

@@ -173,7 +173,7 @@ func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadle
 
 // patience returns how long a request may wait for its letters.
 func (s *Step) patience(p *step.Request) time.Duration {
-	if p.WithoutAcks {
+	if p.Acks0 {
 		return acks0Timeout
 	}
 	return s.cfg.GiveUp

@@ -7,10 +7,10 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // maxRemembered is how many partitions a connection remembers in each of its sets. Beyond that, it forgets all.
@@ -35,10 +35,10 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 	}
 	s.conn.Flush()
 	from, err = s.askEnds(topic, at)
-	if err != nil && !s.login.IsOwn() && s.client.Ctx.Err() == nil { // another broker may lead the partition
+	if err != nil && !s.login.IsPassthrough() && s.client.Ctx.Err() == nil { // another broker may lead the partition
 		from, err = s.ask.Log(topic, at.Index).End(s.client.Ctx)
 	}
-	if s.login.IsOwn() && errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+	if s.login.IsPassthrough() && errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 		return 0, ask.Forbidden // who may write may ask this
 	}
 	if err == nil {
@@ -52,7 +52,7 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 // partitions there, since some clients send only one partition in each of their requests.
 func (s *Step) askEnds(topic string, at topics.Partition) (end int64, err error) {
 	indexes := append(s.coldBeside(topic, at), at.Index)
-	resp, err := s.ask.SendIfOffered(s.client.Ctx, logs.AboutOffsets(topic, logs.AsConsumer, logs.Newest, indexes...))
+	resp, err := s.ask.SendIfOffered(s.client.Ctx, kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, kafkalog.Newest, indexes...))
 	if err != nil {
 		return 0, err
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -64,8 +64,8 @@ func (g Groups) AwaitTurn() (waited bool, err error) {
 func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
 	j := p.Group.Joined[kb.Index]
 	kb.Parts = j.Counts
-	if j.Left != nil {
-		kb.Parts = j.Left
+	if j.Remaining != nil {
+		kb.Parts = j.Remaining
 	}
 	idempotent := g.step.view.Partitions[kb.Index].Batch.ProducerID >= 0
 	hasValues := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) // without an id
@@ -79,7 +79,7 @@ func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) boo
 		if kb.Identity.Shared && hasEqualMarks(got) { // their keys depend on the bounds of their batch
 			return false
 		}
-	case p.WithoutAcks:
+	case p.Acks0:
 		if got.Declared == 0 {
 			return false
 		}
@@ -100,11 +100,11 @@ func hasEqualMarks(got *keyed.Reading) bool {
 
 // putOffUntaken takes batch i out of a group if it has got no keys, unless it can be stamped like a batch without a rule.
 func (g Groups) putOffUntaken(p *step.Request, i int) {
-	if p.Group == nil || p.Batches[i].Fate != step.Untracked {
+	if p.Group == nil || p.Batches[i].Disposition != step.Untracked {
 		return
 	}
-	if !p.Group.Backlog || !p.Group.Joined[i].NoIDs || p.WithoutAcks {
-		p.PutOff(i, grouping.Smaller)
+	if !p.Group.Backlog || !p.Group.Joined[i].NoIDs || p.Acks0 {
+		p.Postpone(i, joinplan.Split)
 	}
 }
 
@@ -114,16 +114,16 @@ func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	if p.Group == nil {
 		return all
 	}
-	var then []grouping.Then
-	if slices.ContainsFunc(p.Group.Joined, func(j *step.Joined) bool { return j.Then == grouping.Smaller }) {
-		then = slices.Repeat([]grouping.Then{grouping.Later}, len(all))
+	var then []joinplan.Action
+	if slices.ContainsFunc(p.Group.Joined, func(j *step.Joined) bool { return j.Action == joinplan.Split }) {
+		then = slices.Repeat([]joinplan.Action{joinplan.Postpone}, len(all))
 	} else if len(all) > 1 {
-		then = grouping.Apart(len(all), func(n int, yield func(grouping.Use)) {
+		then = joinplan.Apart(len(all), func(n int, yield func(joinplan.Use)) {
 			records := all[n].Records
 			for part, request := range p.Group.Joined[all[n].Index].Requests {
 				for _, r := range records[:all[n].Parts[part]] {
 					if r.Key != (keys.Key{}) {
-						yield(grouping.Use{Key: r.Key[0], Content: r.Sum, Request: request})
+						yield(joinplan.Use{Key: r.Key[0], Content: r.Sum, Request: request})
 					}
 				}
 				records = records[all[n].Parts[part]:]
@@ -132,10 +132,10 @@ func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	}
 	stay := all[:0]
 	for n, kb := range all {
-		if then == nil || then[n] == grouping.Answer {
+		if then == nil || then[n] == joinplan.Respond {
 			stay = append(stay, kb)
 		} else {
-			p.PutOff(kb.Index, then[n])
+			p.Postpone(kb.Index, then[n])
 		}
 	}
 	return stay
@@ -156,8 +156,8 @@ func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 		return false
 	}
 	k.GiveUp(kb)
-	p.Stamps[kb.Index].Leave()
-	p.PutOff(kb.Index, grouping.Smaller)
+	p.Stamps[kb.Index].ReleaseSlot()
+	p.Postpone(kb.Index, joinplan.Split)
 	return true
 }
 

@@ -17,12 +17,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/leaderchange"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
+	"github.com/oncegate/oncegate/proxy/internal/produce/passthrough"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
 	"github.com/oncegate/oncegate/proxy/stats"
-	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/proxy/windows"
 )
 
 // Config is what the steps of all connections share.
@@ -37,23 +37,23 @@ type Config struct {
 	withoutIDs       recentMarks   // values with a record key
 	answered         stats.Counted // see noteSequences
 	history          ruleHistory
-	sent             ownlogin.Sent
+	sent             passthrough.Sent
 	moves            leaderchange.Board
 }
 
 // Step is the step of one connection.
 type Step struct {
-	Handover leaderchange.Seat // its owner must call Leave in the end
+	LeaderChange leaderchange.Seat // its owner must call Leave in the end
 
 	cfg    *Config
 	store  keyed.KeyStore // nil if no topic has a rule
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
-	asked  *step.View // the request that is being settled; it is read when needed
+	sent   *step.View // the request that is being settled; it is read when needed
 	ask    *ask.Broker
-	ids    *ownids.Producers
-	login  ownlogin.Login
+	pids   *producerids.Producers
+	login  passthrough.Login
 
 	recalls    recalls
 	endRefused set[topics.Partition] // the broker has not told their ends
@@ -70,10 +70,10 @@ type Step struct {
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
 // its record keys.
-func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers, replaceValues func(i int)) {
-	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
-	s.ids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
-	s.Handover = leaderchange.Seat{Board: &cfg.moves, Client: client}
+func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers, replaceValues func(i int)) {
+	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
+	s.pids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
+	s.LeaderChange = leaderchange.Seat{Board: &cfg.moves, Client: client}
 	if cfg.Keys != nil {
 		s.store = cfg.Keys.KeyStore()
 	}
@@ -99,7 +99,7 @@ func (s *Step) Decide(p *step.Request) error {
 		return nil
 	}
 	unlooked := all
-	if p.WithoutAcks {
+	if p.Acks0 {
 		for n, kb := range all {
 			all[n] = s.attemptsOn(kb.Index).resume(s.store, kb)
 		}
@@ -130,17 +130,17 @@ func (s *Step) Decide(p *step.Request) error {
 
 // conclude ends the decision on a batch, which has failed if err is set.
 func (s *Step) conclude(p *step.Request, kb *keyed.Batch, err error) error {
-	if err != nil || p.Batches[kb.Index].Answer.ErrorCode != wire.None {
+	if err != nil || p.Batches[kb.Index].Response.ErrorCode != wire.None {
 		s.cfg.Keys.GiveUp(kb)
 	}
 	if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
 		return err
 	}
-	if p.Batches[kb.Index].Fate != step.Keyed {
-		p.Stamps[kb.Index].Leave()
+	if p.Batches[kb.Index].Disposition != step.Keyed {
+		p.Stamps[kb.Index].ReleaseSlot()
 	}
 	s.noteRule(p, kb.Index, kb.Rule)
-	s.ids.NoteOwnAnswer(p, kb.Index)
+	s.pids.NoteLocalResponse(p, kb.Index)
 	return nil
 }
 
@@ -148,7 +148,7 @@ func (s *Step) conclude(p *step.Request, kb *keyed.Batch, err error) error {
 // the other steps.
 func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	part, b := &s.view.Partitions[i], &p.Batches[i]
-	if part.Problem != wire.BatchOK || part.Batch.Control() || b.Fate != step.Untracked {
+	if part.Problem != wire.BatchOK || part.Batch.Control() || b.Disposition != step.Untracked {
 		return nil, nil // the broker will refuse it, or it is a retry, or it is answered
 	}
 	if code := s.learnName(i); code != wire.None {
@@ -171,23 +171,23 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	case s.cfg.Keys.IsRebuilding(topic):
 		s.refuse(p, i, c.rule, wire.NotEnoughReplicas)
 		return nil, nil
-	case !p.WithoutAcks && s.ask.HasMoved(part):
+	case !p.Acks0 && s.ask.HasMoved(part):
 		s.refuse(p, i, c.rule, wire.NotLeaderOrFollower)
 		return nil, nil
 	}
-	p.HaveStamps()
+	p.EnsureStamps()
 	kb, err := s.openBatch(p, i, topic, c.rule)
-	if kb == nil && err == nil && c.numbered && p.Group == nil && b.Fate == step.Untracked { // the new rule can't be used
+	if kb == nil && err == nil && c.numbered && p.Group == nil && b.Disposition == step.Untracked { // the new rule can't be used
 		kb, err = s.openBatch(p, i, topic, withoutIDs)
 	}
 	if err := s.decided(p, i, c.rule, err); err != nil {
 		return nil, err
 	}
 	switch {
-	case kb == nil && b.Fate == step.Untracked: // it may still be recognised as a retry
+	case kb == nil && b.Disposition == step.Untracked: // it may still be recognised as a retry
 		s.Groups().putOffUntaken(p, i)
 		s.noteRule(p, i, c.rule)
-	case kb != nil && !p.Stamps[i].IsFiltered():
+	case kb != nil && !p.Stamps[i].IsCheckedForRetries():
 		s.replaceValues(i)
 	}
 	return kb, nil
@@ -195,7 +195,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 
 // refuse gives batch i an error. The later batches of its producer must fail as well.
 func (s *Step) refuse(p *step.Request, i int, rule *keyed.Rule, code int16) {
-	p.Batches[i].AnswerLocally(step.Failure(code))
+	p.Batches[i].RespondLocally(step.Failure(code))
 	s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 }
 
@@ -232,7 +232,7 @@ func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) erro
 			return err
 		}
 		s.client.Log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", s.client.Topics.Name(s.view.Partitions[i].Topic, s.view.Partitions[i].TopicID)), zap.Error(err))
-		p.Stamps[i].Leave()
+		p.Stamps[i].ReleaseSlot()
 		code := int16(wire.RequestTimedOut)
 		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || errors.Is(err, ask.ErrNoTopic) { // then clients ask for the topic again
 			code = wire.UnknownTopicOrPartition
@@ -241,10 +241,10 @@ func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) erro
 			s.cfg.registry.notice(s, &s.view.Partitions[i], err)
 			code = wire.NotEnoughReplicas
 		}
-		p.Batches[i].AnswerLocally(step.Failure(cmp.Or(s.login.CodeOf(err), code)))
+		p.Batches[i].RespondLocally(step.Failure(cmp.Or(s.login.CodeOf(err), code)))
 	}
 	// A client that may not write could name the producer id of another one.
-	if b := &p.Batches[i]; b.Fate == step.Local && b.Answer.ErrorCode != wire.None && !errors.Is(err, ask.Forbidden) {
+	if b := &p.Batches[i]; b.Disposition == step.Local && b.Response.ErrorCode != wire.None && !errors.Is(err, ask.Forbidden) {
 		// Those behind it must fail as well, even if it was the producer's first.
 		s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 	}
@@ -280,7 +280,7 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 	}
 	code, err := s.inOrder(i, kb)
 	if code != wire.None {
-		p.Batches[i].AnswerLocally(step.Failure(code))
+		p.Batches[i].RespondLocally(step.Failure(code))
 	}
 	if code != wire.None || err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 type conn struct {
@@ -27,7 +27,7 @@ func (c *conn) send(batch []byte) string {
 	c.t.Helper()
 	p := c.Read(batch)
 	expect(c.t, "error", c.Decide(p), nil)
-	if p.Batches[0].Fate != step.Local {
+	if p.Batches[0].Disposition != step.Local {
 		c.Queue = append(c.Queue, p)
 	}
 	return steptest.Outcome(c.t, p)
@@ -38,7 +38,7 @@ func (c *conn) answer(code int16, offset int64) string {
 	c.t.Helper()
 	p, told := c.Answer(code, offset)
 	c.Settle(p, 0, told)
-	if !p.Batches[0].Own {
+	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
 	return steptest.Outcome(c.t, p)
@@ -131,11 +131,11 @@ func TestUnheardBatchIsWrittenWithAcks(t *testing.T) {
 		c := newWorld(t, byID).connect(t)
 		var acks []int16
 		c.Broker = func(req kmsg.Request) kmsg.Response {
-			asked, ok := req.(*kmsg.ProduceRequest)
+			sent, ok := req.(*kmsg.ProduceRequest)
 			if !ok {
 				return nil
 			}
-			acks = append(acks, asked.Acks)
+			acks = append(acks, sent.Acks)
 			return &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Topic: steptest.Topic, Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: code}}}}}
 		}
 		request := steptest.Frame(0, plain("1=a"))

@@ -10,23 +10,23 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // reserveSlot finds a new slot for a batch. The slot is used once keys are claimed for it.
 func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err error) {
 	part := &s.view.Partitions[kb.Index]
-	for again := true; again; again = s.ids.HandlesAt != s.client.Topics.Version() {
-		s.ids.HandlesAt = s.client.Topics.Version()
+	for again := true; again; again = s.pids.HandlesAt != s.client.Topics.Version() {
+		s.pids.HandlesAt = s.client.Topics.Version()
 		st.Place.Topic, st.Place.Partition = s.client.Topics.Handle(part.Topic, part.TopicID), part.Index
 	}
 	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
 	from, err := s.logEndOf(kb.Topic, at)
 	if err == nil {
-		err = s.ids.Have()
+		err = s.pids.Ensure()
 	}
 	if err == nil {
 		err = s.takeKeyedLane(kb, st, at)
@@ -35,37 +35,37 @@ func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err
 }
 
 // takeKeyedLane finds a lane for a batch with keys. It prefers a free lane, then a parked one that
-// can go on, then another producer, and then it waits. TakeLane would give up the producers of
+// can go on, then another producer, and then it waits. ReserveSlot would give up the producers of
 // parked lanes.
 func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partition) error {
 	for {
 		parked := 0
-		for _, p := range s.ids.All() {
+		for _, p := range s.pids.All() {
 			if _, _, is := p.Parked(at); is {
 				parked++
-			} else if t, slot, ok := p.Take(at, s.client.Link, s.cfg.Clock.Seconds(), true); ok {
-				st.Turn, st.Slot = t, slot
+			} else if t, slot, ok := p.Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), true); ok {
+				st.Reservation, st.Slot = t, slot
 				return nil
 			}
 		}
 		if parked > 0 && s.unpark(kb, at) {
-			if err := s.ids.Have(); err != nil {
+			if err := s.pids.Ensure(); err != nil {
 				return err
 			}
 			continue
 		}
-		if parked >= ownids.Most || s.ask.Unstampable() {
-			return s.ids.TakeLane(st, true)
+		if parked >= producerids.MaxInFlight || s.ask.Unstampable() {
+			return s.pids.ReserveSlot(st, true)
 		}
-		err := s.ids.Have() // it gives back those that are spoiled
+		err := s.pids.Ensure() // it gives back those that are spoiled
 		switch {
 		case err != nil:
-		case len(s.ids.All()) < ownids.Most:
-			if err = s.ids.Add(); err == ask.ErrUnstampable { // the producers that the session has must do
-				return s.ids.TakeLane(st, true)
+		case len(s.pids.All()) < producerids.MaxInFlight:
+			if err = s.pids.Add(); err == ask.ErrUnstampable { // the producers that the session has must do
+				return s.pids.ReserveSlot(st, true)
 			}
 		default:
-			err = s.ids.AwaitAnswer()
+			err = s.pids.AwaitResponse()
 		}
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partitio
 // unpark reads the slot at which a lane is parked. If it is not filled, the producer is given up.
 // unpark returns false if the batch has yet to write into all such slots.
 func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
-	for _, p := range s.ids.All() {
+	for _, p := range s.pids.All() {
 		slot, from, is := p.Parked(at)
 		if !is || slices.ContainsFunc(kb.UnusedSlots, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
 			continue
@@ -88,7 +88,7 @@ func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 		cancel()
 		s.noteFilled(at, res.Held)
 		if _, _, still := p.Parked(at); still {
-			p.Spoil()
+			p.Retire()
 		}
 		return true
 	}
@@ -102,7 +102,7 @@ func (s *Step) noteFilled(at topics.Partition, held []byte) {
 		return
 	}
 	h, _ := wire.PeekBatch(held)
-	for _, p := range s.ids.All() {
+	for _, p := range s.pids.All() {
 		p.Filled(at, stamp.Slot{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence}, h.LastOffsetDelta+1)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
+	"github.com/oncegate/oncegate/proxy/internal/produce/passthrough"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -17,10 +17,10 @@ import (
 func admit(s *Step, p *step.Request, i int, rule *keyed.Rule) (bool, error) {
 	err := s.login.Admit(i, rule)
 	switch err {
-	case ownlogin.ErrNoLogin:
-	case ownlogin.ErrNoTopicIDs:
+	case passthrough.ErrNoLogin:
+	case passthrough.ErrNoTopicIDs:
 		s.Groups().skip(p, i, keysNeedTopicIDs)
-	case ownlogin.ErrUntold:
+	case passthrough.ErrUntold:
 		s.Groups().skip(p, i, keysNeedThePolicy)
 	case nil:
 		if p.Group != nil {
@@ -48,7 +48,7 @@ func verify(s *Step, kb *keyed.Batch) error {
 // refusalOfUnnamed returns the error for batch i, whose topic id the broker has not named. It does not name
 // a topic that the client's user may not see.
 func refusalOfUnnamed(s *Step, i int) (code int16) {
-	if s.login.IsOwn() && errors.Is(s.ask.TryWriting(i), ask.Forbidden) {
+	if s.login.IsPassthrough() && errors.Is(s.ask.TryWriting(i), ask.Forbidden) {
 		return wire.TopicAuthorizationFailed
 	}
 	return wire.UnknownTopicID

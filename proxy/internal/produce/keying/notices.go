@@ -128,7 +128,7 @@ func (s counting) noteLacking(p *step.Request, kb *keyed.Batch, lacking []record
 	s.noticeLacking(part, kb.Rule, lacking)
 	switch {
 	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // it gets a slot
-	case p.WithoutAcks:
+	case p.Acks0:
 		s.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
 	default:
 		p.Batches[kb.Index].NoIDs = kb.Rule

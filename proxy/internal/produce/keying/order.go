@@ -58,7 +58,7 @@ func (s *Step) readStamp(i int, kb *keyed.Batch) {
 // awaitKeyed waits until the broker has answered those of the session's batches with keys that match.
 func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
 	for s.hasInFlight(matches) {
-		if err := s.ids.AwaitAnswer(); err != nil {
+		if err := s.pids.AwaitResponse(); err != nil {
 			return err
 		}
 	}
@@ -68,7 +68,7 @@ func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
 // hasInFlight reports whether a batch that matches awaits its answer in this session.
 func (s *Step) hasInFlight(matches func(*keyed.Batch) bool) bool {
 	return s.hasQueued(func(p *step.Request, i int) bool {
-		return p.Batches[i].Fate == step.Keyed && matches(p.Stamps[i].Keyed)
+		return p.Batches[i].Disposition == step.Keyed && matches(p.Stamps[i].Keyed)
 	})
 }
 

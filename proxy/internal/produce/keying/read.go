@@ -47,7 +47,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.store.IsShared()
 	raw := s.view.RecordsOf(i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
-		p.Batches[i].AnswerLocally(step.Failure(wire.CorruptMessage))
+		p.Batches[i].RespondLocally(step.Failure(wire.CorruptMessage))
 		return nil, nil
 	}
 	got, err := s.cfg.Keys.Read(s.client.Ctx, raw, rule, &kb.Identity, s.flush)
@@ -64,7 +64,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 			return nil, nil // it is too large, or the broker will refuse it
 		}
 		if part.Batch.RecordCount > records.MaxRecords {
-			p.Batches[i].AnswerLocally(step.Failure(wire.MessageTooLarge)) // some clients then split it
+			p.Batches[i].RespondLocally(step.Failure(wire.MessageTooLarge)) // some clients then split it
 			return nil, nil
 		}
 		s.skipKeys(part, keysUnreadable)
@@ -72,7 +72,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
-	if got.Declared == 0 && !p.WithoutAcks && s.waitsForStore() {
+	if got.Declared == 0 && !p.Acks0 && s.waitsForStore() {
 		return nil, errBehindRefused
 	}
 	if rule.RejectMissing && (&gate{s: s, p: p}).rejectMissing(kb, got.Lacking) {

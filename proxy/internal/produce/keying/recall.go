@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -23,7 +23,7 @@ import (
 type recalls struct {
 	batches []*keyed.Batch                       // those of the current request
 	states  map[*keyed.Batch]*keys.ProducerState // for some of them
-	asked   set[keys.Producer]                   // each is read ahead only once
+	sent    set[keys.Producer]                   // each is read ahead only once
 }
 
 // end forgets the current request.
@@ -51,7 +51,7 @@ func (s *Step) recall(kb *keyed.Batch, deadline time.Time) error {
 	state := s.recalls.states[kb]
 	delete(s.recalls.states, kb)
 	if state == nil {
-		err = s.ask.LogOf(kb.Index).Run(ctx, func(r *logs.Reader) (err error) {
+		err = s.ask.LogOf(kb.Index).Run(ctx, func(r *kafkalog.Reader) (err error) {
 			state, err = s.readProducer(ctx, r, kb)
 			return err
 		})
@@ -82,8 +82,8 @@ func (s *Step) recallAhead(ctx context.Context, kb *keyed.Batch, deadline time.T
 	for _, other := range all[max(0, slices.Index(all, kb)):] {
 		by := other.Producer
 		isAlike := other.ReusesClientID && other.LookedUp && other.BaseSequence != 0 && by.Topic == kb.Producer.Topic && by.ID == kb.Producer.ID
-		if isAlike && !s.recalls.asked[by] && len(some) < maxRecalledAhead {
-			s.recalls.asked.add(by)
+		if isAlike && !s.recalls.sent[by] && len(some) < maxRecalledAhead {
+			s.recalls.sent.add(by)
 			some, indexes = append(some, other), append(indexes, by.Partition)
 		}
 	}
@@ -93,8 +93,8 @@ func (s *Step) recallAhead(ctx context.Context, kb *keyed.Batch, deadline time.T
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
 	s.recalls.states = make(map[*keyed.Batch]*keys.ProducerState)
-	err := s.ask.LogOf(kb.Index).Run(ctx, func(r *logs.Reader) error {
-		return r.Each(ctx, indexes, func(n int, r *logs.Reader) {
+	err := s.ask.LogOf(kb.Index).Run(ctx, func(r *kafkalog.Reader) error {
+		return r.Each(ctx, indexes, func(n int, r *kafkalog.Reader) {
 			if state, err := s.readProducer(ctx, r, some[n]); err == nil {
 				s.recalls.states[some[n]] = state
 			}
@@ -107,7 +107,7 @@ func (s *Step) recallAhead(ctx context.Context, kb *keyed.Batch, deadline time.T
 
 // readProducer asks what the leader knows of a batch's producer, and reads its last batches. If only the reading
 // fails, it returns the state with the error.
-func (s *Step) readProducer(ctx context.Context, r *logs.Reader, kb *keyed.Batch) (*keys.ProducerState, error) {
+func (s *Step) readProducer(ctx context.Context, r *kafkalog.Reader, kb *keyed.Batch) (*keys.ProducerState, error) {
 	last, err := r.Producer(ctx, kb.Producer.ID)
 	if err != nil {
 		return nil, err
@@ -131,25 +131,25 @@ func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
 	return h.ProducerEpoch < kb.Epoch || sequence.AtOrAfter(kb.BaseSequence, h.BaseSequence)
 }
 
-// mostRecalled is how much of a partition's end is read in one step to find a producer's batches, in
+// maxRecalled is how much of a partition's end is read in one step to find a producer's batches, in
 // bytes.
-const mostRecalled = 64 << 20
+const maxRecalled = 64 << 20
 
 // lastBatches reads the producer's batches that may hold the records of its retries. It does so even if
 // last is nil: some brokers name only producers with transactions.
-func (s *Step) lastBatches(ctx context.Context, r *logs.Reader, kb *keyed.Batch, last *logs.Producer) (all []keys.Logged, err error) {
+func (s *Step) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *keyed.Batch, last *kafkalog.Producer) (all []keys.Logged, err error) {
 	since, isRetry := kb.OldestTimestamp, false // as far as the sequences tell
 	if last != nil {
 		since, isRetry = min(since, last.LastTimestamp), int16(last.ProducerEpoch) == kb.Epoch && sequence.AtOrAfter(last.LastSequence, kb.BaseSequence)
 	}
-	if !isRetry && since >= 0 && kb.OldestTimestamp-since > logs.ClockSlack.Milliseconds() { // the producer has paused
+	if !isRetry && since >= 0 && kb.OldestTimestamp-since > kafkalog.ClockSlack.Milliseconds() { // the producer has paused
 		return nil, nil
 	}
 	// Behind the window, an equal message is a new one. Only its timestamp tells when the first was stored.
 	if !isRetry && kb.Rule.EndsOnTime() {
 		since = max(since, time.Now().Add(-s.cfg.Keys.WindowOf(kb.Rule)).UnixMilli())
 	}
-	most := mostRecalled
+	most := maxRecalled
 	if last == nil { // nearly always there is nothing to find
 		most /= 16
 	}

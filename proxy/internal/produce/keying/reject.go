@@ -47,16 +47,16 @@ func (g *gate) rejectMissing(kb *keyed.Batch, lacking []records.Lacking) bool {
 func (g *gate) rejectConflicts(kb *keyed.Batch) {
 	s, all := g.s, kb.Verdict.Refusal.Records
 	s.store.Release(s.client.Ctx, kb)
-	g.p.Stamps[kb.Index].Leave()
+	g.p.Stamps[kb.Index].ReleaseSlot()
 	s.countRejected(&s.view.Partitions[kb.Index], kb.Rule, len(all), 0)
 	g.reject(kb, len(all), func(n int) (int, string) {
 		return all[n], "its id is known with another record key or value (conflict=reject)"
 	})
 }
 
-// mostExplained is how many records of a batch get a message. Otherwise a small request could get a
+// maxExplained is how many records of a batch get a message. Otherwise a small request could get a
 // huge answer.
-const mostExplained = 100
+const maxExplained = 100
 
 // rejectedByRule marks the answer for a batch with acks=0 that a rule has refused.
 var rejectedByRule = new(wire.Details)
@@ -70,19 +70,19 @@ func (g *gate) reject(kb *keyed.Batch, count int, reason func(n int) (index int,
 		s.client.Log().Warn("a rule refuses records; their whole batch gets INVALID_RECORD", zap.String("topic", kb.Topic), zap.Int("records", count), zap.String("why", why))
 	}
 	a := step.Failure(wire.InvalidRecord)
-	if a.Details = rejectedByRule; !p.WithoutAcks {
+	if a.Details = rejectedByRule; !p.Acks0 {
 		told := kmsg.NewProduceResponseTopicPartition()
 		told.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Oncegate has rejected %d of the batch's records, and stored none. Record %d: %s", count, first, why))
 		told.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, count)
 		for n := range told.ErrorRecords {
 			index, why := reason(n)
-			if told.ErrorRecords[n].RelativeOffset = int32(index); n < mostExplained {
+			if told.ErrorRecords[n].RelativeOffset = int32(index); n < maxExplained {
 				told.ErrorRecords[n].ErrorMessage = kmsg.StringPtr("Oncegate has rejected this record: " + why)
 			}
 		}
 		a.Details = &wire.Details{Partition: &told}
 	}
-	p.Batches[kb.Index].AnswerLocally(a)
+	p.Batches[kb.Index].RespondLocally(a)
 }
 
 // checkRivals looks at the slots of the pending keys with which a batch conflicts. A slot may be closed,

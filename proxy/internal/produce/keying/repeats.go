@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // countRepeats counts the repeats in a batch whose client gets a success. If an idempotent producer has had a
@@ -39,10 +39,10 @@ func (s counting) countRefilled(kb *keyed.Batch, records uint64) {
 
 // wasFull reports whether the slot of a batch's verdict was full before the batch tried to fill it.
 func (s counting) wasFull(kb *keyed.Batch, res *resolve.Result) bool {
-	if res.Appended.Response == nil || res.Appended.Answer().ErrorCode != wire.None {
+	if res.Appended.Response == nil || res.Appended.Partition().ErrorCode != wire.None {
 		return res.Outcome == resolver.Holds || res.Outcome == resolver.Stored
 	}
-	told := res.Appended.Answer()
+	told := res.Appended.Partition()
 	success := step.Success{Version: res.Appended.Response.Version, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
 	at := topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}
 	return s.client.HadBatch(at, success, s.view.Partitions[kb.Index].Batch.MaxTimestamp)

@@ -37,7 +37,7 @@ func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.Vi
 	var owners []*keyed.Batch
 	for i := range p.Stamps {
 		kb := p.Stamps[i].Keyed
-		if p.Batches[i].Fate == step.Keyed && deadLetterOf(kb) != "" && s.store.OwnsSlot(kb) && len(kb.Verdict.Claim.Records()) > 0 {
+		if p.Batches[i].Disposition == step.Keyed && deadLetterOf(kb) != "" && s.store.OwnsSlot(kb) && len(kb.Verdict.Claim.Records()) > 0 {
 			owners = append(owners, kb)
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.Vi
 		if due == nil {
 			continue
 		}
-		s.conn.FlushAnswers()
+		s.conn.FlushResponses()
 		ctx, cancel := context.WithDeadline(s.client.Ctx, until)
 		deliveries[n] = s.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, v.RecordsOf(kb.Index), due))
 		cancel()

@@ -5,14 +5,14 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
 )
 
 // The rules can change while an idempotent producer writes. Its next batch gets the new rule, with three exceptions:
@@ -124,7 +124,7 @@ func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 	part := &s.view.Partitions[i]
 	c := s.chooseRule(part, s.keyRule(part.Topic, part.TopicID))
 	if c.isRetry && p.Group != nil { // its later parts may be new
-		p.PutOff(i, grouping.Smaller)
+		p.Postpone(i, joinplan.Split)
 		return choice{}, nil
 	}
 	if !c.begins {
@@ -143,10 +143,10 @@ func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 func (s *Step) mayBegin(part *wire.ProducePartition) (bool, error) {
 	window := windowOf(s.producerOf(part))
 	isEarlier := func(p *step.Request, i int) bool {
-		return p.Batches[i].Fate == step.Tracked && p.Batches[i].Tracked.Key == *window
+		return p.Batches[i].Disposition == step.Tracked && p.Batches[i].Tracked.Key == *window
 	}
 	for s.hasQueued(isEarlier) {
-		if err := s.ids.AwaitAnswer(); err != nil {
+		if err := s.pids.AwaitResponse(); err != nil {
 			return false, err
 		}
 	}
@@ -166,10 +166,10 @@ func (s *Step) noteRule(p *step.Request, i int, rule *keyed.Rule) {
 	part, b := &s.view.Partitions[i], &p.Batches[i]
 	switch {
 	case !isIdempotent(part):
-	case p.Group != nil && (b.Fate == step.Untracked || p.Group.Joined[i].Then != grouping.Answer): // its parts come again
-	case b.Fate == step.Local && meaningOf(b.Answer.ErrorCode, 0, false).Final(): // its sequences may be used again
+	case p.Group != nil && (b.Disposition == step.Untracked || p.Group.Joined[i].Action != joinplan.Respond): // its parts come again
+	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // its sequences may be used again
 	default:
-		s.cfg.history.add(s.producerOf(part), &part.Batch, rule, b.Fate != step.Untracked)
+		s.cfg.history.add(s.producerOf(part), &part.Batch, rule, b.Disposition != step.Untracked)
 	}
 }
 

@@ -7,23 +7,23 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
+	"github.com/oncegate/oncegate/proxy/internal/produce/passthrough"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/outcome"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // look reserves a new slot for each of some batches, and finds out what is known of their keys.
 func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
 		st := &p.Stamps[kb.Index]
-		st.Leave()
+		st.ReleaseSlot()
 		if kb.ReusesClientID {
 			kb.NewSlot, err = s.ownSlot(kb)
 		} else {
@@ -51,7 +51,7 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 // fillSlot writes records into the slot in which their keys are pending, and finds out what the slot holds.
 // Afterwards the batch must be submitted again. The slot may be in another partition than the client's
 // batch. If the leader of that partition answers with an error, fillSlot returns that answer.
-func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.Time) (refusal *wire.PartitionAnswer, err error) {
+func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline time.Time) (refusal *wire.PartitionResponse, err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	k, v := s.cfg.Keys, &kb.Verdict
@@ -77,16 +77,16 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *ownlogin.Detour, deadline time.
 			k.NoteSlotMarks(kb, writtenMarks(kb), res.Offset)
 		}
 	case res.Outcome == resolver.Refused, res.Why == resolver.Erred:
-		a := wire.Refused(*res.Appended.Answer(), v.Write)
+		a := wire.Refused(*res.Appended.Partition(), v.Write)
 		return &a, nil
 	case res.Outcome != resolver.Unknown, res.Why == resolver.Failure:
 		return nil, s.noteSlot(ctx, kb, &res)
 	case res.Untouched:
 		return nil, detour.Take(ctx, &s.login, kb, res.Why)
-	case res.Why == resolver.Unreadable && s.login.IsOwn(): // another batch has filled the slot
+	case res.Why == resolver.Unreadable && s.login.IsPassthrough(): // another batch has filled the slot
 		detour.Abandon(&s.login, kb, res.Why)
 	case res.Why == resolver.NotShown && !s.store.SearchedInVain(v.Claim):
-		return nil, outcome.ErrNotFound
+		return nil, receipts.ErrNotFound
 	default:
 		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
@@ -122,17 +122,17 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	job.Joins = !isCounted
 	job.Old = s.store.IsExpired(kb) || s.isForgotten(kb, v.Claim)
 	job.Emulated = s.cfg.Dialer.Emulates()
-	job.Borrowed = v.Claim.Borrowed()
+	job.ReusesClientID = v.Claim.Borrowed()
 	job.Foreign = slot.Partition != kb.NewSlot.Partition
 	job.Whole = job.Limited && !v.Sure && s.login.IsWhole(kb)
 	job.Join = func(ctx context.Context) (bool, error) { return s.store.Join(ctx, kb) }
-	job.Wrote = func(a logs.Appended, m meaning.Meaning, err error) {
+	job.Wrote = func(a kafkalog.Appended, m produceerr.Meaning, err error) {
 		earlier.noteWrite(slot, a, m, err)
 		s.login.Answered(kb, m)
 		switch {
 		case m.Taken:
 			k.NoteSlotTaken(kb)
-		case m.Outcome == meaning.Refused && !isCounted:
+		case m.Outcome == produceerr.Refused && !isCounted:
 			s.store.Refused(kb)
 		}
 	}
@@ -146,10 +146,10 @@ func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resol
 		log = s.ask.LogOf(kb.Index)
 	}
 	return resolve.Job{
-		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: meaning.Mixed, Limited: s.login.IsOwn()},
+		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: produceerr.Mixed, Limited: s.login.IsPassthrough()},
 		Log:     log,
 		MayRead: log.MayRead,
-		Search:  logs.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First, Since: time.UnixMilli(kb.OldestTimestamp)},
+		Search:  kafkalog.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, BaseSequence: slot.First, Since: time.UnixMilli(kb.OldestTimestamp)},
 	}
 }
 

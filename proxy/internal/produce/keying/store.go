@@ -7,11 +7,11 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownlogin"
+	"github.com/oncegate/oncegate/proxy/internal/produce/passthrough"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -22,7 +22,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	deadline := time.Now().Add(s.cfg.GiveUp)
 	written := 0 // records that went into new slots, and were read back
 	g := gate{s: s, p: p}
-	var detour ownlogin.Detour
+	var detour passthrough.Detour
 	var dead letters
 	for sure := false; ; {
 		if !kb.LookedUp {
@@ -51,10 +51,10 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			case now == kb.TopicID:
 				sure = true
 			case part.TopicID == kb.TopicID: // the client means the old topic, and the broker will tell it
-				st.Leave()
+				st.ReleaseSlot()
 				return nil, nil
 			default:
-				st.Leave()
+				st.ReleaseSlot()
 				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
 					return nil, err
 				}
@@ -91,7 +91,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		v := &kb.Verdict
 		leaveSlot(kb, st)
 		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
-		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.WithoutAcks || v.Claim.Slot == kb.NewSlot) {
+		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.Acks0 || v.Claim.Slot == kb.NewSlot) {
 			if err := dead.hold(s, p, kb, written); err != nil {
 				return nil, err
 			}
@@ -110,11 +110,11 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			return nil, err
 		case refusal == nil:
 		case v.Claim.Slot.Partition == part.Index:
-			b.AnswerLocally(*refusal)
+			b.RespondLocally(*refusal)
 			return nil, nil
-		case meaning.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
+		case produceerr.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
 			refusal.LogStartOffset = step.UnknownOffset // it is that of another partition
-			b.AnswerLocally(*refusal)
+			b.RespondLocally(*refusal)
 			return nil, nil
 		default:
 			return nil, sarama.KError(refusal.ErrorCode)
@@ -140,7 +140,7 @@ func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []b
 	b, a := &p.Batches[kb.Index], step.Failure(wire.None)
 	b.Written = written > 0
 	a.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
-	b.AnswerLocally(a)
+	b.RespondLocally(a)
 	s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
 	return nil, nil
 }
@@ -150,12 +150,12 @@ func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
 	v := &kb.Verdict
 	switch {
 	case v.Claim == nil:
-		st.Leave()
+		st.ReleaseSlot()
 	case v.Claim.Slot == kb.NewSlot && !v.Last:
 		st.Keyed = kb // so that the slot is not used again
-		st.Leave()
+		st.ReleaseSlot()
 	case v.Claim.Slot != kb.NewSlot && (v.Last || !kb.Claimed):
-		st.Leave()
+		st.ReleaseSlot()
 	}
 }
 
@@ -182,9 +182,9 @@ func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err err
 	}
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
-	st.Seal(some, int32(len(v.Write)))
+	st.WriteStamp(some, int32(len(v.Write)))
 	kb.UseSlot(slot)
 	s.login.Sending(kb)
-	p.Batches[kb.Index].Fate = step.Keyed
+	p.Batches[kb.Index].Disposition = step.Keyed
 	return rest, nil
 }

@@ -174,7 +174,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		conn := w.connect(t)
 		if c.rule.Observe {
 			conn.store(c.batch, wire.None, 40)
-		} else if conn.send(c.batch); len(conn.Queue) > 0 && conn.Queue[0].HasKeys() {
+		} else if conn.send(c.batch); len(conn.Queue) > 0 && conn.Queue[0].HasIDs() {
 			conn.answer(wire.None, 40)
 		}
 		// The first conflict and the first observed repeat are notices about a client. They don't judge the rule.

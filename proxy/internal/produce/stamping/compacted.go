@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -33,8 +33,8 @@ func (s *Step) AskAhead(p *step.Request, all bool) {
 		}
 		digests, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
 		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasKey(digests) {
-			s.ask.Once(logs.AboutPolicy(topic))
-			s.ask.Once(logs.AboutOffsets(topic, logs.AsReplica, logs.Newest, part.Index))
+			s.ask.Once(kafkalog.AboutPolicy(topic))
+			s.ask.Once(kafkalog.ListOffsetsRequest(topic, kafkalog.AsReplica, kafkalog.Newest, part.Index))
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // firstRounds is how many requests of a connection are compared with the open copies of other clients. A
@@ -39,7 +39,7 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	}
 	for e, n := range watch.Find(st.Place, digests, isNew) {
 		if n > 0 {
-			s.client.Hit(counts.Exception(e), part.Topic, part.TopicID, int32(n))
+			s.client.CountException(counts.Exception(e), part.Topic, part.TopicID, int32(n))
 		}
 	}
 }

@@ -2,7 +2,7 @@ package stamping
 
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -21,18 +21,18 @@ func (s *Step) FollowKeyed(p *step.Request) {
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]
 		switch {
-		case !st.IsFiltered():
-		case b.Fate == step.Keyed:
+		case !st.IsCheckedForRetries():
+		case b.Disposition == step.Keyed:
 			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
 			st.Sent = st.WritesValueWithoutID()
-		case b.Fate != step.Local:
-		case b.Answer.ErrorCode != wire.None && b.Shortened:
-			renumberBlamed(b.Answer.Details, st.Claims)
+		case b.Disposition != step.Local:
+		case b.Response.ErrorCode != wire.None && b.Shortened:
+			renumberBlamed(b.Response.Details, st.Claims)
 			s.unstamp(st)
-		case b.Answer.ErrorCode != wire.None, st.Claims == nil:
+		case b.Response.ErrorCode != wire.None, st.Claims == nil:
 			s.unstamp(st)
 		case b.Shortened:
-			s.placeShortened(p, i, b.Answer.BaseOffset)
+			s.placeShortened(p, i, b.Response.BaseOffset)
 		}
 	}
 }
@@ -47,14 +47,14 @@ func renumberBlamed(d *wire.Details, claims []stamp.Claim) {
 }
 
 // SettleKeyed records what the broker's answer means for a batch that the filter for ids has settled.
-func (s *Step) SettleKeyed(p *step.Request, i int, m meaning.Meaning) {
+func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	b, st := &p.Batches[i], &p.Stamps[i]
-	if !st.IsFiltered() {
+	if !st.IsCheckedForRetries() {
 		return
 	}
-	if m.Outcome != meaning.Stored {
+	if m.Outcome != produceerr.Stored {
 		s.conn.Lock()
-		if st.Sent && m.Outcome == meaning.Refused {
+		if st.Sent && m.Outcome == produceerr.Refused {
 			s.cfg.Receipts.Refused(&st.Batch)
 		}
 		if !p.Resent { // see search
@@ -71,8 +71,8 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m meaning.Meaning) {
 	if st.Sent {
 		s.cfg.Receipts.Answered(&st.Batch, stamp.Stored, m.Offset)
 	}
-	if b.Shortened && b.Own {
-		s.placeShortened(p, i, b.Answer.BaseOffset)
+	if b.Shortened && b.HasLocalResponse {
+		s.placeShortened(p, i, b.Response.BaseOffset)
 	} else if b.Shortened {
 		s.placeShortened(p, i, m.Offset)
 	}
@@ -82,11 +82,11 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m meaning.Meaning) {
 // The connection is locked.
 func (s *Step) placeShortened(p *step.Request, i int, rest int64) {
 	b, claims := &p.Batches[i], p.Stamps[i].Claims
-	b.Reword(wire.None)
+	b.ReplaceResponse(wire.None)
 	if claims == nil { // the client has gone
 		return
 	}
-	b.Answer.BaseOffset = s.offsetOf(claims, rest)
+	b.Response.BaseOffset = s.offsetOf(claims, rest)
 	if p.Group != nil {
 		s.placeParts(p.Group.Joined[i], claims, rest)
 	}

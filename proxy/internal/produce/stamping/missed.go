@@ -4,7 +4,7 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // Only the connection knows which answers have reached the client. This file draws the conclusions.
@@ -13,7 +13,7 @@ import (
 type Missed []opened
 
 type opened struct {
-	outcome.Unread
+	receipts.Unread
 	batch []byte
 	skip  int          // so many of its first records are no part of the copy
 	chunk *frame.Chunk // the memory in which batch lies; nil for none
@@ -38,7 +38,7 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 	s.cfg.Stats.Doubts.Add(1)
 	s.noteLeftOpen(p.Stamps[i].Copy)
 	if st := &p.Stamps[i]; st.Keyed != nil { // no broker has said that its slot is filled, so one search must do
-		st.Copy.Searches = outcome.MostSearches
+		st.Copy.Searches = receipts.MaxSearches
 	}
 	batch := p.Records(i)
 	if batch == nil {
@@ -89,7 +89,7 @@ func (s *Step) Fail(p *step.Request) {
 	s.conn.Lock()
 	var missed Missed
 	for i := range p.Stamps {
-		if p.Batches[i].Fate != step.Local { // Oncegate has answered the others itself
+		if p.Batches[i].Disposition != step.Local { // Oncegate has answered the others itself
 			missed = append(missed, s.missOne(p, i)...)
 		}
 	}

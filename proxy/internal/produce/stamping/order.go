@@ -27,17 +27,17 @@ func (s *Step) InOrder() { s.landed = nil }
 func (s *Step) keepsOrder(p *step.Request, i int, offset int64) bool {
 	at, receipts := p.Stamps[i].Place, s.cfg.Receipts
 	if slices.ContainsFunc(s.landed, func(r landed) bool { return r.place == at && r.offset > offset }) {
-		s.conn.FlushAnswers()
+		s.conn.FlushResponses()
 		s.conn.End()
 		for _, r := range s.landed {
 			receipts.Acknowledge(r.place, r.records, r.offset)
 		}
 		return false
 	}
-	if s.asked.ReadOnce(p.Frame) != nil {
+	if s.sent.ReadOnce(p.Frame) != nil {
 		return true
 	}
-	records, _ := receipts.Digest(s.asked.RecordsOf(i)) // nil if it can't be read
+	records, _ := receipts.Digest(s.sent.RecordsOf(i)) // nil if it can't be read
 	if hasKey(records) {
 		s.landed = append(s.landed, landed{at, records, offset})
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // A batch may be joined from several of the client's, its parts; see package coalesce. It is decided like a batch that
@@ -94,7 +94,7 @@ func countNew(claims []stamp.Claim) (n int) {
 // become an open copy. It returns how many of the records that were sent belong to them. The connection is locked.
 func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 	st := &p.Stamps[i]
-	if p.Group == nil || p.Group.Delivered == 0 || !st.TellsOfSuccess() {
+	if p.Group == nil || p.Group.Delivered == 0 || !st.ReportsSuccess() {
 		return 0
 	}
 	j := p.Group.Joined[i]
@@ -108,7 +108,7 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 		sent += int(count)
 	}
 	if st.Claims != nil {
-		var delivered outcome.Batch
+		var delivered receipts.Batch
 		delivered.Claims, st.Claims = st.Claims[:sent], st.Claims[sent:]
 		s.cfg.Receipts.Told(&delivered)
 		sent = countNew(delivered.Claims)

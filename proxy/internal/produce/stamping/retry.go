@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
@@ -50,7 +50,7 @@ func (s *Step) decideRetries(p *step.Request) (all []*retry, err error) {
 	for len(s.fills) > 0 {
 		err = cmp.Or(err, s.awaitFills(p))
 		for _, r := range all {
-			if err == nil && r.waits && p.Batches[r.i].Fate != step.Local {
+			if err == nil && r.waits && p.Batches[r.i].Disposition != step.Local {
 				err = s.leaveOut(p, r)
 			}
 		}
@@ -74,7 +74,7 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
 	if name, err := s.ask.NameOf(part); name == "" {
 		if err == nil { // the broker that was asked may lag, and the leader would store a retry again
-			p.Batches[i].AnswerLocally(unknownTopic(part))
+			p.Batches[i].RespondLocally(unknownTopic(part))
 		}
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 	i := r.i
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	r.waits = false
-	for err == nil && b.Fate == step.Untracked {
+	for err == nil && b.Disposition == step.Untracked {
 		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.sure, Tail: &r.tail})
 		switch v.Kind {
 		case stamp.New:
@@ -108,9 +108,9 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 				return nil
 			}
 			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
-				p.PutOff(i, grouping.Smaller)
+				p.Postpone(i, joinplan.Split)
 			} else {
-				b.AnswerLocally(step.Failure(wire.RequestTimedOut))
+				b.RespondLocally(step.Failure(wire.RequestTimedOut))
 			}
 		case stamp.Wait:
 			if len(s.fills) > 0 { // other connections may wait for these
@@ -139,11 +139,11 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 			}
 			noteLeftOut(b, v.Claims, r.unsure)
 			r.rest, err = s.answerClaims(p, i, v.Claims, r.digests)
-			if b.Fate == step.Local {
-				b.Answer.LogStartOffset = r.logStart
+			if b.Disposition == step.Local {
+				b.Response.LogStartOffset = r.logStart
 			}
 			if r.throttle > 0 { // if the rest goes upstream, the broker tells it again
-				b.Answer.Details = &wire.Details{ThrottleMillis: r.throttle}
+				b.Response.Details = &wire.Details{ThrottleMillis: r.throttle}
 			}
 			return err
 		}
@@ -162,9 +162,9 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 	case nil:
 		r.sure, s.sureOf = true, part.TopicIndex
 	case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
-		p.Batches[r.i].AnswerLocally(unknownTopic(part))
+		p.Batches[r.i].RespondLocally(unknownTopic(part))
 	case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
-		p.Batches[r.i].AnswerLocally(step.Failure(wire.TopicAuthorizationFailed))
+		p.Batches[r.i].RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 	default:
 		return err
 	}
@@ -183,7 +183,7 @@ func (s *Step) confirmTopic(p *step.Request, i int) error {
 		return err
 	}
 	if !s.hasTopicID(i) { // Topics may have asked nothing
-		if _, err := s.conn.Question(kmsg.NewPtrApiVersionsRequest())(); err != nil {
+		if _, err := s.conn.RoundTrip(kmsg.NewPtrApiVersionsRequest())(); err != nil {
 			return err
 		}
 	}
@@ -193,7 +193,7 @@ func (s *Step) confirmTopic(p *step.Request, i int) error {
 
 // unknownTopic returns the answer of a broker that doesn't know a batch's topic. After it, clients
 // ask for the topic again.
-func unknownTopic(part *wire.ProducePartition) wire.PartitionAnswer {
+func unknownTopic(part *wire.ProducePartition) wire.PartitionResponse {
 	if len(part.Topic) == 0 {
 		return step.Failure(wire.UnknownTopicID)
 	}
@@ -208,7 +208,7 @@ func (s *Step) RefuseRetries(p *step.Request) {
 		part := &s.view.Partitions[i]
 		at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}
 		if !s.ask.IsConfirmed(at.Topic) && s.stampable(p, i) && s.cfg.Receipts.Knows(at) {
-			p.Batches[i].AnswerLocally(unknownTopic(part))
+			p.Batches[i].RespondLocally(unknownTopic(part))
 		}
 	}
 }
@@ -246,7 +246,7 @@ func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digest
 	if len(left) == 0 { // CountOwn does the rest
 		a := step.Failure(wire.None)
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
-		p.Batches[i].AnswerLocally(a)
+		p.Batches[i].RespondLocally(a)
 		if p.Group != nil {
 			s.placeParts(p.Group.Joined[i], claims, step.UnknownOffset)
 		}
@@ -254,7 +254,7 @@ func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digest
 	}
 	st.Records, p.Batches[i].Shortened = left, true
 	if p.Group != nil {
-		p.Group.Joined[i].Left = countLeft(p.Group.Joined[i].Counts, claims)
+		p.Group.Joined[i].Remaining = countLeft(p.Group.Joined[i].Counts, claims)
 	}
 	part := &s.view.Partitions[i]
 	for range countPartial(p, i, claims) {

@@ -4,7 +4,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -16,7 +16,7 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 	b, st := &p.Batches[i], &p.Stamps[i]
 	receipts := s.cfg.Receipts
 	m := receipts.Meaning(&st.Batch, told, p.Resent)
-	if m.Outcome != meaning.Stored {
+	if m.Outcome != produceerr.Stored {
 		s.settleFailed(p, i, told, m)
 		return nil
 	}
@@ -31,17 +31,17 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 		s.placeParts(p.Group.Joined[i], st.Claims, m.Offset)
 	}
 	if told.ErrorCode != wire.None || st.IsPartial() {
-		b.Reword(wire.None)
-		b.Answer.BaseOffset = m.Offset
+		b.ReplaceResponse(wire.None)
+		b.Response.BaseOffset = m.Offset
 	}
 	if st.IsPartial() {
-		b.Answer.BaseOffset = s.offsetOf(st.Claims, m.Offset)
+		b.Response.BaseOffset = s.offsetOf(st.Claims, m.Offset)
 	}
 	return nil
 }
 
 // settleFailed is Settle for a batch whose client gets no success.
-func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePartition, m meaning.Meaning) {
+func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePartition, m produceerr.Meaning) {
 	st := &p.Stamps[i]
 	if m.AboutSequences() && !m.Taken {
 		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", told.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
@@ -51,30 +51,30 @@ func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePa
 	missed := s.missOne(p, i)
 	s.conn.Unlock()
 	s.ReadMissed(missed)
-	if m.Cause == meaning.NoTopic {
+	if m.Cause == produceerr.NoTopic {
 		s.client.TopicUnknown(told)
 	}
-	if m.AboutSequences() || m.Outcome == meaning.Deleted || s.refusesStamps(m.Cause, st.Place.Topic) {
-		p.Batches[i].Reword(wire.NotEnoughReplicas)
+	if m.AboutSequences() || m.Outcome == produceerr.Deleted || s.refusesStamps(m.Cause, st.Place.Topic) {
+		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
 	}
 }
 
 // record tells the lane and the receipts what the answer for batch i means; the connection is locked.
-func (s *Step) record(p *step.Request, i int, m meaning.Meaning) {
+func (s *Step) record(p *step.Request, i int, m produceerr.Meaning) {
 	st := &p.Stamps[i]
-	p.Batches[i].Fate = step.Settled
-	st.Turn.End(m.Producer, st.Copy != nil)
+	p.Batches[i].Disposition = step.Settled
+	st.Reservation.End(m.Producer, st.Copy != nil)
 	s.cfg.Receipts.Settle(&st.Batch, m)
-	s.ids.Answered()
+	s.pids.NoteResponse()
 }
 
 // refusesStamps reports whether a broker's error may mean that it takes no stamped batch, whatever
 // its producer id. Then the client's retry passes as it comes, and gets what the broker says to that.
-func (s *Step) refusesStamps(cause meaning.Cause, topic uint32) bool {
+func (s *Step) refusesStamps(cause produceerr.Cause, topic uint32) bool {
 	switch cause {
-	case meaning.UserStamps:
+	case produceerr.UserStamps:
 		s.ask.StopStamping("they refuse batches with a producer id from this user")
-	case meaning.TopicStamps:
+	case produceerr.TopicStamps:
 		s.client.Topics.RefuseStamps(topic)
 		s.client.Notice(notices.Notice{
 			What:   "a topic takes no batches with a producer id; batches without one are forwarded without protection",
@@ -89,6 +89,6 @@ func (s *Step) refusesStamps(cause meaning.Cause, topic uint32) bool {
 
 // Lost records that a stamped batch gets no answer; the connection is locked.
 func (s *Step) Lost(st *step.Stamp) {
-	st.Turn.Spoil()
+	st.Reservation.RetireProducerID()
 	s.cfg.Receipts.Answered(&st.Batch, stamp.Unknown, step.UnknownOffset)
 }

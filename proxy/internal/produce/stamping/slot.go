@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -31,7 +31,7 @@ func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 		st.Refill(v)
 		s.holdClaims(p, st)
 		s.conn.Unlock()
-		p.Batches[r.i].Fate, p.Batches[r.i].Retry = step.Stamped, true
+		p.Batches[r.i].Disposition, p.Batches[r.i].Retry = step.Stamped, true
 		return
 	}
 	some, err := records.ForSlot(b, v)
@@ -58,11 +58,11 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 		case err != nil:
 			failure = err
 			continue
-		case b.Fate == step.Local: // an earlier one was refused
-		case s.refusesStamps(meaning.OfCode(code).Cause, at.Topic):
-			b.AnswerLocally(step.Failure(wire.NotEnoughReplicas))
+		case b.Disposition == step.Local: // an earlier one was refused
+		case s.refusesStamps(produceerr.OfCode(code).Cause, at.Topic):
+			b.RespondLocally(step.Failure(wire.NotEnoughReplicas))
 		case code != wire.None:
-			b.AnswerLocally(refusedInSlot(told, f.verdict.Claims))
+			b.RespondLocally(refusedInSlot(told, f.verdict.Claims))
 		case stored:
 			r.found, r.logStart = append(r.found, f.verdict.Copy), told.Topics[0].Partitions[0].LogStartOffset
 			if !s.hadBatch(at, r.i, told) {
@@ -82,7 +82,7 @@ func (s *Step) search(i int, c *stamp.Copy) error {
 	s.sureOf = -1 // this takes a while
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
-		search := logs.Search{ProducerID: producerID, Epoch: epoch, First: first, From: from, Since: since}
+		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}
 		if from >= 0 {
 			search.Reach = resolver.Written
 		}
@@ -94,7 +94,7 @@ func (s *Step) search(i int, c *stamp.Copy) error {
 
 // refusedInSlot returns the client's answer if the broker has refused the claimed records of its
 // batch in a request of Oncegate's own.
-func refusedInSlot(r *kmsg.ProduceResponse, claims []stamp.Claim) wire.PartitionAnswer {
+func refusedInSlot(r *kmsg.ProduceResponse, claims []stamp.Claim) wire.PartitionResponse {
 	a := wire.Refused(r.Topics[0].Partitions[0], step.IndexesOf(claims, true))
 	a.Details.Brokers, a.Details.ThrottleMillis = r.Brokers, r.ThrottleMillis
 	return a

@@ -17,18 +17,18 @@ import (
 	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/outcome"
-	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/proxy/writers"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // Config is what the steps of all connections share.
 type Config struct {
 	*step.Common
 	Stamp    bool // if it is not set, no batch is stamped
-	Receipts *outcome.Receipts
+	Receipts *receipts.Table
 	Journal  *journal.Journal // nil for none
 	Writers  *writers.Table
 	Ends     *peer.Watch
@@ -40,9 +40,9 @@ type Step struct {
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
-	asked  *step.View // the request that is being settled; it is read when needed
+	sent   *step.View // the request that is being settled; it is read when needed
 	ask    *ask.Broker
-	ids    *ownids.Producers
+	pids   *producerids.Producers
 
 	writer     *writers.Writer // the client that the connection belongs to; nil before its first request
 	looked     look            // see isNewest
@@ -61,16 +61,16 @@ type Step struct {
 }
 
 // Init prepares s for a client.
-func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, ids *ownids.Producers) {
-	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
-	s.ids = ids
+func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers) {
+	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
+	s.pids = ids
 }
 
 // stampable reports whether batch i has no producer id and can get one. It can't if it is
 // decided on already.
 func (s *Step) stampable(p *step.Request, i int) bool {
 	part := &s.view.Partitions[i]
-	return p.Batches[i].Fate == step.Untracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional() &&
+	return p.Batches[i].Disposition == step.Untracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional() &&
 		!s.client.Topics.RefusesStamps(part)
 }
 
@@ -96,7 +96,7 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	if s.refuseMoved(p) && !s.Wants(p) {
 		return nil
 	}
-	p.HaveStamps()
+	p.EnsureStamps()
 	s.findPlaces(p)
 	if !s.isNewest(p) {
 		return ErrOvertaken
@@ -105,7 +105,7 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 		return nil
 	}
 	// This comes before anything is changed: without a producer id, the request is forwarded as it came.
-	switch err := s.ids.Have(); {
+	switch err := s.pids.Ensure(); {
 	case err == ask.ErrUnstampable:
 		s.pass(p)
 		return nil
@@ -115,7 +115,7 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	all, err := s.decideRetries(p)
 	var shorter step.Replacements
 	for _, r := range all {
-		s.ids.NoteOwnAnswer(p, r.i)
+		s.pids.NoteLocalResponse(p, r.i)
 		shorter.Add(r.i, r.rest)
 	}
 	if err != nil {
@@ -130,7 +130,7 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 		return false
 	}
 	for i := range p.Stamps {
-		if p.Stamps[i].IsFiltered() && s.cfg.Receipts.Knows(p.Stamps[i].Place) {
+		if p.Stamps[i].IsCheckedForRetries() && s.cfg.Receipts.Knows(p.Stamps[i].Place) {
 			return true
 		}
 	}
@@ -147,7 +147,7 @@ func (s *Step) Stamp(p *step.Request) error {
 	if s.handlesAt != s.client.Topics.Version() {
 		s.findPlaces(p)
 	}
-	switch err := s.ids.Have(); {
+	switch err := s.pids.Ensure(); {
 	case err == ask.ErrUnstampable && !s.hasClaims(p):
 		s.pass(p)
 		return nil
@@ -156,7 +156,7 @@ func (s *Step) Stamp(p *step.Request) error {
 	}
 	if s.handlesAt != s.client.Topics.Version() {
 		s.findPlaces(p)
-		if err := s.ids.Have(); err != nil {
+		if err := s.pids.Ensure(); err != nil {
 			return s.withoutStamps(p, err)
 		}
 	}
@@ -177,7 +177,7 @@ func (s *Step) Stamp(p *step.Request) error {
 // hasUnstamped reports whether a batch of p waits for its stamp.
 func (s *Step) hasUnstamped(p *step.Request) bool {
 	for i := range p.Stamps {
-		if p.Stamps[i].IsFiltered() && p.Batches[i].Fate == step.Untracked {
+		if p.Stamps[i].IsCheckedForRetries() && p.Batches[i].Disposition == step.Untracked {
 			return true
 		}
 	}
@@ -192,7 +192,7 @@ func (s *Step) hasClaims(p *step.Request) bool {
 // pass leaves the undecided batches of p without a stamp.
 func (s *Step) pass(p *step.Request) {
 	for i := range p.Stamps {
-		if p.Stamps[i].IsFiltered() && p.Batches[i].Fate == step.Untracked {
+		if p.Stamps[i].IsCheckedForRetries() && p.Batches[i].Disposition == step.Untracked {
 			p.Stamps[i] = step.Stamp{}
 			s.ReplaceValues(i)
 		}
@@ -203,7 +203,7 @@ func (s *Step) pass(p *step.Request) {
 func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	for i := range s.view.Partitions {
 		if part := &s.view.Partitions[i]; part.Batch.ProducerID < 0 && s.ask.HasMoved(part) && s.stampable(p, i) {
-			p.Batches[i].AnswerLocally(step.Failure(wire.NotLeaderOrFollower))
+			p.Batches[i].RespondLocally(step.Failure(wire.NotLeaderOrFollower))
 			refused = true
 		}
 	}
@@ -223,9 +223,9 @@ func (s *Step) withoutStamps(p *step.Request, err error) error {
 	defer s.conn.Unlock()
 	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
 	for i := range p.Stamps {
-		if fate := p.Batches[i].Fate; p.Stamps[i].IsFiltered() && (fate == step.Untracked || fate == step.Stamped) {
+		if fate := p.Batches[i].Disposition; p.Stamps[i].IsCheckedForRetries() && (fate == step.Untracked || fate == step.Stamped) {
 			s.unstamp(&p.Stamps[i])
-			p.Batches[i].AnswerLocally(step.Failure(code))
+			p.Batches[i].RespondLocally(step.Failure(code))
 		}
 	}
 	return nil
@@ -236,7 +236,7 @@ func (s *Step) unstamp(st *step.Stamp) {
 	if st.Claims != nil || st.Copy != nil {
 		s.cfg.Receipts.Undo(st.Claims, st.Copy)
 	}
-	st.Leave()
+	st.ReleaseSlot()
 	*st = step.Stamp{}
 }
 
@@ -244,29 +244,29 @@ func (s *Step) unstamp(st *step.Stamp) {
 // all of one version.
 func (s *Step) findPlaces(p *step.Request) {
 	for again := true; again; {
-		s.ids.HandlesAt = s.client.Topics.Version()
+		s.pids.HandlesAt = s.client.Topics.Version()
 		var topic topics.Cursor
 		for i := range s.view.Partitions {
 			if part := &s.view.Partitions[i]; s.stampable(p, i) {
 				p.Stamps[i].Place = stamp.Place{Client: s.client.Digest(), Topic: topic.Of(s.client.Topics, part), Partition: part.Index}
 			}
 		}
-		again = s.ids.HandlesAt != s.client.Topics.Version()
+		again = s.pids.HandlesAt != s.client.Topics.Version()
 	}
-	s.handlesAt = s.ids.HandlesAt
+	s.handlesAt = s.pids.HandlesAt
 }
 
 // stamp gives a batch its place in a lane.
 func (s *Step) stamp(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
-	if err := s.ids.TakeLane(st, false); err != nil {
+	if err := s.pids.ReserveSlot(st, false); err != nil {
 		return err
 	}
 	s.noticeRetries(st, i)
 	b := s.view.RecordsOf(i)
-	st.Seal(b, part.Batch.RecordCount)
+	st.WriteStamp(b, part.Batch.RecordCount)
 	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First
-	st.Sent, p.Batches[i].Fate = true, step.Stamped
+	st.Sent, p.Batches[i].Disposition = true, step.Stamped
 	return nil
 }
 
@@ -296,12 +296,12 @@ func (s *Step) noteSending(p *step.Request) {
 		return
 	}
 	// A client on another machine may come back through another Oncegate, and write newer values.
-	again := s.client.Host == peer.Loopback && !s.client.OwnLogin.Load()
+	again := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
 	now := time.Now().UnixMilli()
-	topic, of := outcome.Topic{}, -1
+	topic, of := receipts.Topic{}, -1
 	for i := range p.Stamps {
 		st, part := &p.Stamps[i], &s.view.Partitions[i]
-		if p.Batches[i].Fate != step.Stamped || st.Refilled() { // the older batch in that slot has its note
+		if p.Batches[i].Disposition != step.Stamped || st.Refilled() { // the older batch in that slot has its note
 			continue
 		}
 		if part.TopicIndex != of {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
 )
@@ -26,7 +26,7 @@ func (c *conn) send(batch []byte) string {
 	c.t.Helper()
 	p := c.Read(batch)
 	expect(c.t, "error", c.decideAll(p), nil)
-	if p.Batches[0].Fate != step.Local {
+	if p.Batches[0].Disposition != step.Local {
 		expect(c.t, "error", c.Queueing(p), nil)
 		c.ReadMissed(c.Step.Queued(p))
 		c.Queue = append(c.Queue, p)
@@ -39,7 +39,7 @@ func (c *conn) answer(code int16, offset int64) string {
 	c.t.Helper()
 	p, told := c.Answer(code, offset)
 	expect(c.t, "error", c.Settle(p, 0, told), nil)
-	if !p.Batches[0].Own {
+	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
 	return steptest.Outcome(c.t, p)
@@ -126,7 +126,7 @@ func TestNewTopicHoldsNoCopies(t *testing.T) {
 
 func TestSixthBatchWaitsForALane(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
-	for i := range ownids.Most {
+	for i := range producerids.MaxInFlight {
 		expect(t, "batch", c.send(plain("a")), fmt.Sprintf("send a as %d/0", 100+i))
 	}
 	c.Meanwhile = func() { c.answer(wire.None, 0) }

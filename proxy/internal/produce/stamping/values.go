@@ -50,8 +50,8 @@ func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 		return
 	}
 	sent := st.Records
-	if sent == nil && s.asked.ReadOnce(p.Frame) == nil {
-		sent, _ = s.cfg.Receipts.Digest(s.asked.RecordsOf(i)) // nil if it can't be read
+	if sent == nil && s.sent.ReadOnce(p.Frame) == nil {
+		sent, _ = s.cfg.Receipts.Digest(s.sent.RecordsOf(i)) // nil if it can't be read
 	}
 	if sent == nil || offset < 0 { // it may lie behind any open value
 		s.cfg.Receipts.Replace(st.Place, sent)

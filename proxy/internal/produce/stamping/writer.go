@@ -6,8 +6,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/proxy/writers"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // A client may have several connections, and its retry comes over another one than the original.

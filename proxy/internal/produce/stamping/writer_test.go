@@ -6,13 +6,13 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/writers"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // A connection that was alone must notice a newer one, even if its partition was forgotten meanwhile.
 func TestSoloEnds(t *testing.T) {
 	t.Parallel()
-	for name, others := range map[string]int32{"remembered": 0, "forgotten": writers.MostPartitions} {
+	for name, others := range map[string]int32{"remembered": 0, "forgotten": writers.MaxPartitions} {
 		t.Run(name, func(t *testing.T) {
 			cfg, w := &Config{Common: new(step.Common)}, new(writers.Table).Joins("a")
 			connect := func(link dedup.Link) *Step {

@@ -6,49 +6,53 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/lanes"
-	"github.com/oncegate/oncegate/proxy/outcome"
-	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
 )
 
 // Batch is one partition of a Produce request.
 type Batch struct {
-	Fate      Fate
-	Partition int32 // its number
-	Own       bool  // the client gets Answer, not the broker's
-	Retry     bool  // it is known to be a retry, and goes upstream all the same
-	Written   bool  // Local: it is no duplicate; its records were written beside the request
-	Shortened bool  // some of its records were left out as retries; the next steps see only the others
-	NotLeader bool  // asked about its producer, the broker said that it does not lead the partition
-	Messages  int32 // how many the client has sent in it
-	LeftOut   int32 // how many of them are retries that receipts answer
-	Unsure    int32 // for how many of those nothing shows that the first attempt was stored
-	Answer    wire.PartitionAnswer
-	Tracked   windows.Batch // set if it has come with a sequence
+	Disposition      Disposition
+	Partition        int32 // its number
+	HasLocalResponse bool  // the client gets Answer, not the broker's
+	Retry            bool  // it is known to be a retry, and goes upstream all the same
+	Written          bool  // Local: it is no duplicate; its records were written beside the request
+	Shortened        bool  // some of its records were left out as retries; the next steps see only the others
+	NotLeader        bool  // asked about its producer, the broker said that it does not lead the partition
+	Messages         int32 // how many the client has sent in it
+	LeftOut          int32 // how many of them are retries that receipts answer
+	Unsure           int32 // for how many of those nothing shows that the first attempt was stored
+	Response         wire.PartitionResponse
+	Tracked          windows.Batch // set if it has come with a sequence
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
 	NoIDs *keyed.Rule
 }
 
-// Reword replaces the broker's answer for b by one with this code.
-func (b *Batch) Reword(code int16) { b.Own, b.Answer = true, Failure(code) }
+// ReplaceResponse replaces the broker's answer for b by one with this code.
+func (b *Batch) ReplaceResponse(code int16) { b.HasLocalResponse, b.Response = true, Failure(code) }
 
-// AnswerLocally gives b an answer of Oncegate's own. It does not go upstream.
-func (b *Batch) AnswerLocally(a wire.PartitionAnswer) { b.Fate, b.Own, b.Answer = Local, true, a }
+// RespondLocally gives b an answer of Oncegate's own. It does not go upstream.
+func (b *Batch) RespondLocally(a wire.PartitionResponse) {
+	b.Disposition, b.HasLocalResponse, b.Response = Local, true, a
+}
 
-// HasOwnID reports whether b is in flight with a producer id of Oncegate's own.
-func (b *Batch) HasOwnID() bool { return b.Tracked.Link == 0 && (b.Fate == Stamped || b.Fate == Keyed) }
+// IsStampedInFlight reports whether b is in flight with a producer id of Oncegate's own.
+func (b *Batch) IsStampedInFlight() bool {
+	return b.Tracked.Link == 0 && (b.Disposition == Stamped || b.Disposition == Keyed)
+}
 
-// Fate says who answers a batch, and what is known of it.
-type Fate uint8
+// Disposition says who answers a batch, and what is known of it.
+type Disposition uint8
 
 const (
-	Untracked Fate = iota // the broker; Oncegate does not follow the batch
-	Checked               // the broker, which recognises a copy by its sequence (for example, in a transaction)
-	Tracked               // the broker; a window of dedup waits for the answer
-	Stamped               // the broker; the batch has a stamp, whose outcome is awaited
-	Keyed                 // the same, for a batch whose records have keys
-	Settled               // the broker has answered
-	Local                 // Oncegate itself
+	Untracked Disposition = iota // the broker; Oncegate does not follow the batch
+	Checked                      // the broker, which recognises a copy by its sequence (for example, in a transaction)
+	Tracked                      // the broker; a window of dedup waits for the answer
+	Stamped                      // the broker; the batch has a stamp, whose outcome is awaited
+	Keyed                        // the same, for a batch whose records have keys
+	Settled                      // the broker has answered
+	Local                        // Oncegate itself
 )
 
 // What an answer says if a field is not known.
@@ -58,8 +62,8 @@ const (
 )
 
 // Failure returns an answer with a code, and nothing else.
-func Failure(code int16) wire.PartitionAnswer {
-	return wire.PartitionAnswer{ErrorCode: code, BaseOffset: UnknownOffset, LogAppendTime: UnknownTimestamp, LogStartOffset: UnknownOffset}
+func Failure(code int16) wire.PartitionResponse {
+	return wire.PartitionResponse{ErrorCode: code, BaseOffset: UnknownOffset, LogAppendTime: UnknownTimestamp, LogStartOffset: UnknownOffset}
 }
 
 // RaisedTimeout is the time that the followers get to acknowledge a batch if its client asked
@@ -69,33 +73,33 @@ const RaisedTimeout = 30_000
 
 // Stamp is what is known of a batch that has a producer id of Oncegate's own.
 type Stamp struct {
-	outcome.Batch
-	Turn  lanes.Turn
-	Keyed *keyed.Batch // if the fate is Keyed
+	receipts.Batch
+	Reservation pidpool.Reservation
+	Keyed       *keyed.Batch // if the fate is Keyed
 }
 
-// IsFiltered reports whether the batch has been compared with its client's open copies.
-func (st *Stamp) IsFiltered() bool { return st.Place.Client != "" }
+// IsCheckedForRetries reports whether the batch has been compared with its client's open copies.
+func (st *Stamp) IsCheckedForRetries() bool { return st.Place.Client != "" }
 
-// Seal writes the slot into a batch of so many records.
-func (st *Stamp) Seal(b []byte, count int32) {
+// WriteStamp writes the slot into a batch of so many records.
+func (st *Stamp) WriteStamp(b []byte, count int32) {
 	wire.StampBatch(b, st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First)
-	st.Turn.Records = count
+	st.Reservation.Records = count
 }
 
-// Leave gives up a slot that nothing was written into. If keys may be pending in it, it can't be
+// ReleaseSlot gives up a slot that nothing was written into. If keys may be pending in it, it can't be
 // used for other records.
-func (st *Stamp) Leave() {
+func (st *Stamp) ReleaseSlot() {
 	if st.Keyed != nil {
-		st.Turn.Park(st.Keyed.NewSlot.From)
+		st.Reservation.Park(st.Keyed.NewSlot.From)
 	} else {
-		st.Turn.Free(false)
+		st.Reservation.Free(false)
 	}
-	st.Turn, st.Slot, st.Keyed = lanes.Turn{}, stamp.Slot{}, nil
+	st.Reservation, st.Slot, st.Keyed = pidpool.Reservation{}, stamp.Slot{}, nil
 }
 
-// TellsOfSuccess reports whether the batch's answer tells the client that records are stored.
-func (st *Stamp) TellsOfSuccess() bool {
+// ReportsSuccess reports whether the batch's answer tells the client that records are stored.
+func (st *Stamp) ReportsSuccess() bool {
 	return st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil
 }
 

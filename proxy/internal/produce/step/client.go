@@ -12,14 +12,14 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/deadletter"
-	"github.com/oncegate/oncegate/internal/logs"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/stats"
-	"github.com/oncegate/oncegate/proxy/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -27,7 +27,7 @@ import (
 type Common struct {
 	Dialer   *upstream.Dialer
 	Cluster  *upstream.Cluster
-	Leaders  logs.LeaderClient // the connections over which logs are read and written beside the requests
+	Leaders  kafkalog.LeaderClient // the connections over which logs are read and written beside the requests
 	Kafka    *endpoint.Kafka
 	GiveUp   time.Duration // see proxy.Config
 	Clock    *clock.Clock
@@ -86,8 +86,8 @@ type Client struct {
 	// Round counts how often that goroutine has begun on a Produce request, and on those that had arrived after it.
 	Round atomic.Uint64
 
-	OwnLogin atomic.Bool // the client has logged in to the broker itself
-	Gone     atomic.Bool // it has closed its connection
+	SASLPassthrough atomic.Bool // the client has logged in to the broker itself
+	Gone            atomic.Bool // it has closed its connection
 	// Ended is set once it is noted which answers the client has missed. It is changed under Conn's lock.
 	Ended atomic.Bool
 	// Abandoned is set if it has gone while its broker was late. Most of its backlog is dropped.
@@ -153,9 +153,9 @@ func (c *Client) NoteStopped(how stats.How, topic []byte, id [16]byte, partition
 	c.Common.Stats.Stopped.Add(stats.Stopped{At: time.Now(), Client: c.Name(), Topic: name, Partition: partition, Offset: offset, How: how})
 }
 
-// CountOwn tells the counters of Oncegate's own answer to a batch.
-func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
-	if code := b.Answer.ErrorCode; code != wire.None {
+// CountLocalResponse tells the counters of Oncegate's own answer to a batch.
+func (c *Client) CountLocalResponse(b *Batch, part *wire.ProducePartition) {
+	if code := b.Response.ErrorCode; code != wire.None {
 		c.Common.Stats.Refused.Add(1)
 		c.Common.Stats.Clients.Failed(c.Name(), code)
 		return
@@ -171,11 +171,11 @@ func (c *Client) CountOwn(b *Batch, part *wire.ProducePartition) {
 	if b.Tracked.Link != 0 {
 		how = stats.Answered
 	}
-	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Answer.BaseOffset)
+	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Response.BaseOffset)
 }
 
 // LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
 // connections. Any goroutine may call it.
-func (c *Client) LeaderLog(topic string, index int32) logs.Log {
+func (c *Client) LeaderLog(topic string, index int32) kafkalog.Log {
 	return c.Common.Leaders.Log(c.Common.Cluster, topic, index).Believing(c.Endpoint.Node)
 }

@@ -16,8 +16,8 @@ type Conn interface {
 	Queued(i int) *Request
 	// Wake ends a Wait, or the next one.
 	Wake()
-	// FlushAnswers writes the answers that are gathered.
-	FlushAnswers()
+	// FlushResponses writes the answers that are gathered.
+	FlushResponses()
 	// LookForEnd notes the client's end if the news waits behind a backlog. mayProbe allows sending
 	// the first byte of an answer for that.
 	LookForEnd(now int64, mayProbe bool)
@@ -41,9 +41,9 @@ type Conn interface {
 	// Wait flushes, and waits until Wake is called, changed is closed, or giveUp fires. The last is an
 	// error, and so is the end of the connection.
 	Wait(changed <-chan struct{}, giveUp <-chan time.Time) error
-	// Question sends a request of Oncegate's own behind the client's. await waits for the answer, and may be
+	// RoundTrip sends a request of Oncegate's own behind the client's. await waits for the answer, and may be
 	// called once. So several questions can share a round trip.
-	Question(kmsg.Request) (await func() ([]byte, error))
+	RoundTrip(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
 	// StopReading ends the connection once the requests that have arrived are handled.

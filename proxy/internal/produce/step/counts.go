@@ -4,7 +4,7 @@ import (
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/topics"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // WithLogStart is the first Produce version whose answer has the log start offset.
@@ -34,16 +34,16 @@ func (c *Client) HadBatch(at topics.Partition, told Success, newest int64) (had 
 // Counts returns the counters of messages.
 func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
 
-// Hit counts the messages that an exception has hit, and says so once for the client and the topic.
-func (c *Client) Hit(e counts.Exception, topic []byte, id [16]byte, messages int32) {
+// CountException counts the messages that an exception has hit, and says so once for the client and the topic.
+func (c *Client) CountException(e counts.Exception, topic []byte, id [16]byte, messages int32) {
 	c.Counts().Hit[e].Add(uint64(max(0, messages)))
 	words := &counts.Exceptions[e]
 	c.NoticeOnce(notices.Notice{What: words.What, Remedy: words.Remedy, Topic: c.Topics.Name(topic, id), Mild: words.Mild})
 }
 
 // CountOffset counts the messages of a batch if the client gets a success without an offset for it.
-func (c *Client) CountOffset(a *wire.PartitionAnswer, part *wire.ProducePartition) {
+func (c *Client) CountOffset(a *wire.PartitionResponse, part *wire.ProducePartition) {
 	if a.ErrorCode == wire.None && a.BaseOffset < 0 {
-		c.Hit(counts.UnknownOffset, part.Topic, part.TopicID, part.Batch.RecordCount)
+		c.CountException(counts.UnknownOffset, part.Topic, part.TopicID, part.Batch.RecordCount)
 	}
 }

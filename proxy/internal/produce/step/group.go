@@ -1,7 +1,7 @@
 package step
 
 import (
-	"github.com/oncegate/oncegate/internal/grouping"
+	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
@@ -22,12 +22,12 @@ type Group struct {
 
 // Joined is what is known of a batch that stands for some of the client's, its parts.
 type Joined struct {
-	Counts   []int32 // of the records in each part
-	Left     []int32 // the same, without the retries that were left out; nil if none were
-	Requests []int   // the number of each part's request
-	// Then is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
-	Then grouping.Then
-	Code int16 // the refusal of a batch with acks=0
+	Counts    []int32 // of the records in each part
+	Remaining []int32 // the same, without the retries that were left out; nil if none were
+	Requests  []int   // the number of each part's request
+	// Action is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
+	Action joinplan.Action
+	Code   int16 // the refusal of a batch with acks=0
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool
 	// Keyless is how many of its records are stored without a look at an id. They are counted once its parts have
@@ -40,8 +40,8 @@ type Joined struct {
 	Known   []bool
 }
 
-// Some returns the group of a request that has only some of the batches; nil if g is.
-func (g *Group) Some(indexes []int) *Group {
+// Subset returns the group of a request that has only some of the batches; nil if g is.
+func (g *Group) Subset(indexes []int) *Group {
 	if g == nil {
 		return nil
 	}
@@ -52,11 +52,11 @@ func (g *Group) Some(indexes []int) *Group {
 	return some
 }
 
-// PutOff takes batch i out of a group. Its parts are decided again.
-func (p *Request) PutOff(i int, then grouping.Then) {
-	p.Group.Joined[i].Then = then
-	p.Batches[i].AnswerLocally(Failure(wire.NotEnoughReplicas))
+// Postpone takes batch i out of a group. Its parts are decided again.
+func (p *Request) Postpone(i int, then joinplan.Action) {
+	p.Group.Joined[i].Action = then
+	p.Batches[i].RespondLocally(Failure(wire.NotEnoughReplicas))
 }
 
-// HasAnswer reports whether batch i has got its answer in a group already.
-func (p *Request) HasAnswer(i int) bool { return p.Answers != nil && p.Answers[i] != nil }
+// HasResponse reports whether batch i has got its answer in a group already.
+func (p *Request) HasResponse(i int) bool { return p.Responses != nil && p.Responses[i] != nil }

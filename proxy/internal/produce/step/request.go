@@ -12,20 +12,20 @@ import (
 
 // Request is a request of a client, and what was decided on its batches.
 type Request struct {
-	Version     int16
-	Resent      bool  // a copy was sent over an upstream connection that broke
-	AcksRaised  bool  // from 1 to all
-	Waited      bool  // it waited for another batch before it went upstream
-	WithoutAcks bool  // its client wants no answer (acks=0); it is never in the queue
-	Timed       bool  // by the connection's stopwatch
-	Since       int64 // when it came, by Clock.Now
+	Version    int16
+	Resent     bool  // a copy was sent over an upstream connection that broke
+	AcksRaised bool  // from 1 to all
+	Waited     bool  // it waited for another batch before it went upstream
+	Acks0      bool  // its client wants no answer (acks=0); it is never in the queue
+	Timed      bool  // by the connection's stopwatch
+	Since      int64 // when it came, by Clock.Now
 
 	// Frame is the client's frame with its length prefix. Sent is what goes upstream: the
 	// same bytes, or a part of the request. Chunk keeps the memory of both as long as the
 	// request may have to be sent again. They are nil if it may not be.
 	Frame, Sent []byte
 	Chunk       *frame.Chunk
-	Answer      []byte // with its length prefix; set if Oncegate answers the whole request itself
+	Response    []byte // with its length prefix; set if Oncegate answers the whole request itself
 	Split       []byte // memory for Sent, if that is only a part of the client's frame
 
 	// Topic and TopicID name the topic if the request has only one, and are zero otherwise. Topic
@@ -41,8 +41,8 @@ type Request struct {
 
 	// Group is set if the request stands for several of the client's. Answers is set if some of its batches
 	// were parts of a group: it holds their answers, and nil for the others.
-	Group   *Group
-	Answers []*wire.PartitionAnswer
+	Group     *Group
+	Responses []*wire.PartitionResponse
 	// Delivery is set if the request was gathered with others, or stands for some of them.
 	Delivery *Delivery
 
@@ -52,7 +52,7 @@ type Request struct {
 // Reset makes p empty, and keeps its memory.
 func (p *Request) Reset() {
 	clear(p.Stamps) // they point to copies and records
-	*p = Request{Batches: p.Batches[:0], Stamps: p.Stamps[:0], Answer: p.Answer[:0], Split: p.Split[:0]}
+	*p = Request{Batches: p.Batches[:0], Stamps: p.Stamps[:0], Response: p.Response[:0], Split: p.Split[:0]}
 }
 
 // AddBatches adds an undecided batch for each partition of v.
@@ -62,8 +62,8 @@ func (p *Request) AddBatches(v *View) {
 	}
 }
 
-// HaveStamps makes Stamps as long as Batches.
-func (p *Request) HaveStamps() {
+// EnsureStamps makes Stamps as long as Batches.
+func (p *Request) EnsureStamps() {
 	for len(p.Stamps) < len(p.Batches) {
 		p.Stamps = append(p.Stamps, Stamp{})
 	}
@@ -85,7 +85,7 @@ func (p *Request) Records(i int) []byte {
 }
 
 // IsForwarded reports whether a request in the queue has batches that the broker is to answer.
-func (p *Request) IsForwarded() bool { return len(p.Batches) > 0 && len(p.Answer) == 0 }
+func (p *Request) IsForwarded() bool { return len(p.Batches) > 0 && len(p.Response) == 0 }
 
 // IsSplit reports whether only a part of the client's request went upstream.
 func (p *Request) IsSplit() bool {
@@ -96,38 +96,38 @@ func (p *Request) IsSplit() bool {
 // broker recognises the second copy. A batch without a sequence would be stored twice.
 func (p *Request) Repeatable() bool {
 	for i := range p.Batches {
-		if p.Batches[i].Fate == Untracked {
+		if p.Batches[i].Disposition == Untracked {
 			return false
 		}
 	}
 	return len(p.Batches) > 0
 }
 
-// HasOwnSequences reports whether an unanswered batch was forwarded with its client's sequences.
-func (p *Request) HasOwnSequences() bool {
+// HasClientSequences reports whether an unanswered batch was forwarded with its client's sequences.
+func (p *Request) HasClientSequences() bool {
 	for i := range p.Batches {
-		if f := p.Batches[i].Fate; f == Tracked || f == Checked {
+		if f := p.Batches[i].Disposition; f == Tracked || f == Checked {
 			return true
 		}
 	}
 	return false
 }
 
-// HasKeys reports whether a batch of p has records with keys.
-func (p *Request) HasKeys() bool {
+// HasIDs reports whether a batch of p has records with keys.
+func (p *Request) HasIDs() bool {
 	for i := range p.Batches {
-		if p.Batches[i].Fate == Keyed {
+		if p.Batches[i].Disposition == Keyed {
 			return true
 		}
 	}
 	return false
 }
 
-// TellsOfStamps reports whether the answer to p tells the client that stamped batches are
+// ReportsStampedSuccess reports whether the answer to p tells the client that stamped batches are
 // stored.
-func (p *Request) TellsOfStamps() bool {
+func (p *Request) ReportsStampedSuccess() bool {
 	for i := range p.Stamps {
-		if p.Stamps[i].TellsOfSuccess() {
+		if p.Stamps[i].ReportsSuccess() {
 			return true
 		}
 	}

@@ -79,8 +79,8 @@ func (c *Conn) Answer(code int16, offset int64) (*step.Request, *wire.ProduceRes
 // has an answer of its own. Otherwise it is "send VALUES as PRODUCER/SEQUENCE".
 func Outcome(t *testing.T, p *step.Request) string {
 	t.Helper()
-	if b := &p.Batches[0]; b.Own {
-		return fmt.Sprintf("answer %d at %d", b.Answer.ErrorCode, b.Answer.BaseOffset)
+	if b := &p.Batches[0]; b.HasLocalResponse {
+		return fmt.Sprintf("answer %d at %d", b.Response.ErrorCode, b.Response.BaseOffset)
 	}
 	var v step.View
 	var b kmsg.RecordBatch

@@ -16,14 +16,14 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ownids"
+	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/lanes"
-	"github.com/oncegate/oncegate/proxy/outcome"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/proxy/internal/writers"
 	"github.com/oncegate/oncegate/proxy/stats"
-	"github.com/oncegate/oncegate/proxy/windows"
-	"github.com/oncegate/oncegate/proxy/writers"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -39,8 +39,8 @@ const Version = 9
 type World struct {
 	*step.Common
 	Windows  *windows.Table
-	Receipts *outcome.Receipts
-	Pool     lanes.Pool
+	Receipts *receipts.Table
+	Pool     pidpool.Pool
 	Writers  writers.Table
 	Contact  atomic.Uint64
 	Ends     *peer.Watch
@@ -64,7 +64,7 @@ func NewWorld(t *testing.T) *World {
 	}}
 	w.endpoint = endpoint.New(w.Kafka, 0, up.Brokers[0])
 	w.Windows = windows.New(dedup.Options{}, w.Clients.Wake)
-	w.Receipts = outcome.New(outcome.Config{TTL: time.Minute, Memory: 1 << 20, GiveUp: time.Minute, Dialer: dialer, Log: up.Log})
+	w.Receipts = receipts.New(receipts.Config{TTL: time.Minute, Memory: 1 << 20, GiveUp: time.Minute, Dialer: dialer, Log: up.Log})
 	var err error
 	if w.Ends, err = peer.NewWatch(); err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func NewWorld(t *testing.T) *World {
 func (w *World) Lease(first int64) {
 	known := w.Kafka.Topics()
 	for id := first + 9; id >= first; id-- {
-		w.Pool.Put(lanes.New(id, 0, &lanes.Need{Topics: known, Version: known.Version()}, 0))
+		w.Pool.Put(pidpool.New(id, 0, &pidpool.Need{Topics: known, Version: known.Version()}, 0))
 	}
 }
 
@@ -89,7 +89,7 @@ type Conn struct {
 	Client      *step.Client
 	View, Asked step.View
 	Ask         ask.Broker
-	IDs         ownids.Producers
+	IDs         producerids.Producers
 
 	// Queue holds the requests without an answer.
 	Queue []*step.Request
@@ -117,12 +117,12 @@ func (w *World) Connect() *Conn {
 	c.Client.SetName("app")
 	w.Clients.Add(c.Client)
 	c.Ask.Init(&ask.Config{Common: w.Common}, c.Client, &c.View)
-	c.IDs.Init(&ownids.Config{Common: w.Common, Pool: &w.Pool, Contact: &w.Contact}, c.Client, &c.View, &c.Ask)
+	c.IDs.Init(&producerids.Config{Common: w.Common, Pool: &w.Pool, ConnGeneration: &w.Contact}, c.Client, &c.View, &c.Ask)
 	return c
 }
 
 func (c *Conn) Wake()                  { c.woken = true }
-func (c *Conn) FlushAnswers()          {}
+func (c *Conn) FlushResponses()        {}
 func (c *Conn) LookForEnd(int64, bool) {}
 func (c *Conn) Kill()                  { c.Killed = true }
 func (c *Conn) Connect() error         { return nil }
@@ -163,7 +163,7 @@ func (c *Conn) Wait(changed <-chan struct{}, _ <-chan time.Time) error {
 	return nil
 }
 
-func (c *Conn) Question(req kmsg.Request) func() ([]byte, error) {
+func (c *Conn) RoundTrip(req kmsg.Request) func() ([]byte, error) {
 	c.Questions = append(c.Questions, kmsg.Key(req.Key()))
 	var resp kmsg.Response
 	if c.Broker != nil {

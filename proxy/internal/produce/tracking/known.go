@@ -46,7 +46,7 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 		topic string
 		index int32
 	}
-	asked := make(map[topicPartition]int, len(about))
+	sent := make(map[topicPartition]int, len(about))
 	req := kmsg.NewPtrDescribeProducersRequest()
 	version, err := s.ask.Newest(kmsg.DescribeProducers)
 	var topic string // the name of the topic with this index in the request
@@ -66,7 +66,7 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 		case unnamed != nil:
 			answer(i, dedup.No)
 		case topic != "":
-			asked[topicPartition{topic, part.Index}] = i
+			sent[topicPartition{topic, part.Index}] = i
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
 				req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic})
 			}
@@ -74,7 +74,7 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 			last.Partitions = append(last.Partitions, part.Index)
 		}
 	}
-	if len(asked) == 0 {
+	if len(sent) == 0 {
 		return 0
 	}
 	resp, err := s.ask.Send(req)
@@ -83,7 +83,7 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 	}
 	for _, t := range resp.(*kmsg.DescribeProducersResponse).Topics {
 		for _, told := range t.Partitions {
-			i, ok := asked[topicPartition{t.Topic, told.Partition}]
+			i, ok := sent[topicPartition{t.Topic, told.Partition}]
 			if !ok {
 				continue
 			}

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/logs"
-	"github.com/oncegate/oncegate/internal/meaning"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -19,21 +19,21 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 	b := &p.Batches[i]
 	table, now := s.cfg.Windows, s.cfg.Clock.Seconds()
 	// Any batch may be a retry. Whether other content was sent under its sequences is up to the client.
-	switch m := meaning.Of(meaning.Answer{Code: told.ErrorCode, Offset: told.BaseOffset, Resent: p.Resent, Slot: meaning.Refilled}); {
-	case m.Outcome == meaning.Stored:
+	switch m := produceerr.Of(produceerr.Response{Code: told.ErrorCode, Offset: told.BaseOffset, Resent: p.Resent, Slot: produceerr.Refilled}); {
+	case m.Outcome == produceerr.Stored:
 		table.Stored(&b.Tracked, m.Offset, now)
 		if told.ErrorCode != wire.None { // kafkajs takes DUPLICATE_SEQUENCE_NUMBER for a failure
 			b.Retry = true
-			b.Reword(wire.None)
+			b.ReplaceResponse(wire.None)
 		}
-	case m.Cause == meaning.NoTopic:
+	case m.Cause == produceerr.NoTopic:
 		if table.IsFirst(&b.Tracked) {
 			s.cfg.Cluster.Refresh() // keep the topic's handle: it holds back the batches behind this one
 		} else {
 			s.client.TopicUnknown(told)
 		}
 		table.Failed(&b.Tracked, told.ErrorCode, now)
-	case m.Cause == meaning.Sequence:
+	case m.Cause == produceerr.Sequence:
 		offset, ok, err := s.findForgotten(p, i)
 		if err != nil {
 			return err
@@ -44,12 +44,12 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 		}
 		table.Stored(&b.Tracked, offset, now)
 		b.Retry = true
-		b.Reword(wire.None)
-		b.Answer.BaseOffset = offset
+		b.ReplaceResponse(wire.None)
+		b.Response.BaseOffset = offset
 	default:
 		table.Failed(&b.Tracked, told.ErrorCode, now)
 	}
-	b.Fate = step.Settled
+	b.Disposition = step.Settled
 	return nil
 }
 
@@ -61,21 +61,21 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err error) {
 	b := &p.Batches[i]
 	from, may := s.cfg.Windows.MayBeStored(&b.Tracked)
-	if !may || s.client.OwnLogin.Load() || s.client.Gone.Load() || s.asked.ReadOnce(p.Frame) != nil {
+	if !may || s.client.SASLPassthrough.Load() || s.client.Gone.Load() || s.sent.ReadOnce(p.Frame) != nil {
 		return 0, false, nil
 	}
-	s.conn.FlushAnswers()
+	s.conn.FlushResponses()
 	// The client waits meanwhile, also for the answers of its other partitions.
 	ctx, cancel := context.WithDeadline(s.client.Ctx, s.cfg.Clock.After(p.Since, s.cfg.GiveUp))
 	defer cancel()
-	part := &s.asked.Partitions[i]
+	part := &s.sent.Partitions[i]
 	topic := s.client.Topics.Name(part.Topic, part.TopicID)
 	log := s.client.LeaderLog(topic, part.Index)
 	// The last part of a joined batch ends with the broker's newest sequence.
 	if !log.MayHaveForgotten(ctx, b.Tracked.ProducerID, b.Tracked.Epoch, b.Tracked.Last-1) {
 		return 0, false, nil
 	}
-	offset, ok, err = findInLog(ctx, log, &part.Batch, s.asked.RecordsOf(i), from)
+	offset, ok, err = findInLog(ctx, log, &part.Batch, s.sent.RecordsOf(i), from)
 	if upstream.IsTemporary(err) {
 		s.client.Log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
@@ -89,8 +89,8 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 }
 
 // findInLog looks for a client's batch: as it is, from an offset on, and else as a part of a joined batch.
-func findInLog(ctx context.Context, log logs.Log, h *wire.BatchHeader, raw []byte, from int64) (offset int64, ok bool, err error) {
-	found, err := log.Find(ctx, logs.Search{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence, From: from, Since: time.UnixMilli(h.BaseTimestamp)})
+func findInLog(ctx context.Context, log kafkalog.Log, h *wire.BatchHeader, raw []byte, from int64) (offset int64, ok bool, err error) {
+	found, err := log.Find(ctx, kafkalog.Search{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence, From: from, Since: time.UnixMilli(h.BaseTimestamp)})
 	at := 0
 	if found.Batch == nil && err == nil {
 		found, at, err = log.FindAround(ctx, h)

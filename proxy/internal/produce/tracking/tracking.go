@@ -12,8 +12,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/topics"
-	"github.com/oncegate/oncegate/proxy/windows"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/windows"
 )
 
 // Config is what the steps of all connections share.
@@ -30,7 +30,7 @@ type Step struct {
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
-	asked  *step.View // the request that is being settled; it is read when needed
+	sent   *step.View // the request that is being settled; it is read when needed
 	ask    *ask.Broker
 
 	replaceValues func(i int)
@@ -39,8 +39,8 @@ type Step struct {
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
 // its record keys.
-func (s *Step) Init(cfg *Config, client *step.Client, view, asked *step.View, broker *ask.Broker, replaceValues func(i int)) {
-	s.cfg, s.client, s.conn, s.view, s.asked, s.ask = cfg, client, client.Conn, view, asked, broker
+func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, replaceValues func(i int)) {
+	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
 	s.replaceValues = replaceValues
 }
 
@@ -63,12 +63,12 @@ func (s *Step) Decide(p *step.Request) error {
 	producerID := int64(-1)
 	for i := range s.view.Partitions {
 		part, b := &s.view.Partitions[i], &p.Batches[i]
-		if b.Fate != step.Untracked || !sequenced(part) {
+		if b.Disposition != step.Untracked || !sequenced(part) {
 			continue
 		}
 		s.replaceValues(i)
 		if part.Batch.Transactional() {
-			b.Fate = step.Checked // the broker handles transactions
+			b.Disposition = step.Checked // the broker handles transactions
 			continue
 		}
 		b.Tracked.Batch = dedup.Batch{
@@ -96,7 +96,7 @@ func (s *Step) Decide(p *step.Request) error {
 }
 
 // isUndecided reports whether the batch has a sequence, and the core has given no verdict yet.
-func isUndecided(b *step.Batch) bool { return b.Fate == step.Untracked && b.Tracked.Link != 0 }
+func isUndecided(b *step.Batch) bool { return b.Disposition == step.Untracked && b.Tracked.Link != 0 }
 
 // submitAll gets a verdict on the undecided batches. It returns false if some of them have to wait.
 func (s *Step) submitAll(p *step.Request) bool {
@@ -117,12 +117,12 @@ func (s *Step) submitAll(p *step.Request) bool {
 		s.askKnown(p, unknown)
 		for _, i := range unknown {
 			b := &p.Batches[i]
-			if b.Fate != step.Local || b.Tracked.Known == dedup.Yes { // otherwise it stays held back
-				b.Fate, b.Own = step.Untracked, false
+			if b.Disposition != step.Local || b.Tracked.Known == dedup.Yes { // otherwise it stays held back
+				b.Disposition, b.HasLocalResponse = step.Untracked, false
 				done = s.submit(p, i) != dedup.Wait && done
 			}
-			if b.Fate == step.Local && b.Answer.ErrorCode != wire.None && b.NotLeader {
-				b.Reword(wire.NotLeaderOrFollower)
+			if b.Disposition == step.Local && b.Response.ErrorCode != wire.None && b.NotLeader {
+				b.ReplaceResponse(wire.NotLeaderOrFollower)
 			}
 		}
 	}
@@ -139,20 +139,20 @@ func (s *Step) submit(p *step.Request, i int) dedup.Kind {
 	}
 	switch v.Kind {
 	case dedup.Forward:
-		b.Fate = step.Tracked
+		b.Disposition = step.Tracked
 	case dedup.Hold:
-		b.AnswerLocally(step.Failure(v.Code))
+		b.RespondLocally(step.Failure(v.Code))
 		if v.MayBeStale {
 			return dedup.Ask
 		}
 	case dedup.Duplicate:
 		// If the topic is not confirmed, only the broker knows whether it still exists, and
 		// whether this client may learn what it holds.
-		if !s.ask.IsConfirmed(b.Tracked.Key.Topic) || s.client.OwnLogin.Load() {
-			b.Fate = step.Tracked
+		if !s.ask.IsConfirmed(b.Tracked.Key.Topic) || s.client.SASLPassthrough.Load() {
+			b.Disposition = step.Tracked
 			break
 		}
-		b.AnswerLocally(wire.PartitionAnswer{BaseOffset: v.Offset, LogAppendTime: step.UnknownTimestamp, LogStartOffset: step.UnknownOffset})
+		b.RespondLocally(wire.PartitionResponse{BaseOffset: v.Offset, LogAppendTime: step.UnknownTimestamp, LogStartOffset: step.UnknownOffset})
 	}
 	return v.Kind
 }

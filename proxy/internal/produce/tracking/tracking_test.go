@@ -25,7 +25,7 @@ func (c *conn) send(batch []byte) string {
 	c.t.Helper()
 	p := c.Read(batch)
 	expect(c.t, "error", c.Decide(p), nil)
-	if p.Batches[0].Fate != step.Local {
+	if p.Batches[0].Disposition != step.Local {
 		c.Queue = append(c.Queue, p)
 	}
 	return steptest.Outcome(c.t, p)
@@ -36,7 +36,7 @@ func (c *conn) answer(code int16, offset int64) string {
 	c.t.Helper()
 	p, told := c.Answer(code, offset)
 	expect(c.t, "error", c.Settle(p, 0, told), nil)
-	if !p.Batches[0].Own {
+	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
 	return steptest.Outcome(c.t, p)
@@ -63,7 +63,7 @@ func TestRetryIsAnsweredOnAnyConnection(t *testing.T) {
 
 func TestOnlyTheBrokerAnswersAClientWithItsOwnLogin(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
-	c.Client.OwnLogin.Store(true)
+	c.Client.SASLPassthrough.Store(true)
 	c.send(batch(0, "a"))
 	c.answer(wire.None, 40)
 	expect(t, "retry", c.send(batch(0, "a")), "send a as 7/0")
@@ -117,5 +117,5 @@ func TestDuplicateSequenceIsASuccess(t *testing.T) {
 func TestPlainBatchIsLeftAlone(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
 	expect(t, "batch", c.send(steptest.Plain("a")), "send a as -1/-1")
-	expect(t, "fate", c.Queue[0].Batches[0].Fate, step.Untracked)
+	expect(t, "fate", c.Queue[0].Batches[0].Disposition, step.Untracked)
 }

@@ -1,0 +1,86 @@
+package joinplan
+
+import "slices"
+
+// Use is one record of a group.
+type Use struct {
+	Key     uint64
+	Content uint16 // a digest
+	Request int
+}
+
+// Apart says which batches of a group can't be decided with the others, since they have keys in common. A batch
+// would fill the other one's slot before that is written. uses yields the records of a batch, in their order.
+// The result has Answer for the batches that stay; it is nil if all do.
+//
+// The batch stays that has the key first. If each has some key first, it matters only for different contents.
+func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
+	type user struct {
+		batch, request int
+		content        uint16
+	}
+	firsts, differ, again := make(map[uint64]user), false, mayRepeat(batches, uses)
+	for batch := range batches {
+		uses(batch, func(u Use) {
+			if !again.has(u.Key) {
+				return
+			}
+			first, met := firsts[u.Key]
+			if !met || u.Request < first.request {
+				firsts[u.Key] = user{batch, u.Request, u.Content}
+			}
+			if !met || first.batch == batch {
+				return
+			}
+			if then == nil {
+				then = make([]Action, batches)
+			}
+			if differ = differ || u.Content != first.content; u.Request < first.request {
+				then[first.batch] = Postpone
+			} else {
+				then[batch] = Postpone
+			}
+		})
+	}
+	switch {
+	case then == nil || slices.Contains(then, Respond):
+	case differ:
+		return slices.Repeat([]Action{Split}, batches)
+	default:
+		then[0] = Respond
+	}
+	return then
+}
+
+// sieve is a set of keys that may also have some which were never added. It has a bit for each hash.
+type sieve []uint64
+
+func (s sieve) bit(key uint64) (word *uint64, mask uint64) {
+	return &s[key>>6&uint64(len(s)-1)], 1 << (key & 63)
+}
+
+func (s sieve) has(key uint64) bool {
+	word, mask := s.bit(key)
+	return *word&mask != 0
+}
+
+// mayRepeat returns the keys that are used more than once, and a few others. A map of all keys would take
+// as long as their digests.
+func mayRepeat(batches int, uses func(batch int, yield func(Use))) (again sieve) {
+	count, words := 0, 1
+	for batch := range batches {
+		uses(batch, func(Use) { count++ })
+	}
+	for words < count {
+		words *= 2
+	}
+	once, again := make(sieve, words), make(sieve, words)
+	for batch := range batches {
+		uses(batch, func(u Use) {
+			met, mask := once.bit(u.Key)
+			twice, _ := again.bit(u.Key)
+			*met, *twice = *met|mask, *twice|*met&mask
+		})
+	}
+	return again
+}

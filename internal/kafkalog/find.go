@@ -1,0 +1,126 @@
+package kafkalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// Limits for searching a log.
+const (
+	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
+	searchAttempts = 5    // at the log's end, since the batch may not be on all in-sync replicas yet
+	searchPause    = 100 * time.Millisecond
+)
+
+// ClockSlack is how much the clocks of brokers and clients may differ.
+const ClockSlack = time.Minute
+
+// Search says which batch is looked for, and where.
+type Search struct {
+	ProducerID   int64
+	Epoch        int16
+	BaseSequence int32     // the sequence of its first record
+	From         int64     // a lower bound for its offset; negative if none is known
+	Since        time.Time // if From is negative, a lower bound for its timestamp
+	Reach        resolver.Reach
+}
+
+// Found is a batch in a log. Batch is nil if none was found.
+type Found struct {
+	Offset int64
+	Batch  []byte
+}
+
+// matches reports whether a batch has the stamp that is looked for, or the mark that the
+// emulator writes instead of that stamp.
+func (s *Search) matches(h *wire.BatchHeader) bool {
+	if h.ProducerID == s.ProducerID && h.ProducerEpoch == s.Epoch && h.BaseSequence == s.BaseSequence {
+		return true
+	}
+	return IsMarked(h, emulate.Batch{ProducerID: s.ProducerID, Epoch: s.Epoch, First: s.BaseSequence})
+}
+
+// fromFollowers is the first version of Fetch that a follower answers (KIP-392, Kafka 2.4).
+const fromFollowers = 11
+
+// Find looks for a batch. It can read only what all in-sync replicas have. If they don't
+// have all that s.Reach asks for, the error is ErrNotCommitted.
+func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
+	if s.From < 0 {
+		s.From, err = r.OffsetSince(ctx, s.Since.Add(-ClockSlack))
+		if err != nil {
+			return Found{}, err
+		}
+	}
+	found, err = r.search(ctx, &s)
+	if s.Reach != resolver.Committed || !r.onlyBroker || !IsElsewhere(err) {
+		return found, err
+	}
+	// A follower may lag. So only a batch that it has proves anything.
+	follower := Reader{Ask: r.Ask, Topic: r.Topic, Index: r.Index, Versions: Versions{fetch: max(fromFollowers, r.Versions.fetch)}}
+	found, _ = follower.search(ctx, &s)
+	if found.Batch == nil {
+		return Found{}, err
+	}
+	return found, nil
+}
+
+// search looks for a batch at one broker, from the offset s.From on.
+func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
+	end := int64(-1) // the end of the leader's log; it is asked for once
+	if s.Reach == resolver.Written {
+		end, err = r.Offset(ctx, AsReplica, Newest)
+		if err != nil {
+			end, s.Reach = -1, resolver.Awaited
+		}
+	}
+	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
+	for attempt := 0; attempt < searchAttempts; {
+		before := r.highWatermark
+		span.From, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
+			if s.matches(h) {
+				found = Found{h.BaseOffset, raw}
+			}
+		})
+		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
+			return Found{}, nil
+		}
+		if err != nil || found.Batch != nil || s.Reach == resolver.Committed || s.Reach == resolver.Written && r.highWatermark >= end {
+			return found, err
+		}
+		if end < 0 {
+			end, err = r.Offset(ctx, AsReplica, Newest)
+			if IsTemporary(err) || ctx.Err() != nil { // other errors mean that the service does not offer this
+				return Found{}, cmp.Or(err, ctx.Err())
+			}
+		}
+		if catchingUp := before < r.highWatermark && r.highWatermark < end; !catchingUp {
+			attempt++
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
+			break
+		}
+		if err := sleep(ctx, searchPause); err != nil {
+			return Found{}, err
+		}
+	}
+	if r.highWatermark < end {
+		return Found{}, ErrNotCommitted
+	}
+	return Found{}, nil
+}
+
+// IsMarked reports whether a stored batch has the mark that the emulator gives b. See
+// emulate.Batch.Mark.
+func IsMarked(h *wire.BatchHeader, b emulate.Batch) bool {
+	epoch, sequence := b.Mark()
+	return h.ProducerID < 0 && h.ProducerEpoch == epoch && h.BaseSequence == sequence
+}

@@ -1,0 +1,125 @@
+package kafkalog
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/test/batches"
+)
+
+// broker has one batch with one record in each partition.
+type broker struct {
+	batch    []byte
+	room     int  // how many batches fit into a response
+	follower bool // it leads no partition
+	fetches  int
+}
+
+func (b *broker) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	switch req := req.(type) {
+	case *kmsg.ListOffsetsRequest:
+		topic := kmsg.ListOffsetsResponseTopic{Topic: "orders"}
+		for _, p := range req.Topics[0].Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: 1})
+		}
+		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{topic}}, nil
+	case *kmsg.FetchRequest:
+		b.fetches++
+		topic := kmsg.FetchResponseTopic{Topic: "orders"}
+		for n, p := range req.Topics[0].Partitions {
+			part := kmsg.FetchResponseTopicPartition{Partition: p.Partition, HighWatermark: 1}
+			switch {
+			case b.follower && req.Version < fromFollowers:
+				part.ErrorCode = wire.NotLeaderOrFollower
+			case p.FetchOffset > 0:
+			case n < b.room:
+				part.RecordBatches = b.batch
+			case n == b.room:
+				part.RecordBatches = b.batch[:20]
+			}
+			topic.Partitions = append(topic.Partitions, part)
+		}
+		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{topic}}, nil
+	}
+	return req.ResponseKind(), nil
+}
+
+func stamped(producerID int64, epoch int16, first int32) []byte {
+	h := batches.Plain()
+	h.ProducerID, h.ProducerEpoch, h.FirstSequence = producerID, epoch, first
+	return batches.Of(h, kmsg.Record{Value: []byte("v")})
+}
+
+// In a Kafka without idempotence, a batch has a mark instead of its stamp.
+func TestEverySearchKnowsMarks(t *testing.T) {
+	t.Parallel()
+	epoch, sequence := emulate.Batch{ProducerID: 7, First: 3}.Mark()
+	for _, reach := range []resolver.Reach{resolver.Awaited, resolver.Written, resolver.Committed} {
+		b := &broker{batch: stamped(-1, epoch, sequence), room: 1}
+		r := Reader{Ask: b.ask, Topic: "orders"}
+		found, err := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3, Reach: reach})
+		if found.Batch == nil || err != nil {
+			t.Errorf("reach %d: not found; %v", reach, err)
+		}
+	}
+}
+
+// A client's connection may lead to a follower. What that shows is stored. What it lacks may be, too.
+func TestSearchAtAFollower(t *testing.T) {
+	t.Parallel()
+	b := &broker{batch: stamped(7, 0, 3), room: 1, follower: true}
+	log := (&ClientConn{Ask: b.ask}).Log("orders", 0)
+	found, err := log.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3, Reach: resolver.Committed})
+	if found.Batch == nil || err != nil {
+		t.Errorf("a batch that it has is not found; %v", err)
+	}
+	_, err = log.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 4, Reach: resolver.Committed})
+	if !errors.Is(err, sarama.ErrNotLeaderForPartition) {
+		t.Errorf("the error for another batch is %v", err)
+	}
+}
+
+// A merged response has room for only some partitions. The others are asked for again, together.
+func TestEachWithFullResponses(t *testing.T) {
+	t.Parallel()
+	b := &broker{batch: stamped(7, 0, 3), room: 2}
+	r := Reader{Ask: b.ask, Topic: "orders"}
+	indexes := []int32{4, 2, 9, 0, 5, 1}
+	var seen []int32
+	err := r.Each(t.Context(), indexes, func(n int, r *Reader) {
+		found, _ := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3, Reach: resolver.Written})
+		if found.Batch != nil && r.Index == indexes[n] {
+			seen = append(seen, r.Index)
+		}
+	})
+	if !slices.Equal(seen, indexes) || b.fetches != 3 || err != nil {
+		t.Errorf("found in %v with %d requests; %v", seen, b.fetches, err)
+	}
+}
+
+// Nothing more is sent over a connection that has failed, and every reader learns of it.
+func TestEachAfterAFailure(t *testing.T) {
+	t.Parallel()
+	asked, failed := 0, 0
+	r := Reader{Topic: "orders", Ask: func(context.Context, kmsg.Request) (kmsg.Response, error) {
+		asked++
+		return nil, io.EOF
+	}}
+	err := r.Each(t.Context(), []int32{0, 1, 2}, func(_ int, r *Reader) {
+		if _, err := r.Find(t.Context(), Search{Reach: resolver.Written}); err != nil {
+			failed++
+		}
+	})
+	if asked != 1 || failed != 3 || err != io.EOF {
+		t.Errorf("%d requests, %d readers have failed; %v", asked, failed, err)
+	}
+}

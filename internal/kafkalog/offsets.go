@@ -1,0 +1,89 @@
+package kafkalog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Arguments of Offset.
+const (
+	Newest     = -1 // instead of a time
+	Oldest     = -2
+	AsConsumer = -1 // instead of a replica
+	AsReplica  = 0
+)
+
+// firstLocal asks for the first record that is not only in remote storage (KIP-405).
+const (
+	firstLocal     = -4 // instead of a time
+	withFirstLocal = 8  // the version of ListOffsets
+)
+
+// ListOffsetsRequest returns a request for the same offset in several partitions. See Reader.Offset.
+func ListOffsetsRequest(topic string, replica int32, at int64, indexes ...int32) *kmsg.ListOffsetsRequest {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version, req.ReplicaID = 1, replica // Kafka 0.10.1
+	if at == firstLocal {
+		req.Version = withFirstLocal
+	}
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
+	for _, index := range indexes {
+		part := kmsg.NewListOffsetsRequestTopicPartition()
+		part.Partition, part.Timestamp = index, at
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
+	}
+	return req
+}
+
+// Offset returns the offset of the first record with a timestamp not before at, −1 if there is
+// none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
+// replicas have, for a replica all that the leader has.
+func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
+	resp, err := r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, r.Index))
+	if err != nil {
+		return 0, err
+	}
+	problem := sarama.ErrIncompleteResponse
+	if topics := resp.(*kmsg.ListOffsetsResponse).Topics; len(topics) == 1 && len(topics[0].Partitions) == 1 {
+		p := &topics[0].Partitions[0]
+		if p.ErrorCode == 0 {
+			return p.Offset, nil
+		}
+		problem = sarama.KError(p.ErrorCode)
+	}
+	return 0, fmt.Errorf("can't get the offset of %s/%d: %w", r.Topic, r.Index, problem)
+}
+
+// OffsetSince returns the offset of the first record with a timestamp not before since, or the end
+// of the log if there is none.
+func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error) {
+	// The end comes first: a batch may be stored between the two requests.
+	end, err := r.Offset(ctx, AsConsumer, Newest)
+	if err != nil {
+		return 0, err
+	}
+	offset, err := r.Offset(ctx, AsConsumer, max(0, since.UnixMilli()))
+	if err == nil && offset < 0 {
+		offset = end
+	}
+	return offset, err
+}
+
+// Start returns the offset of the log's first record. The right to write is enough for this.
+func (r *Reader) Start(ctx context.Context) (int64, error) {
+	return r.Offset(ctx, AsConsumer, Oldest)
+}
+
+// End returns the offset of the log's next record. It counts what only the leader has, if the
+// broker tells that: with acks=1, such records are acknowledged.
+func (r *Reader) End(ctx context.Context) (int64, error) {
+	end, err := r.Offset(ctx, AsReplica, Newest)
+	if IsFinal(err) {
+		return r.Offset(ctx, AsConsumer, Newest)
+	}
+	return end, err
+}

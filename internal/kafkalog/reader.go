@@ -1,0 +1,225 @@
+// Package kafkalog reads and writes a partition's log at its leader.
+//
+// A Reader uses one connection. Its Read is the one loop that walks through a log, and decides where it
+// ends. Its Find is the one search for a slot. A Log gets its readers from a Route.
+package kafkalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/wire"
+)
+
+// Ask sends a request to a broker and returns the response.
+type Ask = func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+// Reader reads a partition's log. It is for one goroutine.
+type Reader struct {
+	Ask   Ask // must ask the partition's leader
+	Topic string
+	Index int32
+	// Versions may be those of an earlier reader of the same connection. That saves a request.
+	Versions Versions
+
+	onlyBroker bool // no other broker can be asked, so a search also tries a follower
+
+	highWatermark int64         // the high watermark at the last read: all in-sync replicas have what lies below it
+	wait          time.Duration // how long the broker may take for records below that; see readNext
+}
+
+// Versions holds the versions of requests for one connection. Each is 0 until the broker was asked.
+type Versions struct{ fetch, produce int16 }
+
+// Span says which part of a log is read.
+type Span struct {
+	From     int64
+	End      int64         // an offset, ToCommitted or ToLeadersEnd
+	Reads    int           // the maximum number of reads of 1 MiB; 0 for no limit
+	Patience time.Duration // how long to wait for followers that make no progress
+	// SkipDeleted makes the reader go on at the log's start if Kafka has deleted the next record.
+	SkipDeleted bool
+	// Until is asked after each read, and ends the reading if it reports true. It may be nil.
+	Until func() bool
+}
+
+// Values of Span.End.
+const (
+	// ToCommitted is the end of what all in-sync replicas have at the last read.
+	ToCommitted = -1
+	// ToLeadersEnd is the end of what the leader has now. Others may keep writing, and then the followers
+	// never reach a later end.
+	ToLeadersEnd = -2
+)
+
+const (
+	// Pause is the time after which the log is read again if the followers lag.
+	Pause = 50 * time.Millisecond
+	// UsualPatience is enough for followers that work.
+	UsualPatience = time.Second
+)
+
+// Read calls each for the batches of a span (Fetch; needs READ on the topic). It reads at least once,
+// and only what all in-sync replicas have. each may also get batches after the span's end.
+//
+// It returns the offset after the last batch, also with an error: the caller can go on from there.
+// Without an error, and unless Until has ended it, the span has no further batch. The errors include
+// ErrNotCommitted, ErrWithheld, ErrTooMuch, and sarama.ErrOffsetOutOfRange if the log does not have
+// the offset. After an error of the connection, the reader can't be used any more.
+func (r *Reader) Read(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+	next, err = r.walk(ctx, s, each)
+	if err != nil {
+		err = fmt.Errorf("can't read %s/%d at offset %d: %w", r.Topic, r.Index, next, err)
+	}
+	return next, err
+}
+
+// ReadUpTo works like Read, but a partial result is no error. It stops at end or after the given number of
+// reads of 1 MiB, and skips what Kafka has deleted.
+func (r *Reader) ReadUpTo(ctx context.Context, from, end int64, reads int, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+	if reads <= 0 {
+		return from, nil
+	}
+	next, err = r.Read(ctx, Span{From: from, End: max(0, end), Reads: reads, Patience: UsualPatience, SkipDeleted: true}, each)
+	if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) {
+		err = nil
+	}
+	return next, err
+}
+
+// walk does the work of Read.
+func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (from int64, err error) {
+	from, end := s.From, s.End
+	if end < 0 {
+		end = math.MaxInt64
+	}
+	var lagging time.Time // since when the followers have made no progress; zero if they don't lag
+	for reads := 0; ; {
+		// After a pause, another leader may have a shorter log.
+		if s.End == ToLeadersEnd && (reads == 0 || !lagging.IsZero()) {
+			current, err := r.Offset(ctx, AsReplica, Newest)
+			if err != nil {
+				return from, err
+			}
+			end = min(end, current)
+			if from > end { // the log was cut off, or the topic was created again
+				return from, sarama.ErrOffsetOutOfRange
+			}
+		}
+		next, err := r.readNext(ctx, from, each)
+		if s.SkipDeleted && errors.Is(err, sarama.ErrOffsetOutOfRange) {
+			next, err = r.skipDeleted(ctx, from)
+		} else if s.End == ToCommitted {
+			end = r.highWatermark
+		}
+		switch {
+		case err != nil:
+			return from, err
+		case next >= end, s.Until != nil && s.Until():
+			return next, nil
+		case next > from:
+			from, lagging = next, time.Time{}
+			reads++
+			if reads == s.Reads {
+				return from, ErrTooMuch
+			}
+		case r.highWatermark >= end: // compaction has removed the rest
+			return from, nil
+		case !lagging.IsZero() && time.Since(lagging) >= s.Patience:
+			return from, ErrNotCommitted
+		default:
+			lagging = cmp.Or(lagging, time.Now())
+			if err := sleep(ctx, Pause); err != nil {
+				return from, err
+			}
+		}
+	}
+}
+
+// skipDeleted returns the log's start if Kafka has deleted the offset from. It returns an error if the
+// offset is missing for another reason.
+func (r *Reader) skipDeleted(ctx context.Context, from int64) (int64, error) {
+	start, err := r.Start(ctx)
+	if err == nil && start <= from { // the log ends before from
+		err = sarama.ErrOffsetOutOfRange
+	}
+	return start, err
+}
+
+// How long a broker may take for records that it has not sent at once. The time doubles.
+const (
+	firstWait = 500 * time.Millisecond // as consumers wait by default
+	maxWait   = 4 * time.Second
+)
+
+// readNext reads the next batches, and returns the offset after them. It returns from only if there is
+// no batch between from and r.highWatermark.
+//
+// So an empty response below the high watermark is not the end. Kafka 3.6 and 3.7 give one if remote
+// storage takes longer than the request waits, and later versions after a time of their own. The
+// request is then repeated with a longer wait, which the reader keeps.
+func (r *Reader) readNext(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+	for checked := false; ; {
+		var wait time.Duration
+		if from < r.highWatermark { // at the end, the broker would wait for new records
+			wait = r.wait
+		}
+		batches, err := r.fetch(ctx, from, wait)
+		if err != nil {
+			return from, err
+		}
+		next = max(from, headers(batches, each))
+		if next > from || from >= r.highWatermark {
+			return next, nil
+		}
+		if wait > 0 && len(batches) == 0 && !checked {
+			if gone, err := r.mayBeCompactedAway(ctx, from); gone || err != nil {
+				return from, err
+			}
+			checked = true
+		}
+		if wait >= maxWait {
+			return from, ErrWithheld
+		}
+		r.wait = max(r.wait, 2*wait, firstWait)
+	}
+}
+
+// mayBeCompactedAway reports whether compaction explains an empty response: it may remove the last
+// batches of a log. Only what the broker tells can rule that out.
+func (r *Reader) mayBeCompactedAway(ctx context.Context, from int64) (bool, error) {
+	offered, err := r.Offered(ctx)
+	if err != nil {
+		return false, err
+	}
+	if offered[kmsg.ListOffsets].MaxVersion >= withFirstLocal {
+		local, err := r.Offset(ctx, AsConsumer, firstLocal)
+		switch {
+		case err == nil && from < local: // Kafka does not compact topics with remote storage
+			return false, nil
+		case err != nil && !IsFinal(err):
+			return false, err
+		}
+	}
+	if offered[kmsg.DescribeConfigs].MaxVersion < settingsVersion {
+		return true, nil
+	}
+	compacts, known, err := r.Compacts(ctx)
+	return err == nil && (compacts || !known), err
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,51 @@
+package kafkalog
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// settingsVersion is the version of DescribeConfigs. Kafka 4 accepts no older one.
+const settingsVersion = 1
+
+// DescribeConfigsRequest returns a request for some settings of topics.
+func DescribeConfigsRequest(topics []string, names ...string) *kmsg.DescribeConfigsRequest {
+	const aTopic = 2
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version = settingsVersion
+	for _, topic := range topics {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: aTopic, ResourceName: topic, ConfigNames: names})
+	}
+	return req
+}
+
+const policy = "cleanup.policy"
+
+// AboutPolicy returns the request of Compacts.
+func AboutPolicy(topic string) *kmsg.DescribeConfigsRequest {
+	return DescribeConfigsRequest([]string{topic}, policy)
+}
+
+// Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
+// topic). known is false if the broker does not say.
+func (r *Reader) Compacts(ctx context.Context) (compacts, known bool, err error) {
+	resp, err := r.Ask(ctx, AboutPolicy(r.Topic))
+	if err != nil {
+		return false, false, err
+	}
+	for _, resource := range resp.(*kmsg.DescribeConfigsResponse).Resources {
+		if err := sarama.KError(resource.ErrorCode); resource.ErrorCode != 0 && !IsFinal(err) {
+			return false, false, fmt.Errorf("can't get the settings of %s: %w", r.Topic, err)
+		}
+		for _, one := range resource.Configs {
+			if one.Name == policy && one.Value != nil {
+				return strings.Contains(*one.Value, "compact"), true, nil
+			}
+		}
+	}
+	return false, false, nil
+}

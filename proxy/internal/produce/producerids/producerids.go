@@ -1,0 +1,238 @@
+// Package producerids gets producer ids of Oncegate's own for a connection, and finds a lane for each batch
+// that needs one.
+package producerids
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/pidpool"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Config is what the producers of all connections share.
+type Config struct {
+	*step.Common
+	Pool           *pidpool.Pool
+	ConnGeneration *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
+}
+
+// Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
+// it is for the goroutine that reads the requests.
+type Producers struct {
+	// HandlesAt is the version of the topics' handles in the request that is being decided on.
+	HandlesAt uint64
+
+	cfg    *Config
+	client *step.Client
+	conn   step.Conn
+	view   *step.View
+	ask    *ask.Broker
+
+	all     []*pidpool.Producer // changed under conn's lock
+	next    int                 // the one that had a free lane last; it is tried first
+	widened int                 // see Widen
+	count   atomic.Int32        // len(all) after the last Add
+	leasing atomic.Bool         // see leaseAhead
+	wanted  atomic.Bool         // a batch waits until another one is answered
+}
+
+// Init prepares s for a client, whose requests are read into view.
+func (s *Producers) Init(cfg *Config, client *step.Client, view *step.View, broker *ask.Broker) {
+	s.cfg, s.client, s.conn, s.view, s.ask = cfg, client, client.Conn, view, broker
+}
+
+// All returns the producers. The caller must not change the list.
+func (s *Producers) All() []*pidpool.Producer { return s.all }
+
+// HadAny reports whether the connection has ever had a producer. Any goroutine may call it.
+func (s *Producers) HadAny() bool { return s.count.Load() > 0 }
+
+// Close gives all producers back.
+func (s *Producers) Close() {
+	for _, p := range s.all {
+		s.giveBack(p)
+	}
+}
+
+// NamesByID is the first Produce version that names topics by id (KIP-516).
+const NamesByID = 13
+
+// need returns what a producer must suit to stamp the session's request.
+func (s *Producers) need() pidpool.Need {
+	return pidpool.Need{
+		Topics: s.client.Topics, Version: s.HandlesAt, ConnGeneration: s.cfg.ConnGeneration.Load(), ByID: s.view.Header.Version >= NamesByID,
+		Passthrough: s.client.SASLPassthrough.Load(), User: s.client.User, Confirmed: s.ask.Confirmed(),
+	}
+}
+
+// giveBack lets other sessions use a producer.
+func (s *Producers) giveBack(p *pidpool.Producer) {
+	s.tell(p, s.cfg.Departed.Note)
+	s.cfg.Pool.Put(p)
+}
+
+// Ensure makes sure that the session has a producer that can stamp its request, and
+// gives back those that can't.
+func (s *Producers) Ensure() error {
+	need := s.need()
+	for i := len(s.all) - 1; i >= 0; i-- {
+		if p := s.all[i]; !p.Suits(&need) {
+			s.giveBack(p)
+			s.conn.Lock()
+			s.all = slices.Delete(s.all, i, i+1)
+			s.conn.Unlock()
+		}
+	}
+	if len(s.all) > 0 {
+		return nil
+	}
+	return s.Add()
+}
+
+// Add gives the session one more producer, a free one or a new one.
+func (s *Producers) Add() (err error) {
+	need := s.need()
+	p := s.cfg.Pool.Take(&need)
+	if p == nil {
+		if p, err = s.newProducer(); err != nil {
+			return err
+		}
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	s.all = append(s.all, p)
+	s.count.Store(int32(len(s.all)))
+	return nil
+}
+
+// newProducer returns a producer with an id that the brokers have just given.
+func (s *Producers) newProducer() (*pidpool.Producer, error) {
+	if s.client.SASLPassthrough.Load() {
+		return s.newProducerOfClient()
+	}
+	s.conn.Flush()
+	need := s.need() // before the id is given
+	id, epoch, err := s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
+	if errors.Is(err, upstream.ErrOtherCluster) || !s.client.SameCluster() { // the client has to connect again
+		s.conn.Kill()
+		return nil, s.client.Ctx.Err()
+	}
+	if err != nil {
+		return nil, s.noProducer(err)
+	}
+	return pidpool.New(id, epoch, &need, 0), nil
+}
+
+// LeaderMoved records that a client gets NOT_LEADER_OR_FOLLOWER for a batch with a producer id of Oncegate's. version
+// is that of its request. Any goroutine may call it.
+func (s *Producers) LeaderMoved(at topics.Partition, version int16) {
+	s.ask.DoubtLeader(at)
+	s.leaseAhead(version)
+}
+
+// NoteLocalResponse calls LeaderMoved if that is the answer to batch i after a write beside the request.
+func (s *Producers) NoteLocalResponse(p *step.Request, i int) {
+	b, part := &p.Batches[i], &s.view.Partitions[i]
+	if b.Disposition == step.Local && b.Response.ErrorCode == wire.NotLeaderOrFollower && !p.Acks0 {
+		s.LeaderMoved(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, p.Version)
+	}
+}
+
+// leaseAhead makes sure that the pool has as many producers as this connection has needed: for the next leader's
+// connection, or for Widen. It does not wait.
+func (s *Producers) leaseAhead(version int16) {
+	cfg, known := s.cfg, s.client.Topics
+	if s.client.SASLPassthrough.Load() || cfg.Dialer.Emulates() || s.leasing.Swap(true) {
+		return
+	}
+	need := pidpool.Need{Topics: known, Version: known.Version(), ConnGeneration: cfg.ConnGeneration.Load(), ByID: version >= NamesByID}
+	var leases sync.WaitGroup
+	for range max(1, s.count.Load()) {
+		if p := cfg.Pool.Take(&need); p != nil {
+			defer cfg.Pool.Put(p)
+			continue
+		}
+		leases.Go(func() {
+			id, epoch, err := cfg.Cluster.LeaseProducerID(known.ClusterID())
+			if err == nil && known == cfg.Kafka.Topics() { // otherwise whoever needs an id asks again, and reports the error
+				cfg.Pool.Put(pidpool.New(id, epoch, &need, 0))
+			}
+		})
+	}
+	go func() {
+		leases.Wait()
+		s.leasing.Store(false)
+	}()
+}
+
+// newProducerOfClient returns a producer whose id the client's own login gets.
+func (s *Producers) newProducerOfClient() (*pidpool.Producer, error) {
+	if err := s.ask.CheckForStamps(); err != nil || s.ask.Unstampable() {
+		return nil, cmp.Or(err, ask.ErrUnstampable)
+	}
+	witness := uint32(0)
+	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		handle := s.client.Topics.Known(part.Topic, part.TopicID)
+		if s.ask.IsConfirmed(handle) {
+			witness = handle
+			break
+		}
+	}
+	if witness == 0 {
+		return nil, ask.ErrUnstampable // the broker doesn't know the topics, and will refuse the batches
+	}
+	id, epoch, err := s.ask.ProducerID()
+	if err != nil {
+		return nil, err
+	}
+	need := s.need()
+	return pidpool.New(id, epoch, &need, witness), nil
+}
+
+func (s *Producers) noProducer(err error) error {
+	if errors.Is(err, upstream.ErrNoProducerIDs) {
+		s.ask.NoteUnstampable(err)
+		return ask.ErrUnstampable
+	}
+	s.client.Log().Warn("no producer id for a client's batch; the client gets a retriable error", zap.Error(err))
+	return err
+}
+
+// Look adds what the producers have stamped to the status page. Any goroutine may call it.
+func (s *Producers) Look(lines roster.Lines) {
+	s.conn.Lock()
+	all := slices.Clone(s.all)
+	s.conn.Unlock()
+	for _, p := range all {
+		s.tell(p, lines.Add)
+	}
+}
+
+// tell calls f for each partition that a producer has stamped batches for in this session.
+func (s *Producers) tell(p *pidpool.Producer, f func(roster.Line, roster.Entry)) {
+	p.Look(s.client.Link, func(v pidpool.View) {
+		w, how := roster.Entry{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.cfg.Clock.At(v.Used)}, roster.ByStamp
+		if v.InFlight {
+			w.InFlight = 1
+		}
+		if v.Keyed {
+			how = roster.ByKey
+		}
+		if w.Stored+w.InFlight > 0 {
+			f(roster.Line{Owner: s.client.Owner(), Topic: v.Topic, Partition: v.Index, How: how}, w)
+		}
+	})
+}

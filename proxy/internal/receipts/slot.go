@@ -1,0 +1,124 @@
+package receipts
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/retries"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Writer writes a batch to a partition, and returns the broker's answer.
+type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
+
+// Fill writes the claimed records of a batch into the slot of an older one, and tells the core what
+// the broker says. If it returns an error code, the client gets that. If the caller has sent the records
+// already, batch is nil, and write only waits for the answer.
+func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
+	var answer *kmsg.ProduceResponseTopicPartition
+	if batch != nil {
+		batch, err = records.ForSlot(batch, v)
+	}
+	if err == nil {
+		answer, err = write(batch)
+	}
+	r.change(func(t *stamp.Table) {
+		// The task is made only now, since others may have written into the slot meanwhile.
+		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotOf(v.Copy, true)})
+		if err != nil {
+			task.Failed(resolver.Failure)
+		} else {
+			task.Answered(produceerr.Response{Code: answer.ErrorCode, Offset: answer.BaseOffset, LogStart: answer.LogStartOffset})
+		}
+		res, state := task.Result(), stamp.Unknown // even after a refusal, an earlier write may have filled the slot
+		switch {
+		case res.Outcome == resolver.Stored:
+			state, stored = stamp.Stored, true
+		case res.Outcome == resolver.Empty:
+			t.Close(v.Copy)
+		case res.Why == resolver.Full:
+			state = stamp.Taken
+			limitSearches(v.Copy, res.Answer)
+		case err == nil:
+			code = answer.ErrorCode
+		}
+		t.Filled(v, state, res.Offset)
+	})
+	return stored, code, err
+}
+
+// Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
+type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
+
+// finderLog is a log that can only be searched.
+type finderLog struct {
+	kafkalog.PartitionLog
+	find  Finder
+	topic string
+	index int32
+}
+
+func (l finderLog) Find(ctx context.Context, s kafkalog.Search) (found kafkalog.Found, err error) {
+	found.Offset, found.Batch, err = l.find(ctx, l.topic, l.index, s.ProducerID, s.Epoch, s.BaseSequence, s.From, s.Since)
+	return found, err
+}
+
+// ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
+var ErrNotFound = errors.New("the log does not show what fills a slot")
+
+// Search looks in the log for what fills a copy's slot. If no broker answers, it returns an error,
+// and the client has to send its batch again. If the log can't be read at all, the records count as
+// new.
+func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
+	r.mu.Lock()
+	task := resolver.Task{Goal: resolver.ReadStored, From: c.Offset}
+	if c.State == stamp.Taken {
+		task.Goal = resolver.ReadTaken
+	}
+	r.mu.Unlock()
+	res := resolve.Run(ctx, resolve.Job{
+		Task:   task,
+		Log:    finderLog{find: find, topic: topic, index: c.Place.Partition},
+		Search: kafkalog.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, BaseSequence: c.Slot.First, Since: time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp)},
+	})
+	var held []stamp.Record
+	switch {
+	case res.Outcome == resolver.Holds:
+		held, _ = records.StoredDigests(res.Held, r.seed) // nil if it can't be read
+	case res.Outcome == resolver.Empty:
+	case res.Why == resolver.NotShown:
+		if !r.searchedInVain(c) {
+			return ErrNotFound
+		}
+	case ctx.Err() != nil, upstream.IsTemporary(res.Err), res.Why != resolver.Unreadable && !r.searchedInVain(c):
+		return res.Err
+	default:
+		r.lapses.Add(1)
+		retries.Of(r).Unreadable(c)
+		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
+			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
+	}
+	r.change(func(t *stamp.Table) { t.Find(c, held, res.Offset) })
+	return nil
+}
+
+// MaxSearches is how often the log is searched for a copy before Oncegate gives up.
+const MaxSearches = 50
+
+// searchedInVain counts a failed search, and reports whether Oncegate should give up.
+func (r *Table) searchedInVain(c *stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.Searches++
+	return c.Searches >= MaxSearches
+}

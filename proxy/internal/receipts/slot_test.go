@@ -1,0 +1,40 @@
+package receipts
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/IBM/sarama"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// While brokers restart, clients retry quickly, and every search fails. Oncegate must not give up
+// on a copy for that, or its retry would be stored again.
+func TestSearchesThatFail(t *testing.T) {
+	for failure, givesUp := range map[error]bool{
+		upstream.ErrNotCommitted:       false,
+		sarama.ErrLeaderNotAvailable:   false,
+		errors.New("the log is wrong"): true,
+	} {
+		r := New(Config{Memory: 1 << 20, Log: zap.NewNop()})
+		var c *stamp.Copy
+		r.change(func(t *stamp.Table) {
+			c = t.Open(place, stamp.Slot{}, stamp.Taken, unknownOffset, 0)
+			t.Read(c, []stamp.Record{{Sum: 1}})
+		})
+		find := func(context.Context, string, int32, int64, int16, int32, int64, time.Time) (int64, []byte, error) {
+			return 0, nil, failure
+		}
+		for range MaxSearches {
+			_ = r.Search(t.Context(), c, "orders", find, zap.NewNop())
+		}
+		if c.Gone() != givesUp {
+			t.Errorf("%v: gave up: %t", failure, c.Gone())
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package receipts
+
+import (
+	"context"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// tailReads is how much of a log is read for one retry, in MiB. If more lies behind a copy, its
+// records are stored again.
+const tailReads = 64
+
+// ReadTail carries out a Read verdict for a batch.
+func (r *Table) ReadTail(ctx context.Context, log *upstream.LogView, tail *stamp.Tail, batch []stamp.Record, from int64) error {
+	tail.Begin(batch, from)
+	behind, err := log.Read(ctx, from, tail.End(), tailReads, func(h *wire.BatchHeader, raw []byte) {
+		if h.Control() || h.BaseOffset >= tail.End() {
+			return
+		}
+		digests, err := records.StoredDigests(raw, r.seed)
+		if err != nil {
+			tail.Hide(h.BaseOffset + int64(h.LastOffsetDelta) + 1)
+		}
+		for i, one := range digests {
+			tail.Add(h.BaseOffset+int64(i), one)
+		}
+	})
+	if behind < tail.End() {
+		tail.Hide(tail.End())
+	}
+	return err
+}
