@@ -59,7 +59,7 @@ func (p *Proxy) noticeLosses() {
 		What:   "messages were stored although nobody knew whether their ids were stored before",
 		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for the check of their ids only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
 	})
-	say(p.receipts.Lapses(), notices.Notice{
+	say(p.receipts.TimesForgotten(), notices.Notice{
 		What:   "Oncegate has lost track of some batches without a producer id, so their retries may be stored twice",
 		Remedy: "the log says why: the user lacks READ on the topic, a batch is above 32 MiB before compression, or MEMORY_BUDGET_BYTES is too small",
 	})

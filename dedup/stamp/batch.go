@@ -55,10 +55,10 @@ func (t *Table) Refuse(b *Batch) {
 // Another attempt with some of the records may be in flight. If this attempt did not store
 // them, that says nothing of the other one.
 func (t *Table) answered(c *Copy, state State, offset int64) {
-	if c.again != nil && state != Stored {
+	if c.refilling != nil && state != Stored {
 		return
 	}
-	c.again, c.unsure = nil, false
+	c.refilling, c.unsure = nil, false
 	t.Learn(c, state, offset)
 }
 

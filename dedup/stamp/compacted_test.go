@@ -72,7 +72,7 @@ func (w *world) checkValue(r *request, record int) {
 			break
 		}
 	}
-	w.behind = word
+	w.later = word
 }
 
 // mayRepeat reports whether a content may be stored more often than it was meant: something lies
@@ -83,8 +83,8 @@ func (w *world) mayRepeat(content string) bool {
 		return false
 	}
 	isOther := func(c string) bool { return c != content && parse(c).Key == parse(content).Key }
-	behind := w.log[slices.Index(w.log, content):]
-	return slices.ContainsFunc(behind, func(c string) bool { return isOther(c) || w.blind && c != content }) ||
+	later := w.log[slices.Index(w.log, content):]
+	return slices.ContainsFunc(later, func(c string) bool { return isOther(c) || w.blind && c != content }) ||
 		slices.ContainsFunc(w.procs, func(p *process) bool { return !p.foreign && p.tries > 0 && slices.ContainsFunc(p.words, isOther) })
 }
 
@@ -99,9 +99,9 @@ func TestModelCheckCompacted(t *testing.T) {
 	t.Parallel()
 	restart := compacted(Compacts, false, "k:2", "k:1")
 	restart.boots = 1
-	most := 2000
+	limit := 2000
 	if *full {
-		most = 300_000
+		limit = 300_000
 	}
 	for name, s := range map[string]small{
 		"another value, and another key": compacted(Compacts, false, "j:1 k:2", "k:1"),
@@ -111,7 +111,7 @@ func TestModelCheckCompacted(t *testing.T) {
 		"may ask, but not read":          compacted(Compacts, true, "k:2", "k:1 j:1"),
 		"may read, but not ask":          compacted(Untold, false, "k:2", "k:1 j:1"),
 	} {
-		r := s.check(most)
+		r := s.check(limit)
 		if t.Logf("%s: %v", name, r); r.Fault != "" {
 			t.Fail()
 		}

@@ -46,13 +46,13 @@ type Copy struct {
 	// Searches belongs to the caller. It counts the searches in the log that failed.
 	Searches int
 
-	spent []spending // the receipt of each record
-	left  int        // number of receipts that aren't over
-	since int64      // when it was opened, on the caller's clock
-	// again lists the records that are being written into the slot once more; nil means all.
+	spent []receiptState // the receipt of each record
+	left  int            // number of receipts that aren't over
+	since int64          // when it was opened, on the caller's clock
+	// refilling lists the records that are being written into the slot once more; nil means all.
 	// partly is set once only some of them were. If that happens a second time, unsure is set:
 	// a broker's success then tells how many records the slot holds, but not which.
-	again          []int
+	refilling      []int
 	partly, unsure bool
 	refilled       bool // all records were written into the slot once more
 	// follows has an offset for each record, −1 for none: where the newest value of the
@@ -115,13 +115,13 @@ func (c *Copy) Oldest() int64 {
 // Since returns when the copy was opened.
 func (c *Copy) Since() int64 { return c.since }
 
-// spending is the state of the receipt for one record.
-type spending uint8
+// receiptState is the state of the receipt for one record.
+type receiptState uint8
 
 const (
-	open  spending = iota
-	spent          // it paid for a success, which the client may still miss
-	over           // ended for good
+	open  receiptState = iota
+	spent              // it paid for a success, which the client may still miss
+	over               // ended for good
 )
 
 // Claim connects a record of a batch with the copy's record that it is a retry of.

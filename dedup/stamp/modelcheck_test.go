@@ -33,8 +33,8 @@ func (s small) start() *world {
 }
 
 // check visits every state that can be reached, but no more than most of them.
-func (s small) check(most int) model.Result {
-	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: most}.Run()
+func (s small) check(limit int) model.Result {
+	return model.Check[*world]{Start: s.start, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Most: limit}.Run()
 }
 
 // For any content there are never more successes than copies in the log. There are never more
@@ -50,7 +50,7 @@ func TestModelCheck(t *testing.T) {
 		{name: "restart", programs: []string{"a", "a"}, faults: 1, ends: 1, boots: 1},
 		{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 	}
-	most := 8000
+	limit := 8000
 	if *full {
 		worlds = []small{
 			{name: "equal messages", programs: []string{"a", "a", "a"}, faults: 1, ends: 2},
@@ -62,10 +62,10 @@ func TestModelCheck(t *testing.T) {
 			{name: "restart", programs: []string{"a", "a", "a"}, faults: 1, ends: 1, boots: 1},
 			{name: "another cluster", programs: []string{"a", "a"}, faults: 1, ends: 1, moves: 1},
 		}
-		most = 300_000
+		limit = 300_000
 	}
 	for _, s := range worlds {
-		r := s.check(most)
+		r := s.check(limit)
 		t.Logf("%s, %d broker faults, %d ends of connections, %d restarts: %v", s.name, s.faults, s.ends, s.boots, r)
 		if r.Fault != "" {
 			t.FailNow()
@@ -106,12 +106,12 @@ func TestModelCheckOfErrors(t *testing.T) {
 // and copies are forgotten at any time.
 func TestLongStories(t *testing.T) {
 	tier.Exhaustive(t)
-	most := 10_000
+	limit := 10_000
 	if *full {
-		most = 1_000_000
+		limit = 1_000_000
 	}
 	programs := [][]string{{"a b", "b", "a"}, {"a a", "a", "a"}, {"a b c", "b c", "a b c"}, {"a b", "a b", "a b"}, {"k:1 k:2", "k:2", "k:1"}, {"a@1 b@2", "a@3", "b@1 a@2"}}
-	for n := range most {
+	for n := range limit {
 		w := newWorld(programs[n%len(programs)]...)
 		w.faults, w.ends, w.boots, w.backs, w.sweeps, w.slow = rand.IntN(8), rand.IntN(6), rand.IntN(2), rand.IntN(3), rand.IntN(2), rand.IntN(2) == 0
 		w.atOnce = rand.IntN(2) == 0

@@ -113,7 +113,7 @@ func (t *Table) decide(q Question) Verdict {
 		return Verdict{Kind: undecided}
 	}
 	claims, c, written := p.match(q.Records)
-	compacted := q.Tail.matters() && hasKey(claims)
+	compacted := q.Tail.matters() && hasRecordKey(claims)
 	switch {
 	case c == nil:
 		if !q.Gone {
@@ -122,11 +122,11 @@ func (t *Table) decide(q Question) Verdict {
 		return Verdict{Kind: New}
 	case q.Gone:
 		return Verdict{Kind: Drop, Copy: c}
-	case c.State == OnTheWay && (c.again != nil || !c.isRetriedBy(q.Records)):
+	case c.State == OnTheWay && (c.refilling != nil || !c.isRetriedBy(q.Records)):
 		return Verdict{Kind: Wait}
 	case !q.Sure:
 		return Verdict{Kind: Confirm}
-	case q.Tail != nil && q.Tail.policy == Unasked && hasKey(claims):
+	case q.Tail != nil && q.Tail.policy == Unasked && hasRecordKey(claims):
 		return Verdict{Kind: Ask}
 	case c.State == OnTheWay:
 		// The copy's broker may hang. Either another broker leads by now, or this one drops
@@ -137,7 +137,7 @@ func (t *Table) decide(q Question) Verdict {
 	case c.State == Unknown:
 		return t.fill(c, claims, compacted)
 	case compacted:
-		if v, ok := q.Tail.lacks(claims); ok {
+		if v, ok := q.Tail.nextStep(claims); ok {
 			return v
 		}
 		if old := q.Tail.replaced(p, claims); len(old) > 0 {
@@ -169,7 +169,7 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 	for i, r := range batch {
 		c, ok := p.find(r, taken, from)
 		if !ok || !written[r.Key].before(c) {
-			written[r.Key] = write{sum: r.Sum, at: behindAll}
+			written[r.Key] = write{sum: r.Sum, at: afterAll}
 			continue
 		}
 		at := c.Offset()
@@ -186,8 +186,8 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 	return claims, first, written
 }
 
-// maxLooked limits how many equal records are compared with one record.
-const maxLooked = 100
+// maxCompared limits how many equal records are compared with one record.
+const maxCompared = 100
 
 // whole returns the copy that the whole batch is a retry of, nil if there is none. Equal
 // records of other copies are then left for their own retries.
@@ -196,7 +196,7 @@ func (p *place) whole(batch []Record) (best *Copy) {
 		return nil
 	}
 	all := p.byRecord[batch[0].Sum]
-	for _, c := range all[:min(len(all), maxLooked)] {
+	for _, c := range all[:min(len(all), maxCompared)] {
 		if c.At == 0 && c.Copy.isRetriedBy(batch) && (best == nil || c.record().Time > best.Records[0].Time) {
 			best = c.Copy
 		}
@@ -214,7 +214,7 @@ func (p *place) find(r Record, taken map[Claim]struct{}, from map[uint64]int) (b
 		begin++
 	}
 	from[r.Sum] = begin
-	for _, c := range all[begin:min(len(all), begin+maxLooked)] {
+	for _, c := range all[begin:min(len(all), begin+maxCompared)] {
 		if usedUp(c) || c.record().Time > r.Time {
 			continue
 		}
@@ -234,8 +234,8 @@ type write struct {
 	at  int64
 }
 
-// behindAll is the offset of a record that is still to be written: behind all others.
-const behindAll = 1<<63 - 1
+// afterAll is the offset of a record that is still to be written: behind all others.
+const afterAll = 1<<63 - 1
 
 // before reports whether c lies behind w in the log. The last value that a client writes for a
 // key must be the last one in the log. Where the order doesn't matter, before returns true.
@@ -244,7 +244,7 @@ func (w write) before(c Claim) bool {
 	if r.Key == 0 || w.sum == 0 || w.sum == r.Sum {
 		return true
 	}
-	return w.at != behindAll && (c.Copy.State != Stored || w.at < c.Offset())
+	return w.at != afterAll && (c.Copy.State != Stored || w.at < c.Offset())
 }
 
 func (c Claim) record() *Record { return &c.Copy.Records[c.At] }
@@ -280,7 +280,7 @@ func (t *Table) Replace(at Place, batch []Record) {
 	default:
 		written := make(map[uint64]write)
 		for _, r := range batch {
-			written[r.Key] = write{sum: r.Sum, at: behindAll}
+			written[r.Key] = write{sum: r.Sum, at: afterAll}
 		}
 		t.End(t.superseded(p, written, nil))
 	}
@@ -293,7 +293,7 @@ func (t *Table) Replace(at Place, batch []Record) {
 // ends it, by Acknowledge.
 func (t *Table) outdate(p *place, written map[uint64]write, claims []Claim) {
 	for _, c := range t.superseded(p, written, claims) {
-		if c.IsOpen() || written[c.record().Key].at != behindAll {
+		if c.IsOpen() || written[c.record().Key].at != afterAll {
 			c.Copy.outdated[c.At] = true
 			t.touch(c.Copy)
 		}
@@ -336,7 +336,7 @@ func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (
 			}
 			// If the batch is a retry, the retry of a later value may come next.
 			unplaced := c.Copy.State == OnTheWay || c.Copy.State == Unknown && claims != nil
-			if unplaced && w.at != behindAll {
+			if unplaced && w.at != afterAll {
 				c.Copy.mustFollow(c.At, w.at)
 				t.touch(c.Copy)
 			} else {
@@ -361,7 +361,7 @@ func (t *Table) fill(c *Copy, claims []Claim, needsOffset bool) Verdict {
 	v := Verdict{Kind: Fill, Copy: c, Claims: picked}
 	switch {
 	case len(again) < len(c.Records):
-		c.again, c.unsure, c.partly = again, c.partly, true
+		c.refilling, c.unsure, c.partly = again, c.partly, true
 		t.touch(c)
 	case needsOffset || t.orderMatters(c): // its offset must be known before anything is answered
 		c.refilled = true

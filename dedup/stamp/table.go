@@ -72,7 +72,7 @@ func (t *Table) Read(c *Copy, records []Record) {
 	t.touch(c)
 	p.unread--
 	t.size += len(records)
-	c.Records, c.spent, c.left = records, make([]spending, len(records)), len(records)
+	c.Records, c.spent, c.left = records, make([]receiptState, len(records)), len(records)
 	c.outdated = make([]bool, len(records))
 	for i, r := range records {
 		p.byRecord[r.Sum] = append(p.byRecord[r.Sum], Claim{c, i})
@@ -91,17 +91,17 @@ func (t *Table) Learn(c *Copy, state State, offset int64) {
 		return
 	}
 	t.touch(c)
-	written := c.again
+	written := c.refilling
 	if state == Stored && written != nil && c.unsure {
 		state = Taken
 	}
-	c.State, c.Offset, c.again, c.unsure = state, offset, nil, false
+	c.State, c.Offset, c.refilling, c.unsure = state, offset, nil, false
 	if state == Stored && written != nil {
 		rank := slices.Repeat([]int32{absent}, len(c.Records))
 		for i, at := range written {
 			rank[at] = int32(i)
 		}
-		t.only(c, rank)
+		t.setRanks(c, rank)
 	}
 	t.endOvertaken(c)
 }
@@ -150,7 +150,7 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 		}
 	}
 	if !all {
-		t.only(c, rank)
+		t.setRanks(c, rank)
 	}
 	t.endOvertaken(c)
 }
@@ -158,9 +158,9 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 // absent is the rank of a record that isn't in the slot.
 const absent = -1
 
-// only sets the position of each of the copy's records in the batch that fills the slot.
+// setRanks sets the position of each of the copy's records in the batch that fills the slot.
 // Absent records are not stored, so their receipts end.
-func (t *Table) only(c *Copy, rank []int32) {
+func (t *Table) setRanks(c *Copy, rank []int32) {
 	c.rank = rank
 	var others []Claim
 	for i := range rank {
@@ -222,14 +222,14 @@ func forget(index map[uint64][]Claim, from map[uint64]struct{}, c *Copy) {
 // Sweep closes the copies that were opened before the given time. While more than most records
 // and copies are held, it also closes the oldest ones, and returns how many of those there
 // were.
-func (t *Table) Sweep(before int64, most int) (early int) {
+func (t *Table) Sweep(before int64, limit int) (early int) {
 	for _, c := range t.oldest {
 		switch {
 		case c.gone:
 		case c.Records == nil: // it may still be sent, so newer batches have to wait
 		case c.since < before:
 			t.Close(c)
-		case t.size > most:
+		case t.size > limit:
 			t.Close(c)
 			early++
 		}

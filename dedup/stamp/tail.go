@@ -93,14 +93,14 @@ func (l *Tail) matters() bool {
 	return l != nil && (l.policy == Compacts || l.policy == Untold && !l.blind)
 }
 
-// hasKey reports whether one of the claimed records has a key.
-func hasKey(claims []Claim) bool {
+// hasRecordKey reports whether one of the claimed records has a key.
+func hasRecordKey(claims []Claim) bool {
 	return slices.ContainsFunc(claims, func(c Claim) bool { return c.Copy != nil && c.record().Key != 0 })
 }
 
-// lacks returns the verdict that brings what is still needed to judge claims on stored copies. ok is
+// nextStep returns the verdict that brings what is still needed to judge claims on stored copies. ok is
 // false if nothing is needed.
-func (l *Tail) lacks(claims []Claim) (v Verdict, ok bool) {
+func (l *Tail) nextStep(claims []Claim) (v Verdict, ok bool) {
 	from, unplaced := l.end, (*Copy)(nil)
 	for _, c := range claims {
 		switch {
@@ -140,12 +140,12 @@ func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
 		all := values[key]
 		last, other := lastTwo(all, own)
 		for _, c := range claims {
-			behind := last
+			later := last
 			if last.sum == c.record().Sum {
-				behind = other
+				later = other
 			}
 			at := c.Offset()
-			if at < l.end && (at < hidden || at < behind.offset || len(all) == 0 || all[len(all)-1].offset < at) {
+			if at < l.end && (at < hidden || at < later.offset || len(all) == 0 || all[len(all)-1].offset < at) {
 				old = append(old, c)
 			}
 		}

@@ -36,7 +36,7 @@ type world struct {
 	// acknowledged value of a key must be the last one in the log.
 	inTurn bool
 	landed bool   // a request from a broken connection was stored; it may be older than others
-	behind string // a value that was acknowledged, but is not the last of its key in the log
+	later  string // a value that was acknowledged, but is not the last of its key in the log
 	// compaction is what happens on a compacted topic; see compacted_test.go.
 	compaction
 }
@@ -451,7 +451,7 @@ func (w *world) receives(i int, p *process, add func(string, func())) {
 			if w.policy != Unasked {
 				w.checkValue(r, n)
 			} else if w.inTurn && !w.landed && !w.isLast(plain(p.words[n])) {
-				w.behind = p.words[n]
+				w.later = p.words[n]
 			}
 		}
 		w.end(r, true)
@@ -595,8 +595,8 @@ func (w *world) unpaid() string {
 
 // fault returns which rule is broken, "" if none is.
 func (w *world) fault() string {
-	if w.behind != "" {
-		return fmt.Sprintf("%q was acknowledged last, and an older value lies behind it", w.behind)
+	if w.later != "" {
+		return fmt.Sprintf("%q was acknowledged last, and an older value lies behind it", w.later)
 	}
 	if fault := w.unpaid(); fault != "" {
 		return fault
@@ -613,7 +613,7 @@ func (w *world) fault() string {
 // key returns a text that is different for different states.
 func (w *world) key() string {
 	var b strings.Builder
-	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.moves, w.backs, w.sweeps, w.unread, w.landed, w.foreign, w.behind)
+	fmt.Fprint(&b, w.log, w.faults, w.ends, w.boots, w.moves, w.backs, w.sweeps, w.unread, w.landed, w.foreign, w.later)
 	copies := func(c *Copy) int { return slices.Index(w.table.oldest, c) }
 	say := func(r *request) {
 		if r == nil {
@@ -650,7 +650,7 @@ func (w *world) key() string {
 	}
 	for _, c := range w.table.oldest {
 		if !c.gone {
-			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.spent, c.again, c.refilled, c.partly, c.unsure, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
+			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.spent, c.refilling, c.refilled, c.partly, c.unsure, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
 		}
 	}
 	return b.String()

@@ -49,7 +49,7 @@ const (
 	RetireProducerID SequenceAction = iota // not at all: the broker refuses it, or nobody knows its next sequence
 	NextSlot                               // behind this batch
 	SameSlot                               // in this slot, unless somebody else may write into it
-	AfterHeld                              // behind what the slot holds, once the log has shown that
+	AfterSlotContent                       // behind what the slot holds, once the log has shown that
 )
 
 // Meaning is what follows from an Answer.
@@ -64,31 +64,31 @@ type Meaning struct {
 }
 
 // Of returns the meaning of an answer. The outcome of a code that it doesn't know is Unknown.
-func Of(a Response) Meaning {
-	if a.Code == 0 {
-		if a.Slot != Fresh && a.Offset >= 0 && a.Offset < a.LogStart {
+func Of(resp Response) Meaning {
+	if resp.Code == 0 {
+		if resp.Slot != Fresh && resp.Offset >= 0 && resp.Offset < resp.LogStart {
 			return Meaning{Outcome: Deleted, Offset: -1}
 		}
-		return Meaning{Outcome: Stored, Offset: a.Offset, Producer: NextSlot}
+		return Meaning{Outcome: Stored, Offset: resp.Offset, Producer: NextSlot}
 	}
 	// The broker only says that the sequences are used up. Unlike a success, that doesn't tell the size
 	// of the batch in the slot.
-	if a.Code == duplicateSequence && a.Slot != Mixed {
+	if resp.Code == duplicateSequence && resp.Slot != Mixed {
 		return Meaning{Outcome: Stored, Offset: -1, Producer: NextSlot}
 	}
-	cause, early := causeOf(a.Code)
-	m := Meaning{Offset: -1, Cause: cause, Retry: retryOf(a.Code)}
-	m.Taken = m.AboutSequences() && (a.Resent || a.Slot != Fresh)
+	cause, early := causeOf(resp.Code)
+	m := Meaning{Offset: -1, Cause: cause, Retry: retryOf(resp.Code)}
+	m.Taken = m.AboutSequences() && (resp.Resent || resp.Slot != Fresh)
 	// Kafka gives an error the offset −1, unless it comes while the leader waits for its followers.
 	// 0 proves nothing: other brokers leave the field unset.
-	appended := a.Offset > 0
-	if (early || m.AboutSequences() && !m.Taken) && !a.Resent && !appended {
+	appended := resp.Offset > 0
+	if (early || m.AboutSequences() && !m.Taken) && !resp.Resent && !appended {
 		m.Outcome = Refused
 	}
 	switch {
 	case cause == ProducerID, cause == UserStamps:
 	case cause == Sequence && m.Taken:
-		m.Producer = AfterHeld
+		m.Producer = AfterSlotContent
 	case cause != Sequence && m.Outcome == Refused:
 		m.Producer = SameSlot
 	}

@@ -22,27 +22,27 @@ func run(t *testing.T, td *datadriven.TestData) string {
 	if td.Cmd != "answer" {
 		td.Fatalf(t, "unknown command %s", td.Cmd)
 	}
-	a := Response{Offset: -1}
+	resp := Response{Offset: -1}
 	for _, arg := range td.CmdArgs {
 		switch arg.Key {
 		case "offset":
-			td.ScanArgs(t, arg.Key, &a.Offset)
+			td.ScanArgs(t, arg.Key, &resp.Offset)
 		case "log-start":
-			td.ScanArgs(t, arg.Key, &a.LogStart)
+			td.ScanArgs(t, arg.Key, &resp.LogStart)
 		case "resent":
-			a.Resent = true
+			resp.Resent = true
 		case "refilled":
-			a.Slot = Refilled
+			resp.Slot = Refilled
 		case "mixed":
-			a.Slot = Mixed
+			resp.Slot = Mixed
 		default:
 			td.Fatalf(t, "unknown argument %s", arg.Key)
 		}
 	}
 	var out strings.Builder
 	for _, name := range strings.Fields(td.Input) {
-		a.Code = codeNamed(t, name)
-		fmt.Fprintf(&out, "%s: %s\n", name, describe(Of(a)))
+		resp.Code = codeNamed(t, name)
+		fmt.Fprintf(&out, "%s: %s\n", name, describe(Of(resp)))
 	}
 	return out.String()
 }
@@ -75,7 +75,7 @@ func describe(m Meaning) string {
 	if m.Taken {
 		words = append(words, "slot taken")
 	}
-	words = append(words, []string{RetireProducerID: "id spoiled", NextSlot: "next slot", SameSlot: "same slot", AfterHeld: "id goes on behind the slot"}[m.Producer])
+	words = append(words, []string{RetireProducerID: "id spoiled", NextSlot: "next slot", SameSlot: "same slot", AfterSlotContent: "id goes on behind the slot"}[m.Producer])
 	if m.Retry != Never {
 		words = append(words, []string{Sometimes: "some retry", Always: "all retry"}[m.Retry])
 	}
@@ -104,9 +104,9 @@ func TestEveryCode(t *testing.T) {
 			continue
 		}
 		for _, slot := range []Slot{Fresh, Refilled, Mixed} {
-			for _, a := range []Response{{Code: code, Slot: slot, Resent: true}, {Code: code, Slot: slot, Offset: 1}} {
-				if m := Of(a); m.Outcome != Unknown || m.Producer == SameSlot || m.Producer == NextSlot {
-					t.Errorf("%+v may be stored, and means %s", a, describe(m))
+			for _, resp := range []Response{{Code: code, Slot: slot, Resent: true}, {Code: code, Slot: slot, Offset: 1}} {
+				if m := Of(resp); m.Outcome != Unknown || m.Producer == SameSlot || m.Producer == NextSlot {
+					t.Errorf("%+v may be stored, and means %s", resp, describe(m))
 				}
 			}
 		}

@@ -4,10 +4,10 @@ import "github.com/oncegate/oncegate/internal/produceerr"
 
 // Resolver works on one task. It is a value without pointers, so it may be copied.
 type Resolver struct {
-	task   Task
-	state  state
-	again  bool // the batch was written in this task
-	result Result
+	task       Task
+	state      state
+	mustRepeat bool // the batch was written in this task
+	result     Result
 }
 
 // state says what the resolver waits for. A task passes the states in this order, and skips most.
@@ -76,7 +76,7 @@ func (r *Resolver) Next() Step {
 	case joining:
 		return Step{Kind: Join}
 	case appending:
-		return Step{Kind: Append, Pause: r.again}
+		return Step{Kind: Append, Pause: r.mustRepeat}
 	case done:
 		return Step{Kind: Done}
 	case readingOld:
@@ -153,11 +153,11 @@ func (r *Resolver) Saw(offset int64) {
 
 // Answered reports the broker's answer to the batch, and returns its meaning. a.Resent says that the step has
 // sent the batch more than once. a.Slot is ignored.
-func (r *Resolver) Answered(a produceerr.Response) produceerr.Meaning {
+func (r *Resolver) Answered(resp produceerr.Response) produceerr.Meaning {
 	r.expect(Append)
 	t := &r.task
-	a.Resent, a.Slot = a.Resent || t.Resent || r.again, t.Slot
-	m := produceerr.Of(a)
+	resp.Resent, resp.Slot = resp.Resent || t.Resent || r.mustRepeat, t.Slot
+	m := produceerr.Of(resp)
 	r.result.Answer = m
 	isFull := m.Outcome == produceerr.Stored || m.Taken
 	switch {
@@ -170,7 +170,7 @@ func (r *Resolver) Answered(a produceerr.Response) produceerr.Meaning {
 	case isFull: // Kafka acknowledges equal sequences without comparing the records
 		r.state = readingBack
 	case t.Repeat == UntilLeader && m.Cause == produceerr.NotLeader, t.Repeat == UntilFinal && m.Retry != produceerr.Never:
-		r.again = true
+		r.mustRepeat = true
 	case t.Coalesced && m.Cause == produceerr.Records: // Kafka may refuse what it has stored before
 		r.state = readingClosed
 	case m.Outcome == produceerr.Refused:
@@ -188,7 +188,7 @@ func (r *Resolver) Failed(why Why) {
 	case r.state == done:
 		panic("resolver: the task has ended")
 	case r.state == appending && r.task.Repeat != Once:
-		r.again = true
+		r.mustRepeat = true
 	case r.state == askingFollower && why != Unreadable:
 		r.unknown(Elsewhere)
 	case r.state == readingOld && why == Unreadable: // a duplicate is better than a loss

@@ -128,51 +128,51 @@ type actions struct {
 	all []model.Action
 }
 
-func (a *actions) add(name string, do func(), args ...any) {
-	a.all = append(a.all, model.Action{Name: name, Args: args, Do: do})
+func (resp *actions) add(name string, do func(), args ...any) {
+	resp.all = append(resp.all, model.Action{Name: name, Args: args, Do: do})
 }
 
-func (a *actions) fault(name string, do func(), args ...any) {
-	if a.w.faultsLeft > 0 {
-		a.all = append(a.all, model.Action{Name: name, Args: args, Harmful: true, Do: func() {
-			a.w.faultsLeft--
+func (resp *actions) fault(name string, do func(), args ...any) {
+	if resp.w.faultsLeft > 0 {
+		resp.all = append(resp.all, model.Action{Name: name, Args: args, Harmful: true, Do: func() {
+			resp.w.faultsLeft--
 			do()
 		}})
 	}
 }
 
 func (w *world) actions() []model.Action {
-	a := &actions{w: w}
+	resp := &actions{w: w}
 	for i, c := range w.late {
 		gone := func() { w.late = slices.Delete(w.late, i, i+1) }
-		a.add("a late copy of %s arrives", func() { gone(); w.arrive(c) }, c.records)
-		a.add("a late copy of %s is lost", gone, c.records)
+		resp.add("a late copy of %s arrives", func() { gone(); w.arrive(c) }, c.records)
+		resp.add("a late copy of %s is lost", gone, c.records)
 		if c.writer == 0 && w.task.Joins {
-			a.add("the owner wakes, and is refused", func() { gone(); w.writers-- })
+			resp.add("the owner wakes, and is refused", func() { gone(); w.writers-- })
 		}
 	}
 	if w.held.records != "" && !w.committed {
-		a.add("the followers catch up", func() { w.committed = true })
+		resp.add("the followers catch up", func() { w.committed = true })
 		if !w.task.ReusesClientID { // see the worlds
-			a.fault("the leader is lost with its batch", func() { w.held = write{} })
+			resp.fault("the leader is lost with its batch", func() { w.held = write{} })
 		}
 	}
 	isAtRest := len(w.late) == 0 && !slices.ContainsFunc(w.all, func(t taker) bool { return t.r != w.fresh(t) })
 	if w.task.Old && w.committed && !w.forgotten && isAtRest {
-		a.add("a day passes", func() { w.forgotten = true })
+		resp.add("a day passes", func() { w.forgotten = true })
 	}
 	if w.task.ReusesClientID && !w.fenced {
-		a.fault("the producer begins a new epoch", func() { w.fenced = true })
+		resp.fault("the producer begins a new epoch", func() { w.fenced = true })
 	}
 	if w.task.Joins && w.writers == 0 && !w.closed {
-		a.add("the slot is closed", func() { w.closed = true })
+		resp.add("the slot is closed", func() { w.closed = true })
 	}
 	for i := range w.all {
 		if !w.all[i].ended {
-			w.takerActions(a, i+1, &w.all[i])
+			w.takerActions(resp, i+1, &w.all[i])
 		}
 	}
-	return a.all
+	return resp.all
 }
 
 // fresh returns a taker's resolver before its first step.
@@ -181,7 +181,7 @@ func (w *world) fresh(t taker) Resolver {
 	return t.r
 }
 
-func (w *world) takerActions(a *actions, n int, t *taker) {
+func (w *world) takerActions(resp *actions, n int, t *taker) {
 	r := &t.r
 	tell := func(yes bool) {
 		if yes {
@@ -192,33 +192,33 @@ func (w *world) takerActions(a *actions, n int, t *taker) {
 	}
 	step := r.Next()
 	if step.Kind != Done {
-		a.fault("%d dies, and its client tries again", func() { w.retry(t) }, n)
+		resp.fault("%d dies, and its client tries again", func() { w.retry(t) }, n)
 	}
 	switch step.Kind {
 	case Locate:
-		a.add("%d learns whether its broker leads", func() { tell(!t.elsewhere) }, n)
-		a.fault("%d has a connection to a follower", func() { t.elsewhere = true; r.No() }, n)
+		resp.add("%d learns whether its broker leads", func() { tell(!t.elsewhere) }, n)
+		resp.fault("%d has a connection to a follower", func() { t.elsewhere = true; r.No() }, n)
 	case TryRead:
-		a.add("%d learns whether it may read", func() { tell(t.mayRead) }, n)
-		a.fault("%d may not read", func() { t.mayRead = false; r.No() }, n)
+		resp.add("%d learns whether it may read", func() { tell(t.mayRead) }, n)
+		resp.fault("%d may not read", func() { t.mayRead = false; r.No() }, n)
 	case Join:
-		a.add("%d joins the writers", func() {
+		resp.add("%d joins the writers", func() {
 			if !w.closed {
 				w.writers = min(w.writers+1, 4) // more never get back to 0 in these worlds
 			}
 			tell(!w.closed)
 		}, n)
 	case Append:
-		w.appendActions(a, n, t)
+		w.appendActions(resp, n, t)
 	case Find:
-		a.add("%d searches", func() { w.search(t, step.Reach) }, n)
-		a.fault("the search of %d fails", func() { r.Failed(Failure) }, n)
+		resp.add("%d searches", func() { w.search(t, step.Reach) }, n)
+		resp.fault("the search of %d fails", func() { r.Failed(Failure) }, n)
 	case Done:
-		a.add("%d concludes", func() { w.conclude(t) }, n)
+		resp.add("%d concludes", func() { w.conclude(t) }, n)
 	}
 }
 
-func (w *world) appendActions(a *actions, n int, t *taker) {
+func (w *world) appendActions(resp *actions, n int, t *taker) {
 	c := write{n, t.records}
 	answer := func(told produceerr.Response) {
 		if w.misread != 0 && told.Code == int16(w.misread) {
@@ -230,21 +230,21 @@ func (w *world) appendActions(a *actions, n int, t *taker) {
 		}
 		t.r.Answered(produceerr.Response{Code: told.Code, Offset: told.Offset, Resent: told.Resent && w.bug != resentIgnored})
 	}
-	a.add("%d writes %s", func() {
+	resp.add("%d writes %s", func() {
 		told := produceerr.Response{Code: w.arrive(c), Offset: -1}
 		if told.Code == 0 {
 			w.committed, told.Offset = true, slotOffset
 		}
 		answer(told)
 	}, n, c.records)
-	a.fault("%d is refused", func() { answer(model.Refusal) }, n)
-	a.fault("%d writes %s, and gets no answer", func() { w.late = append(w.late, c); t.r.Failed(Failure) }, n, c.records)
-	a.fault("%d writes %s twice, and the second copy is refused", func() {
+	resp.fault("%d is refused", func() { answer(model.Refusal) }, n)
+	resp.fault("%d writes %s, and gets no answer", func() { w.late = append(w.late, c); t.r.Failed(Failure) }, n, c.records)
+	resp.fault("%d writes %s twice, and the second copy is refused", func() {
 		w.late = append(w.late, c)
 		answer(produceerr.Response{Code: model.Refusal.Code, Offset: -1, Resent: true})
 	}, n, c.records)
 	for _, late := range model.LateErrors(slotOffset) {
-		a.fault("%d writes %s, and gets error %d", func() { w.arrive(c); answer(late) }, n, c.records, late.Code)
+		resp.fault("%d writes %s, and gets error %d", func() { w.arrive(c); answer(late) }, n, c.records, late.Code)
 	}
 }
 

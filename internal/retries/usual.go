@@ -6,29 +6,31 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 )
 
-// usual knows the messages that clients send again and again on purpose, such as heartbeats. One more of
+// repeatFilter knows the messages that clients send again and again on purpose, such as heartbeats. One more of
 // those is no sign of a retry. It has a fixed size: a newer message may take the place of an older one.
-type usual struct {
+type repeatFilter struct {
 	once, again [4096]atomic.Uint64
 }
 
 func (c content) id() uint64 { return c.sum ^ uint64(c.topic) }
 
-func (u *usual) see(c content) {
+func (u *repeatFilter) see(c content) {
 	id := c.id()
 	if u.once[id%uint64(len(u.once))].Swap(id) == id {
 		u.add(c)
 	}
 }
 
-func (u *usual) add(c content) { u.again[c.id()%uint64(len(u.again))].Store(c.id()) }
+func (u *repeatFilter) add(c content) { u.again[c.id()%uint64(len(u.again))].Store(c.id()) }
 
-func (u *usual) has(c content) bool { return u.again[c.id()%uint64(len(u.again))].Load() == c.id() }
+func (u *repeatFilter) has(c content) bool {
+	return u.again[c.id()%uint64(len(u.again))].Load() == c.id()
+}
 
 // Sample learns from a batch of new messages which ones are usual. If the batch is passed to Find, that comes first.
 func (w *Watch) Sample(at stamp.Place, batch []stamp.Record) {
 	for _, r := range batch {
-		w.usual.see(content{at.Topic, r.Sum})
+		w.repeated.see(content{at.Topic, r.Sum})
 	}
 }
 

@@ -17,14 +17,14 @@ const (
 	maxCompared = 100_000
 	// Records whose receipts have ended are remembered up to this number, and for so many milliseconds.
 	maxEnded = 10_000
-	endedFor = 3_600_000
+	endedTTL = 3_600_000
 )
 
 // Watch remembers the records for which a client got no success. Of equal records in a topic, it knows
 // only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
-	busy  atomic.Bool // it has records
-	usual usual
+	busy     atomic.Bool // it has records
+	repeated repeatFilter
 
 	mu      sync.Mutex
 	copies  map[*stamp.Copy]bool // true if the log could not be read for the copy
@@ -109,7 +109,7 @@ func (w *Watch) open(c *stamp.Copy) {
 		}
 		at := content{c.Place.Topic, r.Sum}
 		if w.records[at].copy != nil { // two equal ones are open
-			w.usual.add(at)
+			w.repeated.add(at)
 		}
 		w.put(at, record{place: c.Place, time: r.Time, copy: c})
 	}
@@ -157,8 +157,8 @@ func (w *Watch) remove(at content) {
 	w.busy.Store(len(w.records) > 0)
 }
 
-// Paid forgets the records that have answered a retry. It must be called before their receipts end.
-func (w *Watch) Paid(claims []stamp.Claim) {
+// NoteRecognised forgets the records that have answered a retry. It must be called before their receipts end.
+func (w *Watch) NoteRecognised(claims []stamp.Claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range claims {
@@ -186,7 +186,7 @@ func (w *Watch) Sweep(expired, now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.expired = expired
-	for len(w.ended) > 0 && w.records[w.ended[0]].ended < now-endedFor {
+	for len(w.ended) > 0 && w.records[w.ended[0]].ended < now-endedTTL {
 		w.forgetOldest()
 	}
 }
@@ -217,7 +217,7 @@ func (w *Watch) Find(at stamp.Place, batch []stamp.Record, isNew bool) (found [l
 		equal := content{at.Topic, r.Sum}
 		first, known := w.records[equal]
 		switch sameClient := first.place.Client == at.Client; {
-		case !known, first.time > r.Time, w.usual.has(equal):
+		case !known, first.time > r.Time, w.repeated.has(equal):
 			continue
 		case first.copy == nil && sameClient:
 			found[first.why]++

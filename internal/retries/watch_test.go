@@ -51,11 +51,11 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	w, _, change = opened(2 * maxEnded)
 	w.Sweep(1, 1000)
 	change(func(t *stamp.Table) { t.Sweep(1, 1<<30) })
-	w.Sweep(1, 1000+endedFor)
+	w.Sweep(1, 1000+endedTTL)
 	if len(w.records) != maxEnded {
 		t.Errorf("%d ended records are kept", len(w.records))
 	}
-	w.Sweep(1, 1001+endedFor)
+	w.Sweep(1, 1001+endedTTL)
 	if !empty(w) {
 		t.Errorf("%d old records are kept", len(w.records))
 	}

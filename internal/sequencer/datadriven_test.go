@@ -24,15 +24,15 @@ func TestRules(t *testing.T) {
 
 // dialogue plays the caller of a producer, as the text says.
 type dialogue struct {
-	producer Producer
-	topics   *dropped
-	contact  uint64
-	turns    []turn // #1, #2 and so on
+	producer       Producer
+	topics         *dropped
+	connGeneration uint64
+	turns          []turn // #1, #2 and so on
 }
 
 type turn struct {
-	lane  *Counter
-	write Write
+	counter *Counter
+	write   Write
 }
 
 // dropped holds the handles of a cluster that are out of use.
@@ -51,7 +51,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return otherwise
 	}
 	p, at := &d.producer, Partition{uint32(number("topic", 1)), int32(number("partition", 0))}
-	need := &Need{Topics: d.topics, Version: uint64(number("version", len(*d.topics))), ConnGeneration: d.contact, ByID: td.HasArg("by-id")}
+	need := &Need{Topics: d.topics, Version: uint64(number("version", len(*d.topics))), ConnGeneration: d.connGeneration, ByID: td.HasArg("by-id")}
 	if need.Passthrough = td.MaybeScanArgs(t, "user", &need.User); need.Passthrough {
 		need.Confirmed = map[uint32]struct{}{at.Topic: {}}
 	}
@@ -70,7 +70,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		if l == nil {
 			return "no lane"
 		}
-		d.turns = append(d.turns, turn{l, Write{Records: int32(number("records", 1)), Keys: td.HasArg("keys"), From: int64(number("from", 0))}})
+		d.turns = append(d.turns, turn{l, Write{Records: int32(number("records", 1)), PendingIDs: td.HasArg("keys"), From: int64(number("from", 0))}})
 		return fmt.Sprintf("#%d seq=%d", len(d.turns), l.Next())
 	case "answer", "lost":
 		return d.end(t, td)
@@ -88,7 +88,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "drop-handle":
 		(*d.topics)[at.Topic] = true
 	case "lose-contact":
-		d.contact++
+		d.connGeneration++
 	case "another-cluster":
 		d.topics = &dropped{}
 	default:
@@ -110,13 +110,13 @@ func (d *dialogue) end(t *testing.T, td *datadriven.TestData) string {
 			td.Fatalf(t, "unknown error %s", td.CmdArgs[1].Key)
 		}
 		a := produceerr.Response{Code: code, Offset: -1}
-		if one.write.Keys {
+		if one.write.PendingIDs {
 			a.Slot = produceerr.Mixed
 		}
 		fate = produceerr.Of(a).Producer
 	}
 	one.write.Open = td.HasArg("missed")
-	if d.producer.End(one.lane, one.write, fate); d.producer.IsRetired() {
+	if d.producer.End(one.counter, one.write, fate); d.producer.IsRetired() {
 		return "spoiled"
 	}
 	return "ok"

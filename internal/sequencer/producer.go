@@ -21,11 +21,11 @@ type Need struct {
 
 // Producer is a producer id that the brokers gave to Oncegate.
 type Producer struct {
-	topics  Topics // of the cluster that gave the id
-	contact uint64 // Need.Contact at that time
-	// spoiled is set once nobody knows what the broker has of some lane, or which topic the
+	topics         Topics // of the cluster that gave the id
+	connGeneration uint64 // Need.Contact at that time
+	// retired is set once nobody knows what the broker has of some lane, or which topic the
 	// lane belongs to. The producer then stamps no more batches.
-	spoiled bool
+	retired bool
 	// byID tells whether clients named the topics of its lanes by id or by name. It may be
 	// unknown which ids and names belong together.
 	byID    bool
@@ -34,38 +34,38 @@ type Producer struct {
 	user    string // the client's user
 	witness uint32 // the handle of a topic that existed at that time
 
-	lanes map[Partition]*Counter
-	last  *Counter // the lane that was looked up last; nil for none
+	counters map[Partition]*Counter
+	last     *Counter // the lane that was looked up last; nil for none
 }
 
 // New returns a producer for an id that the brokers have just given. If a client's own login got
 // the id, witness is the handle of a confirmed topic. Otherwise it is 0.
 func New(n *Need, witness uint32) Producer {
 	return Producer{
-		topics: n.Topics, contact: n.ConnGeneration, byID: n.ByID, version: n.Version, user: n.User, witness: witness,
-		lanes: make(map[Partition]*Counter),
+		topics: n.Topics, connGeneration: n.ConnGeneration, byID: n.ByID, version: n.Version, user: n.User, witness: witness,
+		counters: make(map[Partition]*Counter),
 	}
 }
 
 // Retire makes the producer stamp no more batches.
-func (p *Producer) Retire() { p.spoiled = true }
+func (p *Producer) Retire() { p.retired = true }
 
 // IsRetired reports whether the producer stamps no more batches.
-func (p *Producer) IsRetired() bool { return p.spoiled }
+func (p *Producer) IsRetired() bool { return p.retired }
 
 // Suits reports whether the producer can stamp batches for a session's request. If a topic has
 // got another handle since, its partitions would be numbered from 0 again. The broker may have
 // stored batches with those numbers, and would take new ones for duplicates.
 func (p *Producer) Suits(n *Need) bool {
 	switch {
-	case p.gone(n), p.byID != n.ByID, p.version > n.Version:
+	case p.isUnusable(n), p.byID != n.ByID, p.version > n.Version:
 		return false
 	case p.version == n.Version:
 		return true
 	}
-	for at := range p.lanes {
+	for at := range p.counters {
 		if !p.topics.InUse(at.Topic) {
-			p.spoiled = true
+			p.retired = true
 			return false
 		}
 	}
@@ -73,15 +73,15 @@ func (p *Producer) Suits(n *Need) bool {
 	return true
 }
 
-// gone reports whether the session can't use the producer any more.
-func (p *Producer) gone(n *Need) bool {
+// isUnusable reports whether the session can't use the producer any more.
+func (p *Producer) isUnusable(n *Need) bool {
 	switch {
-	case p.spoiled, p.topics != n.Topics:
+	case p.retired, p.topics != n.Topics:
 		return true
 	case p.witness != 0:
 		return !p.topics.InUse(p.witness)
 	}
-	return p.contact != n.ConnGeneration
+	return p.connGeneration != n.ConnGeneration
 }
 
 // isFor reports whether a session may take a producer that no session uses.
@@ -101,12 +101,12 @@ func (p *Producer) isFor(n *Need) bool {
 // Reusable reports whether other sessions may have the producer, now that its own has given it up.
 // Every batch must have been answered.
 func (p *Producer) Reusable() bool {
-	for _, l := range p.lanes {
+	for _, l := range p.counters {
 		if l.busy {
 			return false
 		}
 	}
-	return !p.spoiled
+	return !p.retired
 }
 
 // Verdict says what to do with a free producer when a session needs one.
@@ -123,7 +123,7 @@ func (p *Producer) Offer(n *Need) Verdict {
 	switch {
 	case p.isFor(n) && p.Suits(n):
 		return Give
-	case p.gone(n):
+	case p.isUnusable(n):
 		return Drop
 	}
 	return Keep

@@ -14,13 +14,13 @@ import (
 type world struct {
 	small // what is left of it
 
-	cluster    int // which one the addresses lead to; the handles of each are a Topics
-	version    uint64
-	contact    uint64
-	handles    [topicCount][2]uint32 // of each topic, by name and by id; 0 for none
-	lastHandle uint32                // the last handle that was given out
-	recreated  [topicCount]bool      // the topic is a new one, and Oncegate has not asked for it yet
-	live       [2][]uint32           // the handles in use, for each cluster
+	cluster        int // which one the addresses lead to; the handles of each are a Topics
+	version        uint64
+	connGeneration uint64
+	handles        [topicCount][2]uint32 // of each topic, by name and by id; 0 for none
+	lastHandle     uint32                // the last handle that was given out
+	recreated      [topicCount]bool      // the topic is a new one, and Oncegate has not asked for it yet
+	live           [2][]uint32           // the handles in use, for each cluster
 
 	producers []*owned
 	free      []int // of producers
@@ -85,8 +85,8 @@ const (
 	resentIgnored      // the refusal of a second copy counts for the first
 	openIgnored        // a refused slot is used again although a retry may fill it
 	keysIgnored        // a refused slot is used again although keys are pending in it
-	twoInLane          // two batches of a partition are in flight under one id
-	behindOwn          // a parked lane goes on behind its own batch, not behind what the slot holds
+	twoInCounter       // two batches of a partition are in flight under one id
+	afterOwn           // a parked lane goes on behind its own batch, not behind what the slot holds
 	versionIgnored     // an id goes on after its topic has got another handle
 	staleHandle        // a request is stamped under a handle that has gone since it was looked up
 	namingIgnored      // an id serves topics by name and by id
@@ -157,7 +157,7 @@ func (w *world) receive(i, topic, naming int) {
 		w.lastHandle++
 		*h, w.live[w.cluster] = w.lastHandle, append(w.live[w.cluster], w.lastHandle)
 	}
-	n := Need{Topics: view{w, w.cluster}, Version: w.version, ConnGeneration: w.contact, ByID: naming == 1 && w.bug != namingIgnored}
+	n := Need{Topics: view{w, w.cluster}, Version: w.version, ConnGeneration: w.connGeneration, ByID: naming == 1 && w.bug != namingIgnored}
 	if w.users != nil {
 		n.Passthrough, n.User, n.Confirmed = true, w.users[i], map[uint32]struct{}{*h: {}}
 	}
@@ -175,7 +175,7 @@ func (w *world) needOf(r *request, p *owned) *Need {
 	case clusterIgnored:
 		n.Topics = p.topics
 	case contactIgnored:
-		n.ConnGeneration = p.contact
+		n.ConnGeneration = p.connGeneration
 	case witnessIgnored:
 		n.Confirmed = map[uint32]struct{}{p.witness: {}}
 	case userIgnored:
@@ -205,7 +205,7 @@ func (w *world) stamp(s *session) {
 			s.producers = append(s.producers, w.oneMore(r))
 		}
 		p := w.producers[s.producers[n]]
-		if l := p.lanes[at]; l != nil && w.bug == twoInLane {
+		if l := p.counters[at]; l != nil && w.bug == twoInCounter {
 			l.busy = false
 		}
 		if l := p.Take(at); l != nil {
@@ -287,14 +287,14 @@ func (w *world) answers(i int, add adder) {
 		a.Resent = w.bug != resentIgnored
 		w.answer(s, a)
 	}), "%+v is sent again, and the second copy is refused", f.batch)
-	if f.write.Open || f.write.Keys {
+	if f.write.Open || f.write.PendingIDs {
 		return
 	}
 	add(fault(func() { f.write.Open, w.strays = true, append(w.strays, f.batch) }), "a retry of %+v goes into its slot", f.batch)
 	add(fault(func() {
 		other := f.batch
 		other.records = 2
-		f.write.Keys, w.strays = true, append(w.strays, other)
+		f.write.PendingIDs, w.strays = true, append(w.strays, other)
 	}), "keys are pending in the slot of %+v, and another Oncegate writes two records there", f.batch)
 }
 
@@ -303,7 +303,7 @@ func (w *world) answers(i int, add adder) {
 func (w *world) store(s *session) {
 	f := s.flights[0]
 	switch at := w.arrive(f.batch); {
-	case at < 0 && !f.write.Keys:
+	case at < 0 && !f.write.PendingIDs:
 		w.wrong = fmt.Sprintf("%+v is out of order", f.batch)
 	case at < 0:
 		w.answer(s, produceerr.Response{Code: 45, Offset: -1})
@@ -315,7 +315,7 @@ func (w *world) store(s *session) {
 }
 
 func (w *world) answer(s *session, a produceerr.Response) {
-	if s.flights[0].write.Keys {
+	if s.flights[0].write.PendingIDs {
 		a.Slot = produceerr.Mixed
 	}
 	w.end(s, w.misread.Of(a).Producer)
@@ -325,9 +325,9 @@ func (w *world) end(s *session, fate produceerr.SequenceAction) {
 	f := s.flights[0]
 	s.flights = s.flights[1:]
 	f.write.Open = f.write.Open && w.bug != openIgnored
-	f.write.Keys = f.write.Keys && w.bug != keysIgnored
+	f.write.PendingIDs = f.write.PendingIDs && w.bug != keysIgnored
 	p := w.producers[f.producer]
-	if l := p.lanes[f.at]; l != nil { // only a bug removes a lane that is taken
+	if l := p.counters[f.at]; l != nil { // only a bug removes a lane that is taken
 		p.End(l, f.write, fate)
 	}
 }
@@ -343,7 +343,7 @@ func (w *world) unparks(add adder) {
 				continue
 			}
 			records := w.log[n].records
-			if w.bug == behindOwn {
+			if w.bug == afterOwn {
 				records = 1
 			}
 			add(func() { p.Filled(at, first, records) }, "the log shows %+v", w.log[n])
@@ -367,7 +367,7 @@ func (w *world) wipe(another bool) {
 		w.cluster, w.handles = 1, [topicCount][2]uint32{}
 		return
 	case w.users == nil:
-		w.contact++
+		w.connGeneration++
 	}
 	for topic := range w.topics {
 		w.recreated[topic] = w.handles[topic][0] != 0
@@ -378,11 +378,11 @@ func (w *world) fault() string { return w.wrong }
 
 // key returns a text that is different for different states.
 func (w *world) key() string {
-	b := fmt.Append(nil, w.batches, w.faults, w.losses, w.wipes, w.recreated, w.cluster, w.version, w.contact, w.handles, w.free, w.log, w.strays)
+	b := fmt.Append(nil, w.batches, w.faults, w.losses, w.wipes, w.recreated, w.cluster, w.version, w.connGeneration, w.handles, w.free, w.log, w.strays)
 	for _, p := range w.producers {
-		b = fmt.Append(b, "p", p.id, p.spoiled, p.byID, p.version, p.contact, p.user, p.witness, p.topics.(view).cluster)
-		for _, at := range slices.SortedFunc(maps.Keys(p.lanes), func(a, b Partition) int { return int(a.Topic) - int(b.Topic) }) {
-			b = fmt.Append(b, *p.lanes[at])
+		b = fmt.Append(b, "p", p.id, p.retired, p.byID, p.version, p.connGeneration, p.user, p.witness, p.topics.(view).cluster)
+		for _, at := range slices.SortedFunc(maps.Keys(p.counters), func(a, b Partition) int { return int(a.Topic) - int(b.Topic) }) {
+			b = fmt.Append(b, *p.counters[at])
 		}
 	}
 	for _, s := range w.sessions {

@@ -42,10 +42,10 @@ func (r *Receipts) in() *receipts.Table                          { return (*rece
 func (r *Receipts) Deleted(c *stamp.Copy)                        { r.in().Deleted(c) }
 func (r *Receipts) Digest(batch []byte) ([]stamp.Record, error)  { return r.in().Digest(batch) }
 func (r *Receipts) Empty() bool                                  { return r.in().Empty() }
-func (r *Receipts) Ended(client string)                          { r.in().Ended(client) }
-func (r *Receipts) Ending(client string)                         { r.in().Ending(client) }
-func (r *Receipts) Knows(at stamp.Place) bool                    { return r.in().Knows(at) }
-func (r *Receipts) Lapses() uint64                               { return r.in().Lapses() }
+func (r *Receipts) Ended(client string)                          { r.in().EndDisconnect(client) }
+func (r *Receipts) Ending(client string)                         { r.in().BeginDisconnect(client) }
+func (r *Receipts) Knows(at stamp.Place) bool                    { return r.in().MayHaveRetries(at) }
+func (r *Receipts) Lapses() uint64                               { return r.in().TimesForgotten() }
 func (r *Receipts) Missed(b *Batch) (u Unread, opened bool)      { return r.in().Missed(b) }
 func (r *Receipts) Open() int                                    { return r.in().Open() }
 func (r *Receipts) Read(u Unread, batch []byte)                  { r.in().Read(u, batch) }
@@ -58,8 +58,8 @@ func (r *Receipts) Taken(b *Batch, code int16) {
 	r.in().Settle(b, produceerr.Meaning{Taken: true, Cause: produceerr.OfCode(code).Cause})
 }
 
-func (r *Receipts) Telling(b *Batch)                         { r.in().Telling(b) }
-func (r *Receipts) Told(b *Batch)                            { r.in().Told(b) }
+func (r *Receipts) Telling(b *Batch)                         { r.in().BeforeDelivery(b) }
+func (r *Receipts) Told(b *Batch)                            { r.in().Delivered(b) }
 func (r *Receipts) Trim()                                    { r.in().Trim() }
 func (r *Receipts) Undo(claims []stamp.Claim, c *stamp.Copy) { r.in().Undo(claims, c) }
 func (r *Receipts) Unresolved() int                          { return r.in().Unresolved() }
@@ -69,7 +69,7 @@ func (r *Receipts) Acknowledge(at stamp.Place, batch []stamp.Record, offset int6
 }
 
 func (r *Receipts) Answered(b *Batch, state stamp.State, offset int64) {
-	r.in().Answered(b, state, offset)
+	r.in().RecordOutcome(b, state, offset)
 }
 
 func (r *Receipts) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
@@ -105,5 +105,5 @@ func (r *Receipts) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan str
 }
 
 func (r *Receipts) Unsettled(at stamp.Place) (changed <-chan struct{}) {
-	return r.in().Unsettled(at)
+	return r.in().PendingChange(at)
 }

@@ -64,18 +64,18 @@ func (p *Producer) Suits(n *Need) bool {
 // Reserve gives a batch its slot, unless another one of its partition is in flight, or the producer is
 // spoiled. If the lane is parked, it spoils the producer, so that nobody waits for it. by, now
 // and keyed are only for Look.
-func (p *Producer) Reserve(at topics.Partition, by dedup.Link, now uint32, keyed bool) (t Reservation, slot stamp.Slot, ok bool) {
+func (p *Producer) Reserve(at topics.Partition, by dedup.Link, now uint32, keyed bool) (r Reservation, slot stamp.Slot, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l := p.core.Take(sequencer.Partition(at))
-	if l == nil {
-		return t, slot, false
+	c := p.core.Take(sequencer.Partition(at))
+	if c == nil {
+		return r, slot, false
 	}
-	if l.Use.By != uint64(by) {
-		l.Use = sequencer.Use{By: uint64(by)}
+	if c.Use.By != uint64(by) {
+		c.Use = sequencer.Use{By: uint64(by)}
 	}
-	l.Use.At, l.Use.Keyed = now, keyed
-	return Reservation{producer: p, lane: l}, p.slot(l.Next()), true
+	c.Use.At, c.Use.Keyed = now, keyed
+	return Reservation{producer: p, counter: c}, p.slot(c.Next()), true
 }
 
 // Retire makes the producer stamp no more batches.
@@ -120,10 +120,10 @@ type View struct {
 func (p *Producer) Look(by dedup.Link, f func(View)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for at, l := range p.core.Counters {
-		if l.Use.By == uint64(by) {
+	for at, c := range p.core.Counters {
+		if c.Use.By == uint64(by) {
 			// If the producer is spoiled, the outcome of a batch may stay unknown.
-			f(View{topics.Partition(at), l.Use.Stored, l.Busy() && !p.core.IsRetired(), l.Use.Keyed, l.Use.At})
+			f(View{topics.Partition(at), c.Use.Stored, c.Busy() && !p.core.IsRetired(), c.Use.Keyed, c.Use.At})
 		}
 	}
 }

@@ -18,13 +18,13 @@ func (s *Pipeline) Queueing(p *step.Request) error { return s.stamping.Queueing(
 func (s *Pipeline) Queued(p *step.Request) Missed { return s.stamping.Queued(p) }
 
 // Telling is called before the answer to p is written, if there is a journal.
-func (s *Pipeline) Telling(p *step.Request) { s.stamping.Telling(p) }
+func (s *Pipeline) Telling(p *step.Request) { s.stamping.BeforeDelivery(p) }
 
 // Told is called when the answer to p has arrived, or may have.
-func (s *Pipeline) Told(p *step.Request) { s.stamping.Told(p) }
+func (s *Pipeline) Told(p *step.Request) { s.stamping.Delivered(p) }
 
 // Ending is called before it is noted which answers the client has missed, and ended afterwards.
-func (s *Pipeline) Ending() (ended func()) { return s.stamping.Ending() }
+func (s *Pipeline) Ending() (ended func()) { return s.stamping.BeginDisconnect() }
 
 // Miss is called if the client surely gets no answer to p.
 func (s *Pipeline) Miss(p *step.Request, all Missed) Missed { return s.stamping.Miss(p, all) }

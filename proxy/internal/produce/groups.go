@@ -52,7 +52,7 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 		return ByIDs
 	case hasRule:
 		return InOrder
-	case plain && s.view.Acks != 0 && s.stamping.Takes(part):
+	case plain && s.view.Acks != 0 && s.stamping.WouldStamp(part):
 		return ByStamp
 	}
 	return Never

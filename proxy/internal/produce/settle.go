@@ -35,7 +35,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		return nil, step.ErrCopyRefused
 	}
 	if !p.Resent {
-		s.stamping.InOrder()
+		s.stamping.ForgetResent()
 	}
 	byNumber := isAbout(p, r) && s.index.note(p.Batches)
 	if !byNumber {

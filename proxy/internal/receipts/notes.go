@@ -20,7 +20,7 @@ type Topic struct {
 	Cluster uint64 // a digest of the cluster's id, if ID is unknown
 }
 
-func describe(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journal.Batch {
+func journalEntry(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journal.Batch {
 	b := journal.Batch{At: now, Slot: slot, Partition: at.Partition, TopicID: topic.ID, Cluster: topic.Cluster}
 	copy(b.Client[:], at.Client)
 	copy(b.Topic[:], topic.Name)
@@ -31,14 +31,14 @@ func describe(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journal.B
 // milliseconds since 1970. If again is set, the next process sends the batch again, provided that
 // it can tell whether the topic is still the same.
 func (r *Table) Sending(b *Batch, topic Topic, now int64, again bool, bytes []byte, chunk *frame.Chunk) {
-	about := describe(b.Place, topic, b.Slot, now)
+	about := journalEntry(b.Place, topic, b.Slot, now)
 	again = again && topic.Name != "" && topic.ID != [16]byte{}
 	b.topic, b.note = topic, r.cfg.Journal.Sent(&about, again, bytes, chunk)
 }
 
-// Telling notes in the journal that the client may have the success for a batch from now on. It
+// BeforeDelivery notes in the journal that the client may have the success for a batch from now on. It
 // must be called before the success is written.
-func (r *Table) Telling(b *Batch) {
+func (r *Table) BeforeDelivery(b *Batch) {
 	b.forget()
 	if b.Claims == nil {
 		return
@@ -46,7 +46,7 @@ func (r *Table) Telling(b *Batch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range b.Claims {
-		r.noted[c.Copy].SetOpen(c.At, false)
+		r.notes[c.Copy].SetOpen(c.At, false)
 	}
 }
 
@@ -59,22 +59,22 @@ func (b *Batch) forget() {
 	b.note = nil
 }
 
-// noteChanged brings the journal and the watch for retries up to date about the copies that have changed; mu is held.
-func (r *Table) noteChanged() {
+// syncChanged brings the journal and the watch for retries up to date about the copies that have changed; mu is held.
+func (r *Table) syncChanged() {
 	for _, c := range r.table.Changed() {
 		retries.Of(r).Follow(c, time.Now().UnixMilli())
-		if n := r.noted[c]; c.Gone() {
+		if n := r.notes[c]; c.Gone() {
 			n.Remove()
-			delete(r.noted, c)
+			delete(r.notes, c)
 		} else if n != nil {
-			update(n, c)
+			updateNote(n, c)
 		}
 	}
 }
 
-// update makes a note say what is known of its copy. Records that are missing in the slot end
+// updateNote makes a note say what is known of its copy. Records that are missing in the slot end
 // before the copy counts as stored.
-func update(n *journal.Note, c *stamp.Copy) {
+func updateNote(n *journal.Note, c *stamp.Copy) {
 	for i := range c.Records {
 		// A claimed record stays open in the journal until its success is about to be written.
 		// The next process would not know which value a record must follow.
@@ -99,8 +99,8 @@ func update(n *journal.Note, c *stamp.Copy) {
 // Trim makes the journal give back the memory that was not used since the last call.
 func (r *Table) Trim() {
 	r.mu.Lock()
-	for c, n := range r.noted {
-		r.noted[c] = n.Move()
+	for c, n := range r.notes {
+		r.notes[c] = n.Move()
 	}
 	r.mu.Unlock()
 	r.cfg.Journal.Trim()

@@ -38,14 +38,14 @@ type Table struct {
 	cfg  Config
 	seed uint64 // for the digests of records
 
-	busy   atomic.Int64  // number of open copies, plus connections whose end is being recorded
-	lapses atomic.Uint64 // see Lapses
+	activeCount    atomic.Int64  // number of open copies, plus connections whose end is being recorded
+	timesForgotten atomic.Uint64 // see Lapses
 
-	mu      sync.Mutex
-	table   *stamp.Table
-	ending  map[string]int // connections whose end is being recorded, by Place.Client
-	changed chan struct{}  // closed at the next change
-	noted   map[*stamp.Copy]*journal.Note
+	mu            sync.Mutex
+	table         *stamp.Table
+	disconnecting map[string]int // connections whose end is being recorded, by Place.Client
+	changed       chan struct{}  // closed at the next change
+	notes         map[*stamp.Copy]*journal.Note
 
 	//lint:ignore U1000 retries.Of reads it
 	ofRetries
@@ -67,7 +67,7 @@ type Batch struct {
 func New(cfg Config) *Table {
 	r := &Table{
 		cfg: cfg, seed: rand.Uint64(),
-		table: stamp.NewTable(), changed: make(chan struct{}), ending: make(map[string]int), noted: make(map[*stamp.Copy]*journal.Note),
+		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int), notes: make(map[*stamp.Copy]*journal.Note),
 	}
 	if cfg.Journal != nil {
 		r.seed = cfg.Journal.Seed()
@@ -75,8 +75,8 @@ func New(cfg Config) *Table {
 	return r
 }
 
-// Lapses returns how often copies were given up although their clients may still send them again.
-func (r *Table) Lapses() uint64 { return r.lapses.Load() }
+// TimesForgotten returns how often copies were given up although their clients may still send them again.
+func (r *Table) TimesForgotten() uint64 { return r.timesForgotten.Load() }
 
 // Open returns the number of open copies.
 func (r *Table) Open() int {
@@ -90,58 +90,58 @@ func (r *Table) change(f func(*stamp.Table)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(r.table)
-	r.noteChanged()
-	r.busy.Store(int64(r.table.Len() + len(r.ending)))
+	r.syncChanged()
+	r.activeCount.Store(int64(r.table.Len() + len(r.disconnecting)))
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
 
 // Empty reports whether no batch at all can be a retry.
-func (r *Table) Empty() bool { return r.busy.Load() == 0 }
+func (r *Table) Empty() bool { return r.activeCount.Load() == 0 }
 
-// Knows reports whether a batch of the place may be a retry.
-func (r *Table) Knows(at stamp.Place) bool {
+// MayHaveRetries reports whether a batch of the place may be a retry.
+func (r *Table) MayHaveRetries(at stamp.Place) bool {
 	if r.Empty() {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ending[at.Client] > 0 || r.table.Knows(at)
+	return r.disconnecting[at.Client] > 0 || r.table.Knows(at)
 }
 
 // Submit asks the core about a batch. changed is closed when the core may decide differently.
 func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ending[q.Client] > 0 {
+	if r.disconnecting[q.Client] > 0 {
 		return stamp.Verdict{Kind: stamp.Wait}, r.changed
 	}
 	v = r.table.Submit(q)
-	r.noteChanged()
+	r.syncChanged()
 	return v, r.changed
 }
 
-// Ending records that a client's connection has ended. Until Ended is called, nobody knows which
+// BeginDisconnect records that a client's connection has ended. Until Ended is called, nobody knows which
 // copies the connection leaves open.
-func (r *Table) Ending(client string) {
-	r.change(func(*stamp.Table) { r.ending[client]++ })
+func (r *Table) BeginDisconnect(client string) {
+	r.change(func(*stamp.Table) { r.disconnecting[client]++ })
 }
 
-// Ended records that all copies of the connection are open now.
-func (r *Table) Ended(client string) {
+// EndDisconnect records that all copies of the connection are open now.
+func (r *Table) EndDisconnect(client string) {
 	r.change(func(*stamp.Table) {
-		if r.ending[client]--; r.ending[client] == 0 {
-			delete(r.ending, client)
+		if r.disconnecting[client]--; r.disconnecting[client] == 0 {
+			delete(r.disconnecting, client)
 		}
 	})
 }
 
-// Unsettled returns nil if all open records of a place are known. Otherwise the channel is closed
+// PendingChange returns nil if all open records of a place are known. Otherwise the channel is closed
 // at the next change.
-func (r *Table) Unsettled(at stamp.Place) (changed <-chan struct{}) {
+func (r *Table) PendingChange(at stamp.Place) (changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ending[at.Client] == 0 && !r.table.Unread(at) {
+	if r.disconnecting[at.Client] == 0 && !r.table.Unread(at) {
 		return nil
 	}
 	return r.changed
@@ -157,8 +157,8 @@ func (r *Table) Acknowledge(at stamp.Place, batch []stamp.Record, offset int64, 
 	r.change(func(t *stamp.Table) { t.Acknowledge(at, batch, offset, claims...) })
 }
 
-// Answered records a broker's answer for a batch, or that its connection broke.
-func (r *Table) Answered(b *Batch, state stamp.State, offset int64) {
+// RecordOutcome records a broker's answer for a batch, or that its connection broke.
+func (r *Table) RecordOutcome(b *Batch, state stamp.State, offset int64) {
 	if b.Copy != nil {
 		r.change(func(t *stamp.Table) { t.Answer(&b.Batch, state, offset) })
 		return
@@ -207,7 +207,7 @@ func (r *Table) Read(u Unread, batch []byte) {
 	if u.records == nil {
 		var err error
 		if u.records, err = r.Digest(batch); err != nil {
-			r.lapses.Add(1)
+			r.timesForgotten.Add(1)
 			r.cfg.Log.Warn("can't decode a batch that its client may send again; it would then be stored twice", zap.Error(err))
 		}
 	}
@@ -218,8 +218,8 @@ func (r *Table) Read(u Unread, batch []byte) {
 		if c.Gone() || c.Searches >= MaxSearches {
 			u.note.Remove()
 		} else if r.cfg.Journal != nil {
-			about := describe(c.Place, u.topic, c.Slot, c.Since())
-			r.noted[c] = r.cfg.Journal.Missed(&about, u.records, u.note)
+			about := journalEntry(c.Place, u.topic, c.Slot, c.Since())
+			r.notes[c] = r.cfg.Journal.Missed(&about, u.records, u.note)
 		}
 	})
 }
@@ -233,11 +233,11 @@ func (r *Table) Digest(batch []byte) ([]stamp.Record, error) {
 	return decoded.Digests(r.seed), nil
 }
 
-// Told ends the receipts that paid for a success: the client has it, as far as anyone can know.
-func (r *Table) Told(b *Batch) {
+// Delivered ends the receipts that paid for a success: the client has it, as far as anyone can know.
+func (r *Table) Delivered(b *Batch) {
 	b.forget()
 	if b.Claims != nil {
-		retries.Of(r).Paid(b.Claims)
+		retries.Of(r).NoteRecognised(b.Claims)
 		r.change(func(t *stamp.Table) { t.End(b.Claims) })
 	}
 }
@@ -285,7 +285,7 @@ func (r *Table) Sweep(now time.Time) {
 	retries.Of(r).Sweep(expired, now.UnixMilli())
 	r.change(func(t *stamp.Table) {
 		if early := t.Sweep(expired, int(r.cfg.Memory/recordBytes)); early > 0 {
-			r.lapses.Add(1)
+			r.timesForgotten.Add(1)
 			r.cfg.Log.Warn("forgot batches that clients may still send again, because there are too many; such a retry is stored twice; raise MEMORY_BUDGET_BYTES", zap.Int("forgotten", early))
 		}
 	})

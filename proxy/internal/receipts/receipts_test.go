@@ -94,16 +94,16 @@ func TestEachRecordPaysOnceAcrossKills(t *testing.T) {
 	}
 	first, last := p.retry(1), p.retry(2)
 	pay("two are claimed", 10, 11, 12)
-	p.Telling(last)
+	p.BeforeDelivery(last)
 	pay("one success is being written", 10, 11)
-	p.Told(last)
+	p.Delivered(last)
 	pay("it has arrived", 10, 11)
-	p.Telling(first)
+	p.BeforeDelivery(first)
 	pay("another one is being written", 11)
 	p.Missed(first)
 	pay("it has not arrived", 10, 11)
-	p.Telling(p.retry(1))
-	p.Telling(p.retry(1))
+	p.BeforeDelivery(p.retry(1))
+	p.BeforeDelivery(p.retry(1))
 	pay("all are answered")
 }
 
@@ -113,7 +113,7 @@ func TestEqualRecordsKeepTheirOffsets(t *testing.T) {
 	p, both := start(t, t.TempDir()), []stamp.Record{{Sum: 1}, {Sum: 1}}
 	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true, State: stamp.Stored, Offset: 10}, Records: both})
 	p.Read(u, nil)
-	p.Telling(p.retry(1))
+	p.BeforeDelivery(p.retry(1))
 	p = p.next(t)
 	second := p.retry(1).Claims[0]
 	p.change(func(t *stamp.Table) { t.Find(second.Copy, both, 10) })
@@ -143,7 +143,7 @@ func TestDigestsKeepLittleMemory(t *testing.T) {
 	requests := p.cfg.Journal.Chunk(900 << 10)
 	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true, State: stamp.Stored}, Records: []stamp.Record{{Sum: 1}, {Sum: 2}}})
 	p.Read(u, nil)
-	p.Telling(p.retry(1))
+	p.BeforeDelivery(p.retry(1))
 	requests.Release()
 	p.Trim()
 	p.Trim()

@@ -67,7 +67,7 @@ func firstTimestamp(n *journal.Note) int64 {
 
 // restore is the reverse of update; mu is held.
 func (r *Table) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
-	r.noted[c] = n
+	r.notes[c] = n
 	if n.Partly() {
 		t.Partly(c)
 	}
@@ -91,7 +91,7 @@ func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, left L
 		places.Go(func() {
 			for _, u := range all {
 				if u.note.Sends() {
-					log := formerLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, of: u, sending: sending}
+					log := recoveryLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, of: u, sending: sending}
 					offset, err := log.send(ctx, r.cfg.GiveUp)
 					switch {
 					case err == nil:
@@ -122,9 +122,9 @@ var (
 	errOtherTopic = errors.New("its topic was deleted and created again")
 )
 
-// formerLog is the log for which an earlier process has left a batch. It takes no batch once its topic was
+// recoveryLog is the log for which an earlier process has left a batch. It takes no batch once its topic was
 // created again.
-type formerLog struct {
+type recoveryLog struct {
 	kafkalog.PartitionLog
 	cluster *upstream.Cluster
 	of      Unread
@@ -134,7 +134,7 @@ type formerLog struct {
 
 // send sends the batch until a broker stores or refuses it. It gives up when the earlier process
 // would have done so.
-func (l formerLog) send(ctx context.Context, giveUp time.Duration) (offset int64, err error) {
+func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int64, err error) {
 	ctx, l.stop = context.WithDeadline(ctx, time.UnixMilli(l.of.note.At).Add(giveUp))
 	defer l.stop()
 	if ctx.Err() != nil {
@@ -148,7 +148,7 @@ func (l formerLog) send(ctx context.Context, giveUp time.Duration) (offset int64
 	return 0, kafkaerr.FromCode(res.Appended.Partition().ErrorCode)
 }
 
-func (l formerLog) Append(ctx context.Context, batch []byte) (kafkalog.Appended, error) {
+func (l recoveryLog) Append(ctx context.Context, batch []byte) (kafkalog.Appended, error) {
 	l.sending <- struct{}{}
 	defer func() { <-l.sending }()
 	if ctx.Err() != nil { // asking for the leader would not end with ctx

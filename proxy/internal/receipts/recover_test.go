@@ -10,7 +10,7 @@ import (
 func TestLateTurnAsksNoBroker(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	l := formerLog{sending: make(chan struct{}, 1)} // it has no cluster to ask
+	l := recoveryLog{sending: make(chan struct{}, 1)} // it has no cluster to ask
 	if _, err := l.Append(ctx, nil); err != context.Canceled {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}

@@ -25,20 +25,20 @@ type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
 // the broker says. If it returns an error code, the client gets that. If the caller has sent the records
 // already, batch is nil, and write only waits for the answer.
 func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
-	var answer *kmsg.ProduceResponseTopicPartition
+	var resp *kmsg.ProduceResponseTopicPartition
 	if batch != nil {
 		batch, err = records.ForSlot(batch, v)
 	}
 	if err == nil {
-		answer, err = write(batch)
+		resp, err = write(batch)
 	}
 	r.change(func(t *stamp.Table) {
 		// The task is made only now, since others may have written into the slot meanwhile.
-		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotOf(v.Copy, true)})
+		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotHistory(v.Copy, true)})
 		if err != nil {
 			task.Failed(resolver.Failure)
 		} else {
-			task.Answered(produceerr.Response{Code: answer.ErrorCode, Offset: answer.BaseOffset, LogStart: answer.LogStartOffset})
+			task.Answered(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset})
 		}
 		res, state := task.Result(), stamp.Unknown // even after a refusal, an earlier write may have filled the slot
 		switch {
@@ -50,7 +50,7 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 			state = stamp.Taken
 			limitSearches(v.Copy, res.Answer)
 		case err == nil:
-			code = answer.ErrorCode
+			code = resp.ErrorCode
 		}
 		t.Filled(v, state, res.Offset)
 	})
@@ -97,13 +97,13 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Fi
 		held, _ = records.StoredDigests(res.Held, r.seed) // nil if it can't be read
 	case res.Outcome == resolver.Empty:
 	case res.Why == resolver.NotShown:
-		if !r.searchedInVain(c) {
+		if !r.countFailedSearch(c) {
 			return ErrNotFound
 		}
-	case ctx.Err() != nil, upstream.IsTemporary(res.Err), res.Why != resolver.Unreadable && !r.searchedInVain(c):
+	case ctx.Err() != nil, upstream.IsTemporary(res.Err), res.Why != resolver.Unreadable && !r.countFailedSearch(c):
 		return res.Err
 	default:
-		r.lapses.Add(1)
+		r.timesForgotten.Add(1)
 		retries.Of(r).Unreadable(c)
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
@@ -115,8 +115,8 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Fi
 // MaxSearches is how often the log is searched for a copy before Oncegate gives up.
 const MaxSearches = 50
 
-// searchedInVain counts a failed search, and reports whether Oncegate should give up.
-func (r *Table) searchedInVain(c *stamp.Copy) bool {
+// countFailedSearch counts a failed search, and reports whether Oncegate should give up.
+func (r *Table) countFailedSearch(c *stamp.Copy) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.Searches++

@@ -9,14 +9,14 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// tailReads is how much of a log is read for one retry, in MiB. If more lies behind a copy, its
+// maxTailMiB is how much of a log is read for one retry, in MiB. If more lies behind a copy, its
 // records are stored again.
-const tailReads = 64
+const maxTailMiB = 64
 
 // ReadTail carries out a Read verdict for a batch.
 func (r *Table) ReadTail(ctx context.Context, log *upstream.LogView, tail *stamp.Tail, batch []stamp.Record, from int64) error {
 	tail.Begin(batch, from)
-	behind, err := log.Read(ctx, from, tail.End(), tailReads, func(h *wire.BatchHeader, raw []byte) {
+	next, err := log.Read(ctx, from, tail.End(), maxTailMiB, func(h *wire.BatchHeader, raw []byte) {
 		if h.Control() || h.BaseOffset >= tail.End() {
 			return
 		}
@@ -28,7 +28,7 @@ func (r *Table) ReadTail(ctx context.Context, log *upstream.LogView, tail *stamp
 			tail.Add(h.BaseOffset+int64(i), one)
 		}
 	})
-	if behind < tail.End() {
+	if next < tail.End() {
 		tail.Hide(tail.End())
 	}
 	return err

@@ -23,14 +23,14 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == producerids.MaxInFlight })
 	sendTogether(c, strings.Split(letters[producerids.MaxInFlight:], ""))
 	client := r.TheSession(t).Client().Digest()
-	r.Receipts.Ending(client) // recording the end takes a while
+	r.Receipts.BeginDisconnect(client) // recording the end takes a while
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == producerids.MaxInFlight })
 	close(release)
 	direct := r.Direct(t)
 	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) >= producerids.MaxInFlight })
 	Eventually(t, "all are answered", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 0 })
-	r.Receipts.Ended(client)
+	r.Receipts.EndDisconnect(client)
 	Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	Expect(t, "log", direct.Values(), letters)
 }

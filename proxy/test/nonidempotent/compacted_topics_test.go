@@ -72,7 +72,7 @@ func giveUpOn(r *Rig, t *testing.T, c *Client, req *kmsg.ProduceRequest, lose bo
 	<-goesOn
 	r.Broker.TopicInfo(Topic) // the broker does one thing at a time, so it has the batch by now
 	Eventually(t, "the session has ended", func() bool { return sessions() < all })
-	Eventually(t, "its copy is noted", func() bool { return r.Receipts.Unsettled(client) == nil })
+	Eventually(t, "its copy is noted", func() bool { return r.Receipts.PendingChange(client) == nil })
 }
 
 // A client gets no answer for k=on. Somebody else writes to the broker itself. Then k=on comes again,

@@ -84,11 +84,11 @@ func TestValuesWaitForTheEndOfAConnection(t *testing.T) {
 		c, direct := r.Dial(t), r.Direct(t)
 		Expect(t, "k=1", c.Produce(produceValue(1, "1", -1, 0)), []Answer{{}})
 		client := r.TheSession(t).Client().Digest()
-		r.Receipts.Ending(client)
+		r.Receipts.BeginDisconnect(client)
 		c.Send(produceValue(0, "2", -1, 0))
 		synctest.Wait()
 		Expect(t, "log end", direct.End(0), 1)
-		r.Receipts.Ended(client)
+		r.Receipts.EndDisconnect(client)
 		Eventually(t, "k=2 is stored", func() bool { return direct.End(0) == 2 })
 	})
 }

@@ -40,12 +40,12 @@ type Producers struct {
 	view   *step.View
 	ask    *ask.Broker
 
-	all     []*pidpool.Producer // changed under conn's lock
-	next    int                 // the one that had a free lane last; it is tried first
-	widened int                 // see Widen
-	count   atomic.Int32        // len(all) after the last Add
-	leasing atomic.Bool         // see leaseAhead
-	wanted  atomic.Bool         // a batch waits until another one is answered
+	all         []*pidpool.Producer // changed under conn's lock
+	next        int                 // the one that had a free lane last; it is tried first
+	raisedLimit int                 // see Widen
+	count       atomic.Int32        // len(all) after the last Add
+	leasing     atomic.Bool         // see leaseAhead
+	awaiting    atomic.Bool         // a batch waits until another one is answered
 }
 
 // Init prepares s for a client, whose requests are read into view.
@@ -62,7 +62,7 @@ func (s *Producers) HadAny() bool { return s.count.Load() > 0 }
 // Close gives all producers back.
 func (s *Producers) Close() {
 	for _, p := range s.all {
-		s.giveBack(p)
+		s.release(p)
 	}
 }
 
@@ -77,9 +77,9 @@ func (s *Producers) need() pidpool.Need {
 	}
 }
 
-// giveBack lets other sessions use a producer.
-func (s *Producers) giveBack(p *pidpool.Producer) {
-	s.tell(p, s.cfg.Departed.Note)
+// release lets other sessions use a producer.
+func (s *Producers) release(p *pidpool.Producer) {
+	s.report(p, s.cfg.Departed.Note)
 	s.cfg.Pool.Put(p)
 }
 
@@ -89,7 +89,7 @@ func (s *Producers) Ensure() error {
 	need := s.need()
 	for i := len(s.all) - 1; i >= 0; i-- {
 		if p := s.all[i]; !p.Suits(&need) {
-			s.giveBack(p)
+			s.release(p)
 			s.conn.Lock()
 			s.all = slices.Delete(s.all, i, i+1)
 			s.conn.Unlock()
@@ -120,7 +120,7 @@ func (s *Producers) Add() (err error) {
 // newProducer returns a producer with an id that the brokers have just given.
 func (s *Producers) newProducer() (*pidpool.Producer, error) {
 	if s.client.SASLPassthrough.Load() {
-		return s.newProducerOfClient()
+		return s.newPassthroughProducer()
 	}
 	s.conn.Flush()
 	need := s.need() // before the id is given
@@ -130,7 +130,7 @@ func (s *Producers) newProducer() (*pidpool.Producer, error) {
 		return nil, s.client.Ctx.Err()
 	}
 	if err != nil {
-		return nil, s.noProducer(err)
+		return nil, s.leaseFailed(err)
 	}
 	return pidpool.New(id, epoch, &need, 0), nil
 }
@@ -177,8 +177,8 @@ func (s *Producers) leaseAhead(version int16) {
 	}()
 }
 
-// newProducerOfClient returns a producer whose id the client's own login gets.
-func (s *Producers) newProducerOfClient() (*pidpool.Producer, error) {
+// newPassthroughProducer returns a producer whose id the client's own login gets.
+func (s *Producers) newPassthroughProducer() (*pidpool.Producer, error) {
 	if err := s.ask.CheckForStamps(); err != nil || s.ask.Unstampable() {
 		return nil, cmp.Or(err, ask.ErrUnstampable)
 	}
@@ -202,7 +202,7 @@ func (s *Producers) newProducerOfClient() (*pidpool.Producer, error) {
 	return pidpool.New(id, epoch, &need, witness), nil
 }
 
-func (s *Producers) noProducer(err error) error {
+func (s *Producers) leaseFailed(err error) error {
 	if errors.Is(err, upstream.ErrNoProducerIDs) {
 		s.ask.NoteUnstampable(err)
 		return ask.ErrUnstampable
@@ -217,12 +217,12 @@ func (s *Producers) Look(lines roster.Lines) {
 	all := slices.Clone(s.all)
 	s.conn.Unlock()
 	for _, p := range all {
-		s.tell(p, lines.Add)
+		s.report(p, lines.Add)
 	}
 }
 
-// tell calls f for each partition that a producer has stamped batches for in this session.
-func (s *Producers) tell(p *pidpool.Producer, f func(roster.Line, roster.Entry)) {
+// report calls f for each partition that a producer has stamped batches for in this session.
+func (s *Producers) report(p *pidpool.Producer, f func(roster.Line, roster.Entry)) {
 	p.Look(s.client.Link, func(v pidpool.View) {
 		w, how := roster.Entry{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.cfg.Clock.At(v.Used)}, roster.ByStamp
 		if v.InFlight {

@@ -32,14 +32,14 @@ func (s *Step) AskAhead(p *step.Request, all bool) {
 			continue
 		}
 		digests, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
-		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasKey(digests) {
+		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasRecordKey(digests) {
 			s.ask.Once(kafkalog.AboutPolicy(topic))
 			s.ask.Once(kafkalog.ListOffsetsRequest(topic, kafkalog.AsReplica, kafkalog.Newest, part.Index))
 		}
 	}
 }
 
-func hasKey(records []stamp.Record) bool {
+func hasRecordKey(records []stamp.Record) bool {
 	return slices.ContainsFunc(records, func(r stamp.Record) bool { return r.Key != 0 })
 }
 
@@ -49,12 +49,12 @@ func (s *Step) askTail(i int, tail *stamp.Tail) error {
 	log := s.ask.ViewLog(i)
 	log.Ask = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return s.ask.Once(req)() }
 	policy := stamp.Untold
-	switch compacts, told, err := log.Compacts(s.client.Ctx); {
+	switch compacts, resp, err := log.Compacts(s.client.Ctx); {
 	case err != nil && !upstream.IsFinal(err):
 		return err
 	case compacts:
 		policy = stamp.Compacts
-	case told:
+	case resp:
 		tail.Asked(stamp.Keeps, 0)
 		return nil
 	}

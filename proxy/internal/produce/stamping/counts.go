@@ -12,15 +12,15 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// firstRounds is how many requests of a connection are compared with the open copies of other clients. A
+// maxComparedRounds is how many requests of a connection are compared with the open copies of other clients. A
 // producer that is made for a retry sends it at once. Comparing all would let one client slow down the others.
-const firstRounds = 16
+const maxComparedRounds = 16
 
 // noticeRetries tells the user if batch i is stored as new, but looks like a retry. Usually no copy is
 // open, and this costs only a look at a flag, and now and then a sample.
 func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
-	isNew := s.client.Round.Load() <= firstRounds
+	isNew := s.client.Round.Load() <= maxComparedRounds
 	// A client that has gone has sent the batch before it knew of a failure.
 	compares := !s.client.Gone.Load() && watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
 	samples := s.sampler.Takes(part.End-part.Start, s.cfg.Clock.Seconds())
@@ -46,8 +46,8 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 
 // hadBatch reports whether the success for some records of batch i shows that their slot was filled before.
 func (s *Step) hadBatch(at stamp.Place, i int, r *kmsg.ProduceResponse) bool {
-	told := &r.Topics[0].Partitions[0]
-	success := step.Success{Version: r.Version, Code: told.ErrorCode, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
+	resp := &r.Topics[0].Partitions[0]
+	success := step.Success{Version: r.Version, Code: resp.ErrorCode, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
 	return s.client.HadBatch(topics.Partition{Topic: at.Topic, Index: at.Partition}, success, s.view.Partitions[i].Batch.MaxTimestamp)
 }
 

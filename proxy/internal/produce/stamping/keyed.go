@@ -27,18 +27,18 @@ func (s *Step) FollowKeyed(p *step.Request) {
 			st.Sent = st.WritesValueWithoutID()
 		case b.Disposition != step.Local:
 		case b.Response.ErrorCode != wire.None && b.Shortened:
-			renumberBlamed(b.Response.Details, st.Claims)
+			renumberRecordErrors(b.Response.Details, st.Claims)
 			s.unstamp(st)
 		case b.Response.ErrorCode != wire.None, st.Claims == nil:
 			s.unstamp(st)
 		case b.Shortened:
-			s.placeShortened(p, i, b.Response.BaseOffset)
+			s.respondShortened(p, i, b.Response.BaseOffset)
 		}
 	}
 }
 
-// renumberBlamed gives the records that an error names their indexes in the client's batch.
-func renumberBlamed(d *wire.Details, claims []stamp.Claim) {
+// renumberRecordErrors gives the records that an error names their indexes in the client's batch.
+func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
 	if d == nil || d.Partition == nil || claims == nil {
 		return
 	}
@@ -69,18 +69,18 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	if st.Sent {
-		s.cfg.Receipts.Answered(&st.Batch, stamp.Stored, m.Offset)
+		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, m.Offset)
 	}
 	if b.Shortened && b.HasLocalResponse {
-		s.placeShortened(p, i, b.Response.BaseOffset)
+		s.respondShortened(p, i, b.Response.BaseOffset)
 	} else if b.Shortened {
-		s.placeShortened(p, i, m.Offset)
+		s.respondShortened(p, i, m.Offset)
 	}
 }
 
-// placeShortened sets the success for batch i, of which retries were left out. The other records lie from rest on.
+// respondShortened sets the success for batch i, of which retries were left out. The other records lie from rest on.
 // The connection is locked.
-func (s *Step) placeShortened(p *step.Request, i int, rest int64) {
+func (s *Step) respondShortened(p *step.Request, i int, rest int64) {
 	b, claims := &p.Batches[i], p.Stamps[i].Claims
 	b.ReplaceResponse(wire.None)
 	if claims == nil { // the client has gone
@@ -88,6 +88,6 @@ func (s *Step) placeShortened(p *step.Request, i int, rest int64) {
 	}
 	b.Response.BaseOffset = s.offsetOf(claims, rest)
 	if p.Group != nil {
-		s.placeParts(p.Group.Joined[i], claims, rest)
+		s.setPartOffsets(p.Group.Joined[i], claims, rest)
 	}
 }

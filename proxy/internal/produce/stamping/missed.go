@@ -10,9 +10,9 @@ import (
 // Only the connection knows which answers have reached the client. This file draws the conclusions.
 
 // Missed holds copies that were just opened. Their records still have to be read; see ReadMissed.
-type Missed []opened
+type Missed []openedCopy
 
-type opened struct {
+type openedCopy struct {
 	receipts.Unread
 	batch []byte
 	skip  int          // so many of its first records are no part of the copy
@@ -36,7 +36,7 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 		return nil
 	}
 	s.cfg.Stats.Doubts.Add(1)
-	s.noteLeftOpen(p.Stamps[i].Copy)
+	s.noteOpened(p.Stamps[i].Copy)
 	if st := &p.Stamps[i]; st.Keyed != nil { // no broker has said that its slot is filled, so one search must do
 		st.Copy.Searches = receipts.MaxSearches
 	}
@@ -97,25 +97,25 @@ func (s *Step) Fail(p *step.Request) {
 	s.ReadMissed(missed)
 }
 
-// Ending holds the client's retries back until ended is called. By then, it must be noted which answers
+// BeginDisconnect holds the client's retries back until ended is called. By then, it must be noted which answers
 // this connection has missed.
-func (s *Step) Ending() (ended func()) {
+func (s *Step) BeginDisconnect() (ended func()) {
 	client := s.client.Digest()
-	s.cfg.Receipts.Ending(client)
-	return func() { s.cfg.Receipts.Ended(client) }
+	s.cfg.Receipts.BeginDisconnect(client)
+	return func() { s.cfg.Receipts.EndDisconnect(client) }
 }
 
-// Telling writes to the journal that the answer to p is about to be written; the connection is locked.
-func (s *Step) Telling(p *step.Request) {
+// BeforeDelivery writes to the journal that the answer to p is about to be written; the connection is locked.
+func (s *Step) BeforeDelivery(p *step.Request) {
 	for i := range p.Stamps {
-		s.cfg.Receipts.Telling(&p.Stamps[i].Batch)
+		s.cfg.Receipts.BeforeDelivery(&p.Stamps[i].Batch)
 	}
 }
 
-// Told records that the answer to p has arrived, or may have.
-func (s *Step) Told(p *step.Request) {
+// Delivered records that the answer to p has arrived, or may have.
+func (s *Step) Delivered(p *step.Request) {
 	for i := range p.Stamps {
-		s.cfg.Receipts.Told(&p.Stamps[i].Batch)
+		s.cfg.Receipts.Delivered(&p.Stamps[i].Batch)
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 // A batch may be joined from several of the client's, its parts; see package coalesce. It is decided like a batch that
 // the client has grouped so itself. But each part has an answer of its own, and the client may get only some of them.
 
-// Takes reports whether a batch without a rule gets a stamp, as far as is known before the brokers are asked.
-func (s *Step) Takes(part *wire.ProducePartition) bool {
+// WouldStamp reports whether a batch without a rule gets a stamp, as far as is known before the brokers are asked.
+func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
 	return s.cfg.Stamp && part.Batch.ProducerID < 0 && !s.ask.Unstampable() && !s.client.Topics.RefusesStamps(part)
 }
 
@@ -22,14 +22,14 @@ func (s *Step) MayBeRetry(part *wire.ProducePartition) bool {
 	if s.cfg.Receipts.Empty() {
 		return false
 	}
-	return s.cfg.Receipts.Knows(stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index})
+	return s.cfg.Receipts.MayHaveRetries(stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index})
 }
 
-// placeParts tells a group where each part of a stored batch lies. The records without a claim lie from offset on,
+// setPartOffsets tells a group where each part of a stored batch lies. The records without a claim lie from offset on,
 // unless the group knows where they are.
-func (s *Step) placeParts(j *step.Joined, claims []stamp.Claim, offset int64) {
+func (s *Step) setPartOffsets(j *step.Joined, claims []stamp.Claim, offset int64) {
 	if j.Offsets == nil {
-		for _, left := range countLeft(j.Counts, claims) {
+		for _, left := range countNewByPart(j.Counts, claims) {
 			j.Offsets = append(j.Offsets, offset)
 			if offset >= 0 {
 				offset += int64(left)
@@ -55,8 +55,8 @@ func (s *Step) offsetOf(claims []stamp.Claim, rest int64) int64 {
 	return s.cfg.Receipts.Offset(claims, rest)
 }
 
-// countLeft returns how many records of each part are no retries.
-func countLeft(counts []int32, claims []stamp.Claim) []int32 {
+// countNewByPart returns how many records of each part are no retries.
+func countNewByPart(counts []int32, claims []stamp.Claim) []int32 {
 	left := make([]int32, len(counts))
 	for n, count := range counts {
 		left[n] = int32(countNew(claims[:count]))
@@ -100,7 +100,7 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 	j := p.Group.Joined[i]
 	parts, _ := slices.BinarySearch(j.Requests, p.Group.Delivered)
 	if parts == len(j.Counts) {
-		s.cfg.Receipts.Told(&st.Batch)
+		s.cfg.Receipts.Delivered(&st.Batch)
 		st.Sent, st.Claims = false, nil
 		return 0
 	}
@@ -110,7 +110,7 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 	if st.Claims != nil {
 		var delivered receipts.Batch
 		delivered.Claims, st.Claims = st.Claims[:sent], st.Claims[sent:]
-		s.cfg.Receipts.Told(&delivered)
+		s.cfg.Receipts.Delivered(&delivered)
 		sent = countNew(delivered.Claims)
 		st.Sent = st.Sent && countNew(st.Claims) > 0
 	}

@@ -18,11 +18,11 @@ import (
 
 // retry is a batch that may be a retry of open copies.
 type retry struct {
-	i       int // its index in the request
-	digests []stamp.Record
-	tail    stamp.Tail
-	sure    bool // its topic is confirmed
-	waits   bool // for the answers to the request's fills
+	index     int // its index in the request
+	digests   []stamp.Record
+	tail      stamp.Tail
+	confirmed bool // its topic is confirmed
+	waits     bool // for the answers to the request's fills
 	// If the brokers have no topic ids, a topic that was deleted and created again can't be
 	// recognised by its name. The log tells whether it holds the copies.
 	found    []*stamp.Copy
@@ -35,23 +35,23 @@ type retry struct {
 // decideRetries decides on the batches of p whose client has open copies. All their writes into old slots
 // are in flight together.
 func (s *Step) decideRetries(p *step.Request) (all []*retry, err error) {
-	s.sureOf, s.askedAhead = -1, false
+	s.confirmedTopic, s.askedAhead = -1, false
 	if first := &s.view.Partitions[0]; s.ask.JustConfirmed(first) && s.hasTopicID(0) {
-		s.sureOf = first.TopicIndex
+		s.confirmedTopic = first.TopicIndex
 	}
 	for i := 0; i < len(s.view.Partitions) && err == nil; i++ {
 		var r *retry
 		r, err = s.newRetry(p, i)
 		if r != nil {
 			all = append(all, r)
-			err = s.leaveOut(p, r)
+			err = s.decideRetry(p, r)
 		}
 	}
 	for len(s.fills) > 0 {
 		err = cmp.Or(err, s.awaitFills(p))
 		for _, r := range all {
-			if err == nil && r.waits && p.Batches[r.i].Disposition != step.Local {
-				err = s.leaveOut(p, r)
+			if err == nil && r.waits && p.Batches[r.index].Disposition != step.Local {
+				err = s.decideRetry(p, r)
 			}
 		}
 	}
@@ -64,11 +64,11 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		return nil, nil
 	}
 	st, part := &p.Stamps[i], &s.view.Partitions[i]
-	sure := s.sureOf == part.TopicIndex
+	sure := s.confirmedTopic == part.TopicIndex
 	if sure {
 		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
 	}
-	if !s.cfg.Receipts.Knows(st.Place) {
+	if !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return nil, nil
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
@@ -87,23 +87,23 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // it is too large to look into
 	}
-	return &retry{i: i, digests: digests, sure: sure, logStart: step.UnknownOffset}, nil
+	return &retry{index: i, digests: digests, confirmed: sure, logStart: step.UnknownOffset}, nil
 }
 
-// leaveOut looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
+// decideRetry looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
 // If it sets r.waits, it has to be called again after awaitFills.
-func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
-	i := r.i
+func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
+	i := r.index
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	r.waits = false
 	for err == nil && b.Disposition == step.Untracked {
-		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.sure, Tail: &r.tail})
+		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.confirmed, Tail: &r.tail})
 		switch v.Kind {
 		case stamp.New:
 			st.Records = r.digests
 			return nil
 		case stamp.Drop:
-			if s.isLeftByEnd(v.Copy) {
+			if s.isOpenedByDisconnect(v.Copy) {
 				st.Records = r.digests
 				return nil
 			}
@@ -117,7 +117,7 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 				r.waits = true
 				return nil
 			}
-			r.sure, s.sureOf = false, -1
+			r.confirmed, s.confirmedTopic = false, -1
 			err = s.conn.Wait(changed, nil)
 		case stamp.Confirm:
 			err = s.confirm(p, r)
@@ -138,7 +138,7 @@ func (s *Step) leaveOut(p *step.Request, r *retry) (err error) {
 				continue
 			}
 			noteLeftOut(b, v.Claims, r.unsure)
-			r.rest, err = s.answerClaims(p, i, v.Claims, r.digests)
+			r.rest, err = s.skipClaimed(p, i, v.Claims, r.digests)
 			if b.Disposition == step.Local {
 				b.Response.LogStartOffset = r.logStart
 			}
@@ -157,14 +157,14 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 		s.askedAhead = true
 		s.AskAhead(p, true)
 	}
-	part := &s.view.Partitions[r.i]
-	switch err := s.confirmTopic(p, r.i); err {
+	part := &s.view.Partitions[r.index]
+	switch err := s.confirmTopic(p, r.index); err {
 	case nil:
-		r.sure, s.sureOf = true, part.TopicIndex
+		r.confirmed, s.confirmedTopic = true, part.TopicIndex
 	case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
-		p.Batches[r.i].RespondLocally(unknownTopic(part))
+		p.Batches[r.index].RespondLocally(unknownTopic(part))
 	case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
-		p.Batches[r.i].RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
+		p.Batches[r.index].RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 	default:
 		return err
 	}
@@ -207,7 +207,7 @@ func (s *Step) RefuseRetries(p *step.Request) {
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}
-		if !s.ask.IsConfirmed(at.Topic) && s.stampable(p, i) && s.cfg.Receipts.Knows(at) {
+		if !s.ask.IsConfirmed(at.Topic) && s.stampable(p, i) && s.cfg.Receipts.MayHaveRetries(at) {
 			p.Batches[i].RespondLocally(unknownTopic(part))
 		}
 	}
@@ -229,9 +229,9 @@ func copiesOf(claims []stamp.Claim) (all []*stamp.Copy) {
 	return all
 }
 
-// answerClaims leaves the claimed records of batch i out, and returns a batch of the others.
+// skipClaimed leaves the claimed records of batch i out, and returns a batch of the others.
 // If there are none, it answers the batch.
-func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digests []stamp.Record) (rest []byte, err error) {
+func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests []stamp.Record) (rest []byte, err error) {
 	st, left := &p.Stamps[i], digests[:0]
 	s.conn.Lock()
 	st.Claims = claims
@@ -248,13 +248,13 @@ func (s *Step) answerClaims(p *step.Request, i int, claims []stamp.Claim, digest
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].RespondLocally(a)
 		if p.Group != nil {
-			s.placeParts(p.Group.Joined[i], claims, step.UnknownOffset)
+			s.setPartOffsets(p.Group.Joined[i], claims, step.UnknownOffset)
 		}
 		return nil, nil
 	}
 	st.Records, p.Batches[i].Shortened = left, true
 	if p.Group != nil {
-		p.Group.Joined[i].Remaining = countLeft(p.Group.Joined[i].Counts, claims)
+		p.Group.Joined[i].Remaining = countNewByPart(p.Group.Joined[i].Counts, claims)
 	}
 	part := &s.view.Partitions[i]
 	for range countPartial(p, i, claims) {

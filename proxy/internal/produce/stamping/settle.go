@@ -12,12 +12,12 @@ import (
 
 // Settle records the broker's answer for a stamped batch. The client knows nothing of
 // sequences. So instead of an error about them it gets a retriable one.
-func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
+func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
 	b, st := &p.Batches[i], &p.Stamps[i]
 	receipts := s.cfg.Receipts
-	m := receipts.Meaning(&st.Batch, told, p.Resent)
+	m := receipts.Meaning(&st.Batch, resp, p.Resent)
 	if m.Outcome != produceerr.Stored {
-		s.settleFailed(p, i, told, m)
+		s.settleFailed(p, i, resp, m)
 		return nil
 	}
 	if p.Resent && m.Offset >= 0 && !s.keepsOrder(p, i, m.Offset) {
@@ -28,9 +28,9 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 	defer s.conn.Unlock()
 	s.record(p, i, m)
 	if p.Group != nil && st.IsPartial() {
-		s.placeParts(p.Group.Joined[i], st.Claims, m.Offset)
+		s.setPartOffsets(p.Group.Joined[i], st.Claims, m.Offset)
 	}
-	if told.ErrorCode != wire.None || st.IsPartial() {
+	if resp.ErrorCode != wire.None || st.IsPartial() {
 		b.ReplaceResponse(wire.None)
 		b.Response.BaseOffset = m.Offset
 	}
@@ -41,10 +41,10 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 }
 
 // settleFailed is Settle for a batch whose client gets no success.
-func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePartition, m produceerr.Meaning) {
+func (s *Step) settleFailed(p *step.Request, i int, resp *wire.ProduceResponsePartition, m produceerr.Meaning) {
 	st := &p.Stamps[i]
 	if m.AboutSequences() && !m.Taken {
-		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", told.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
+		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", resp.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
 	}
 	s.conn.Lock()
 	s.record(p, i, m)
@@ -52,7 +52,7 @@ func (s *Step) settleFailed(p *step.Request, i int, told *wire.ProduceResponsePa
 	s.conn.Unlock()
 	s.ReadMissed(missed)
 	if m.Cause == produceerr.NoTopic {
-		s.client.TopicUnknown(told)
+		s.client.TopicUnknown(resp)
 	}
 	if m.AboutSequences() || m.Outcome == produceerr.Deleted || s.refusesStamps(m.Cause, st.Place.Topic) {
 		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
@@ -90,5 +90,5 @@ func (s *Step) refusesStamps(cause produceerr.Cause, topic uint32) bool {
 // Lost records that a stamped batch gets no answer; the connection is locked.
 func (s *Step) Lost(st *step.Stamp) {
 	st.Reservation.RetireProducerID()
-	s.cfg.Receipts.Answered(&st.Batch, stamp.Unknown, step.UnknownOffset)
+	s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Unknown, step.UnknownOffset)
 }

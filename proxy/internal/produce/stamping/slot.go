@@ -17,27 +17,27 @@ import (
 
 // fill is a write of some records into an old slot, whose answer is awaited.
 type fill struct {
-	of      *retry
+	retry   *retry
 	verdict stamp.Verdict
 	await   func() (*kmsg.ProduceResponse, error)
 }
 
 // fill carries out a Fill verdict. It does not wait for the broker.
 func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
-	b, st := s.view.RecordsOf(r.i), &p.Stamps[r.i]
+	b, st := s.view.RecordsOf(r.index), &p.Stamps[r.index]
 	if v.Whole {
 		wire.StampBatch(b, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
 		s.conn.Lock()
 		st.Refill(v)
 		s.holdClaims(p, st)
 		s.conn.Unlock()
-		p.Batches[r.i].Disposition, p.Batches[r.i].Retry = step.Stamped, true
+		p.Batches[r.index].Disposition, p.Batches[r.index].Retry = step.Stamped, true
 		return
 	}
 	some, err := records.ForSlot(b, v)
 	await := func() (*kmsg.ProduceResponse, error) { return nil, err }
 	if err == nil {
-		await = s.ask.Produce(r.i, some)
+		await = s.ask.Produce(r.index, some)
 	}
 	s.fills = append(s.fills, fill{r, v, await})
 }
@@ -45,14 +45,14 @@ func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 // awaitFills reports the answers to all fills. If the broker refuses one, its batch gets that answer.
 func (s *Step) awaitFills(p *step.Request) (failure error) {
 	for _, f := range s.fills {
-		r := f.of
-		b, at := &p.Batches[r.i], p.Stamps[r.i].Place
-		var told *kmsg.ProduceResponse
+		r := f.retry
+		b, at := &p.Batches[r.index], p.Stamps[r.index].Place
+		var resp *kmsg.ProduceResponse
 		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
-			if told, err = f.await(); err != nil {
+			if resp, err = f.await(); err != nil {
 				return nil, err
 			}
-			return &told.Topics[0].Partitions[0], nil
+			return &resp.Topics[0].Partitions[0], nil
 		})
 		switch {
 		case err != nil:
@@ -62,16 +62,16 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 		case s.refusesStamps(produceerr.OfCode(code).Cause, at.Topic):
 			b.RespondLocally(step.Failure(wire.NotEnoughReplicas))
 		case code != wire.None:
-			b.RespondLocally(refusedInSlot(told, f.verdict.Claims))
+			b.RespondLocally(refusedInSlot(resp, f.verdict.Claims))
 		case stored:
-			r.found, r.logStart = append(r.found, f.verdict.Copy), told.Topics[0].Partitions[0].LogStartOffset
-			if !s.hadBatch(at, r.i, told) {
+			r.found, r.logStart = append(r.found, f.verdict.Copy), resp.Topics[0].Partitions[0].LogStartOffset
+			if !s.hadBatch(at, r.index, resp) {
 				r.unsure = append(r.unsure, f.verdict.Copy)
 			}
 		}
-		r.throttle = max(r.throttle, told.ThrottleMillis)
+		r.throttle = max(r.throttle, resp.ThrottleMillis)
 	}
-	s.fills, s.sureOf = nil, -1
+	s.fills, s.confirmedTopic = nil, -1
 	return failure
 }
 
@@ -79,7 +79,7 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 // only if a broker has answered it. Then nothing is on its way, and the search need not wait.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
-	s.sureOf = -1 // this takes a while
+	s.confirmedTopic = -1 // this takes a while
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
 		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}

@@ -44,20 +44,20 @@ type Step struct {
 	ask    *ask.Broker
 	pids   *producerids.Producers
 
-	writer     *writers.Writer // the client that the connection belongs to; nil before its first request
-	looked     look            // see isNewest
-	solo       solo            // the last one that begins has found
-	sureOf     int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
-	fills      []fill          // of this request, while they have no answer
-	askedAhead bool            // for all of this request
+	writer         *writers.Writer // the client that the connection belongs to; nil before its first request
+	lastCheck      disconnectCheck // see isNewest
+	soleWriter     soleWriter      // the last one that begins has found
+	confirmedTopic int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
+	fills          []fill          // of this request, while they have no answer
+	askedAhead     bool            // for all of this request
 
-	handlesAt uint64 // the version of the topics' handles in this request's places
+	handlesVersion uint64 // the version of the topics' handles in this request's places
 
-	sampler   retries.Sampler      // see noticeRetries
-	leftByEnd map[*stamp.Copy]bool // see isLeftByEnd; guarded by conn's lock
+	sampler            retries.Sampler      // see noticeRetries
+	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
 
 	deciding *step.Request // it has claimed copies and is not in the queue yet; guarded by conn's lock
-	landed   []landed      // see keepsOrder; used by the goroutine that reads the answers
+	resent   []resentBatch // see keepsOrder; used by the goroutine that reads the answers
 }
 
 // Init prepares s for a client.
@@ -107,19 +107,19 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	// This comes before anything is changed: without a producer id, the request is forwarded as it came.
 	switch err := s.pids.Ensure(); {
 	case err == ask.ErrUnstampable:
-		s.pass(p)
+		s.leaveUnstamped(p)
 		return nil
 	case err != nil:
-		return s.withoutStamps(p, err)
+		return s.failRetriably(p, err)
 	}
 	all, err := s.decideRetries(p)
 	var shorter step.Replacements
 	for _, r := range all {
-		s.pids.NoteLocalResponse(p, r.i)
-		shorter.Add(r.i, r.rest)
+		s.pids.NoteLocalResponse(p, r.index)
+		shorter.Add(r.index, r.rest)
 	}
 	if err != nil {
-		return s.withoutStamps(p, err)
+		return s.failRetriably(p, err)
 	}
 	return s.view.Replace(p, shorter)
 }
@@ -130,7 +130,7 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 		return false
 	}
 	for i := range p.Stamps {
-		if p.Stamps[i].IsCheckedForRetries() && s.cfg.Receipts.Knows(p.Stamps[i].Place) {
+		if p.Stamps[i].IsCheckedForRetries() && s.cfg.Receipts.MayHaveRetries(p.Stamps[i].Place) {
 			return true
 		}
 	}
@@ -144,20 +144,20 @@ func (s *Step) Stamp(p *step.Request) error {
 		return nil
 	}
 	// A topic may have got another handle while a filter had to wait.
-	if s.handlesAt != s.client.Topics.Version() {
+	if s.handlesVersion != s.client.Topics.Version() {
 		s.findPlaces(p)
 	}
 	switch err := s.pids.Ensure(); {
 	case err == ask.ErrUnstampable && !s.hasClaims(p):
-		s.pass(p)
+		s.leaveUnstamped(p)
 		return nil
 	case err != nil:
-		return s.withoutStamps(p, err)
+		return s.failRetriably(p, err)
 	}
-	if s.handlesAt != s.client.Topics.Version() {
+	if s.handlesVersion != s.client.Topics.Version() {
 		s.findPlaces(p)
 		if err := s.pids.Ensure(); err != nil {
-			return s.withoutStamps(p, err)
+			return s.failRetriably(p, err)
 		}
 	}
 	for i := range s.view.Partitions {
@@ -165,7 +165,7 @@ func (s *Step) Stamp(p *step.Request) error {
 			continue
 		}
 		if err := s.stamp(p, i); err != nil {
-			return s.withoutStamps(p, err)
+			return s.failRetriably(p, err)
 		}
 	}
 	if s.client.Gone.Load() && !s.isNewest(p) { // stamping may have taken a while
@@ -189,8 +189,8 @@ func (s *Step) hasClaims(p *step.Request) bool {
 	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened || b.Retry })
 }
 
-// pass leaves the undecided batches of p without a stamp.
-func (s *Step) pass(p *step.Request) {
+// leaveUnstamped leaves the undecided batches of p without a stamp.
+func (s *Step) leaveUnstamped(p *step.Request) {
 	for i := range p.Stamps {
 		if p.Stamps[i].IsCheckedForRetries() && p.Batches[i].Disposition == step.Untracked {
 			p.Stamps[i] = step.Stamp{}
@@ -210,8 +210,8 @@ func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	return refused
 }
 
-// withoutStamps answers the batches that can't be stamped now with a retriable error.
-func (s *Step) withoutStamps(p *step.Request, err error) error {
+// failRetriably answers the batches that can't be stamped now with a retriable error.
+func (s *Step) failRetriably(p *step.Request, err error) error {
 	if s.client.Ctx.Err() != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func (s *Step) findPlaces(p *step.Request) {
 		}
 		again = s.pids.HandlesAt != s.client.Topics.Version()
 	}
-	s.handlesAt = s.pids.HandlesAt
+	s.handlesVersion = s.pids.HandlesAt
 }
 
 // stamp gives a batch its place in a lane.
@@ -282,7 +282,7 @@ func (s *Step) Undo(p *step.Request) {
 // Queueing is called just before p goes upstream; the connection is locked.
 func (s *Step) Queueing(p *step.Request) error {
 	if s.client.Ended.Load() {
-		if newest, _ := s.begins(p); !newest { // its retry has come since the last check
+		if newest, _ := s.registerWrite(p); !newest { // its retry has come since the last check
 			return ErrOvertaken
 		}
 	}

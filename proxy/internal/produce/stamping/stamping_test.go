@@ -37,8 +37,8 @@ func (c *conn) send(batch []byte) string {
 // answer settles the oldest batch. It returns what the client gets instead of the broker's answer, if anything.
 func (c *conn) answer(code int16, offset int64) string {
 	c.t.Helper()
-	p, told := c.Answer(code, offset)
-	expect(c.t, "error", c.Settle(p, 0, told), nil)
+	p, resp := c.Answer(code, offset)
+	expect(c.t, "error", c.Settle(p, 0, resp), nil)
 	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
@@ -54,7 +54,7 @@ func connect(t *testing.T, w *steptest.World) *conn {
 
 // leaves ends the connection. The client misses the answers to its queue.
 func (c *conn) leaves() {
-	ended := c.Ending()
+	ended := c.BeginDisconnect()
 	c.End()
 	for _, p := range c.Queue {
 		c.ReadMissed(c.Miss(p, nil))
@@ -96,7 +96,7 @@ func TestRetryWaitsUntilTheEndOfItsConnectionIsNoted(t *testing.T) {
 	w := steptest.NewWorld(t)
 	first := connect(t, w)
 	first.send(plain("a"))
-	ended := first.Ending()
+	ended := first.BeginDisconnect()
 	c := connect(t, w)
 	c.Meanwhile = func() {
 		first.leaves()

@@ -21,7 +21,7 @@ func (s *Step) ReplaceValues(i int) {
 		return
 	}
 	at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}
-	if at.Topic == 0 || !receipts.Knows(at) {
+	if at.Topic == 0 || !receipts.MayHaveRetries(at) {
 		return
 	}
 	digests, _ := receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
@@ -34,7 +34,7 @@ func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 	timer := time.NewTimer(s.cfg.GiveUp)
 	defer timer.Stop()
 	for !s.client.Gone.Load() {
-		changed := s.cfg.Receipts.Unsettled(at)
+		changed := s.cfg.Receipts.PendingChange(at)
 		if changed == nil || s.conn.Wait(changed, timer.C) != nil {
 			break
 		}
@@ -46,7 +46,7 @@ func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 // to get a success for the new ones. Usually nothing is open, and this costs nothing.
 func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 	st := &p.Stamps[i]
-	if s.client.Gone.Load() || !s.cfg.Receipts.Knows(st.Place) {
+	if s.client.Gone.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return
 	}
 	sent := st.Records

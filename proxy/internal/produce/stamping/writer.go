@@ -26,23 +26,23 @@ func (s *Step) Leave() {
 	}
 }
 
-// noteLeftOpen is told of each copy that the connection leaves open; the connection is locked.
-func (s *Step) noteLeftOpen(c *stamp.Copy) {
+// noteOpened is told of each copy that the connection leaves open; the connection is locked.
+func (s *Step) noteOpened(c *stamp.Copy) {
 	if !s.client.Ended.Load() {
 		return
 	}
-	if s.leftByEnd == nil {
-		s.leftByEnd = make(map[*stamp.Copy]bool)
+	if s.openedByDisconnect == nil {
+		s.openedByDisconnect = make(map[*stamp.Copy]bool)
 	}
-	s.leftByEnd[c] = true
+	s.openedByDisconnect[c] = true
 }
 
-// isLeftByEnd reports whether a copy is open because this connection has ended. Nothing that was sent before
+// isOpenedByDisconnect reports whether a copy is open because this connection has ended. Nothing that was sent before
 // that end is its retry.
-func (s *Step) isLeftByEnd(c *stamp.Copy) bool {
+func (s *Step) isOpenedByDisconnect(c *stamp.Copy) bool {
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	return s.leftByEnd[c]
+	return s.openedByDisconnect[c]
 }
 
 // isNewest reports whether the request is the last that the client has sent for its
@@ -50,33 +50,33 @@ func (s *Step) isLeftByEnd(c *stamp.Copy) bool {
 // partitions over a newer one. The newer connection has brought its retry already.
 func (s *Step) isNewest(p *step.Request) bool {
 	before := s.writer.Joined()
-	newest, alone := s.begins(p)
+	newest, alone := s.registerWrite(p)
 	if !alone {
 		// The client may have closed another connection, and now send again what it sent there.
 		// One look is enough for requests that were read together, unless other connections matter now.
-		if now := (look{s.conn.Reads(), s.writer.Joined()}); now != s.looked {
-			s.looked = now
-			s.lookBeside(p, now.joined != before)
+		if now := (disconnectCheck{s.conn.Reads(), s.writer.Joined()}); now != s.lastCheck {
+			s.lastCheck = now
+			s.checkOtherConns(p, now.joined != before)
 			s.cfg.Ends.Look()
 		}
-		s.overtake(p)
+		s.cancelRecoveryElsewhere(p)
 	}
 	return newest || !s.client.Gone.Load()
 }
 
-// look is the moment in which a session looked for connections that have ended.
-type look struct{ reads, joined uint64 }
+// disconnectCheck is the moment in which a session looked for connections that have ended.
+type disconnectCheck struct{ reads, joined uint64 }
 
-// lookEvery is how often the same connections are looked at.
-const lookEvery = 50 * time.Millisecond
+// checkInterval is how often the same connections are looked at.
+const checkInterval = 50 * time.Millisecond
 
-// lookBeside looks for the end of the client's connections that write to p's partitions, this one
+// checkOtherConns looks for the end of the client's connections that write to p's partitions, this one
 // included. joins is set if this connection has just begun to write to one of them.
-func (s *Step) lookBeside(p *step.Request, joins bool) {
+func (s *Step) checkOtherConns(p *step.Request, joins bool) {
 	now := s.cfg.Clock.Now()
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
-		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, joins, now, int64(lookEvery)) {
+		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, joins, now, int64(checkInterval)) {
 			if other := s.cfg.Clients.Find(link); other != nil {
 				other.Conn.LookForEnd(now, joins)
 			}
@@ -84,9 +84,9 @@ func (s *Step) lookBeside(p *step.Request, joins bool) {
 	}
 }
 
-// overtake looks for the client's batches that still wait at earlier leaders of p's partitions.
+// cancelRecoveryElsewhere looks for the client's batches that still wait at earlier leaders of p's partitions.
 // After a kill, they must not be sent to the new leader: p may hold newer values.
-func (s *Step) overtake(p *step.Request) {
+func (s *Step) cancelRecoveryElsewhere(p *step.Request) {
 	if s.cfg.Journal == nil {
 		return
 	}
@@ -114,29 +114,29 @@ func leaveToClient(conn step.Conn, at stamp.Place) {
 	}
 }
 
-// begins records that the client writes to p's partitions over this connection. newest is
+// registerWrite records that the client writes to p's partitions over this connection. newest is
 // false if the client has written to one of them over a newer connection. alone is false if it
 // has written to one over another connection that may still be open.
-func (s *Step) begins(p *step.Request) (newest, alone bool) {
+func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.Stamps {
 		at := &p.Stamps[i].Place
-		now := solo{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
-		if at.Client == "" || now == s.solo {
+		now := soleWriter{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
+		if at.Client == "" || now == s.soleWriter {
 			continue
 		}
 		n, a := s.writer.Begins(s.client.Link, now.to, s.cfg.Clients.Has)
 		if n && a {
-			s.solo = now
+			s.soleWriter = now
 		}
 		newest, alone = newest && n, alone && a
 	}
 	return newest, alone
 }
 
-// solo is a partition that a client writes to over one connection only. That stays true until
+// soleWriter is a partition that a client writes to over one connection only. That stays true until
 // writer.Joined changes. It saves a lock that all connections of the client share.
-type solo struct {
+type soleWriter struct {
 	writer *writers.Writer
 	to     topics.Partition
 	joined uint64 // read before writer.Begins, so that no join is missed

@@ -23,7 +23,7 @@ func TestSoloEnds(t *testing.T) {
 			isSolo := func(s *Step, partition int32) bool {
 				p := &step.Request{Stamps: make([]step.Stamp, 1)}
 				p.Stamps[0].Place = stamp.Place{Client: "a", Partition: partition}
-				newest, alone := s.begins(p)
+				newest, alone := s.registerWrite(p)
 				return newest && alone
 			}
 			older, newer := connect(1), connect(2)

@@ -12,14 +12,14 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// manyProducers is how many producers a broker may list in one answer, as far as that can be
+// maxListedProducers is how many producers a broker may list in one answer, as far as that can be
 // foreseen. Some partitions have had thousands of them.
-const manyProducers = 10_000
+const maxListedProducers = 10_000
 
-// askKnown asks the broker whether it knows the producers of these batches.
-func (s *Step) askKnown(p *step.Request, about []int) {
+// checkProducersKnown asks the broker whether it knows the producers of these batches.
+func (s *Step) checkProducersKnown(p *step.Request, indexes []int) {
 	if s.cfg.Dialer.Emulates() { // the broker knows no producer, even if it can't say so
-		for _, i := range about {
+		for _, i := range indexes {
 			p.Batches[i].Tracked.Known = dedup.No
 		}
 		return
@@ -30,41 +30,41 @@ func (s *Step) askKnown(p *step.Request, about []int) {
 		defer func() { <-s.client.Endpoint.Asking }()
 	case <-time.After(time.Second): // others wait for a slow answer; that must not hold up this client
 	}
-	for n := 1; len(about) > 0; {
-		n = min(n, len(about))
-		listed := s.askProducers(p, about[:n])
-		about = about[n:]
-		n = max(1, manyProducers/(1+listed/n))
+	for n := 1; len(indexes) > 0; {
+		n = min(n, len(indexes))
+		listed := s.describeProducers(p, indexes[:n])
+		indexes = indexes[n:]
+		n = max(1, maxListedProducers/(1+listed/n))
 	}
 }
 
-// askProducers is askKnown with one request (DescribeProducers, KIP-664, Kafka 2.8). It returns
+// describeProducers is checkProducersKnown with one request (DescribeProducers, KIP-664, Kafka 2.8). It returns
 // how many producers the broker has listed.
-func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
-	answer := func(i int, a dedup.Answer) { p.Batches[i].Tracked.Known = a }
+func (s *Step) describeProducers(p *step.Request, indexes []int) (listed int) {
+	setKnown := func(i int, a dedup.Answer) { p.Batches[i].Tracked.Known = a }
 	type topicPartition struct {
 		topic string
 		index int32
 	}
-	sent := make(map[topicPartition]int, len(about))
+	sent := make(map[topicPartition]int, len(indexes))
 	req := kmsg.NewPtrDescribeProducersRequest()
 	version, err := s.ask.Newest(kmsg.DescribeProducers)
 	var topic string // the name of the topic with this index in the request
-	var unnamed error
+	var nameErr error
 	of := -1
-	for _, i := range about {
-		answer(i, dedup.NeverTells)
+	for _, i := range indexes {
+		setKnown(i, dedup.NeverTells)
 		part := &s.view.Partitions[i]
 		if version < 0 || err != nil {
 			continue
 		}
 		if part.TopicIndex != of {
-			topic, unnamed = s.ask.NameOf(part)
+			topic, nameErr = s.ask.NameOf(part)
 			of = part.TopicIndex
 		}
 		switch {
-		case unnamed != nil:
-			answer(i, dedup.No)
+		case nameErr != nil:
+			setKnown(i, dedup.No)
 		case topic != "":
 			sent[topicPartition{topic, part.Index}] = i
 			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
@@ -82,20 +82,20 @@ func (s *Step) askProducers(p *step.Request, about []int) (listed int) {
 		return 0
 	}
 	for _, t := range resp.(*kmsg.DescribeProducersResponse).Topics {
-		for _, told := range t.Partitions {
-			i, ok := sent[topicPartition{t.Topic, told.Partition}]
+		for _, resp := range t.Partitions {
+			i, ok := sent[topicPartition{t.Topic, resp.Partition}]
 			if !ok {
 				continue
 			}
-			listed += len(told.ActiveProducers)
-			p.Batches[i].NotLeader = told.ErrorCode == wire.NotLeaderOrFollower
-			known := slices.ContainsFunc(told.ActiveProducers, func(one kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
+			listed += len(resp.ActiveProducers)
+			p.Batches[i].NotLeader = resp.ErrorCode == wire.NotLeaderOrFollower
+			known := slices.ContainsFunc(resp.ActiveProducers, func(one kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
 				return one.ProducerID == p.Batches[i].Tracked.ProducerID
 			})
 			if known {
-				answer(i, dedup.Yes)
-			} else if told.ErrorCode == wire.None || kafkaerr.IsRetriable(told.ErrorCode) {
-				answer(i, dedup.No)
+				setKnown(i, dedup.Yes)
+			} else if resp.ErrorCode == wire.None || kafkaerr.IsRetriable(resp.ErrorCode) {
+				setKnown(i, dedup.No)
 			}
 		}
 	}

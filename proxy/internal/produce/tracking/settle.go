@@ -15,14 +15,14 @@ import (
 )
 
 // Settle records the broker's answer for a batch with its client's own sequences.
-func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
+func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
 	b := &p.Batches[i]
 	table, now := s.cfg.Windows, s.cfg.Clock.Seconds()
 	// Any batch may be a retry. Whether other content was sent under its sequences is up to the client.
-	switch m := produceerr.Of(produceerr.Response{Code: told.ErrorCode, Offset: told.BaseOffset, Resent: p.Resent, Slot: produceerr.Refilled}); {
+	switch m := produceerr.Of(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, Resent: p.Resent, Slot: produceerr.Refilled}); {
 	case m.Outcome == produceerr.Stored:
 		table.Stored(&b.Tracked, m.Offset, now)
-		if told.ErrorCode != wire.None { // kafkajs takes DUPLICATE_SEQUENCE_NUMBER for a failure
+		if resp.ErrorCode != wire.None { // kafkajs takes DUPLICATE_SEQUENCE_NUMBER for a failure
 			b.Retry = true
 			b.ReplaceResponse(wire.None)
 		}
@@ -30,16 +30,16 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 		if table.IsFirst(&b.Tracked) {
 			s.cfg.Cluster.Refresh() // keep the topic's handle: it holds back the batches behind this one
 		} else {
-			s.client.TopicUnknown(told)
+			s.client.TopicUnknown(resp)
 		}
-		table.Failed(&b.Tracked, told.ErrorCode, now)
+		table.Failed(&b.Tracked, resp.ErrorCode, now)
 	case m.Cause == produceerr.Sequence:
 		offset, ok, err := s.findForgotten(p, i)
 		if err != nil {
 			return err
 		}
 		if !ok {
-			table.Failed(&b.Tracked, told.ErrorCode, now)
+			table.Failed(&b.Tracked, resp.ErrorCode, now)
 			break
 		}
 		table.Stored(&b.Tracked, offset, now)
@@ -47,7 +47,7 @@ func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartitio
 		b.ReplaceResponse(wire.None)
 		b.Response.BaseOffset = offset
 	default:
-		table.Failed(&b.Tracked, told.ErrorCode, now)
+		table.Failed(&b.Tracked, resp.ErrorCode, now)
 	}
 	b.Disposition = step.Settled
 	return nil

@@ -50,8 +50,8 @@ func (s *Step) ProducerID() int64 { return s.producerID.Load() - 1 }
 // Lost records that a batch gets no answer, or is not forwarded after all.
 func (s *Step) Lost(b *step.Batch) { s.cfg.Windows.Lost(&b.Tracked) }
 
-// sequenced reports whether the broker recognises a retry of the batch by its sequence.
-func sequenced(part *wire.ProducePartition) bool {
+// hasSequence reports whether the broker recognises a retry of the batch by its sequence.
+func hasSequence(part *wire.ProducePartition) bool {
 	return part.Problem == wire.BatchOK && part.Batch.ProducerID >= 0 && part.Batch.BaseSequence >= 0 && !part.Batch.Control()
 }
 
@@ -63,7 +63,7 @@ func (s *Step) Decide(p *step.Request) error {
 	producerID := int64(-1)
 	for i := range s.view.Partitions {
 		part, b := &s.view.Partitions[i], &p.Batches[i]
-		if b.Disposition != step.Untracked || !sequenced(part) {
+		if b.Disposition != step.Untracked || !hasSequence(part) {
 			continue
 		}
 		s.replaceValues(i)
@@ -114,7 +114,7 @@ func (s *Step) submitAll(p *step.Request) bool {
 		}
 	}
 	if len(unknown) > 0 {
-		s.askKnown(p, unknown)
+		s.checkProducersKnown(p, unknown)
 		for _, i := range unknown {
 			b := &p.Batches[i]
 			if b.Disposition != step.Local || b.Tracked.Known == dedup.Yes { // otherwise it stays held back

@@ -31,11 +31,11 @@ func (c *conn) send(batch []byte) string {
 	return steptest.Outcome(c.t, p)
 }
 
-// answer settles the oldest batch. It returns what the client gets instead of the broker's answer, if anything.
-func (c *conn) answer(code int16, offset int64) string {
+// setKnown settles the oldest batch. It returns what the client gets instead of the broker's answer, if anything.
+func (c *conn) setKnown(code int16, offset int64) string {
 	c.t.Helper()
-	p, told := c.Answer(code, offset)
-	expect(c.t, "error", c.Settle(p, 0, told), nil)
+	p, resp := c.Answer(code, offset)
+	expect(c.t, "error", c.Settle(p, 0, resp), nil)
 	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
@@ -54,7 +54,7 @@ func TestRetryIsAnsweredOnAnyConnection(t *testing.T) {
 	w := steptest.NewWorld(t)
 	c := connect(t, w)
 	expect(t, "original", c.send(batch(0, "a b")), "send a b as 7/0")
-	expect(t, "its answer", c.answer(wire.None, 40), "")
+	expect(t, "its answer", c.setKnown(wire.None, 40), "")
 	expect(t, "retry", connect(t, w).send(batch(0, "a b")), "answer 0 at 40")
 	expect(t, "next", c.send(batch(2, "c")), "send c as 7/2")
 	expect(t, "batches that may replace values", c.replaced, 2)
@@ -65,14 +65,14 @@ func TestOnlyTheBrokerAnswersAClientWithItsOwnLogin(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
 	c.Client.SASLPassthrough.Store(true)
 	c.send(batch(0, "a"))
-	c.answer(wire.None, 40)
+	c.setKnown(wire.None, 40)
 	expect(t, "retry", c.send(batch(0, "a")), "send a as 7/0")
 }
 
 func TestRetryOfALostOrRefusedBatchIsForwarded(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
 	c.send(batch(0, "a"))
-	c.answer(wire.NotEnoughReplicas, -1)
+	c.setKnown(wire.NotEnoughReplicas, -1)
 	expect(t, "after a refusal", c.send(batch(0, "a")), "send a as 7/0")
 	p, _ := c.Answer(wire.None, 0)
 	c.Lost(&p.Batches[0])
@@ -83,7 +83,7 @@ func TestSecondBatchWaitsForTheFirst(t *testing.T) {
 	for code, want := range map[int16]string{wire.None: "send b as 7/1", wire.NotEnoughReplicas: "answer 19 at -1"} {
 		c := connect(t, steptest.NewWorld(t))
 		c.send(batch(0, "a"))
-		c.Meanwhile = func() { c.answer(code, 0) }
+		c.Meanwhile = func() { c.setKnown(code, 0) }
 		expect(t, "second", c.send(batch(1, "b")), want)
 		expect(t, "it has waited", c.Meanwhile == nil, true)
 	}
@@ -111,7 +111,7 @@ func TestBrokerIsAskedAboutAStranger(t *testing.T) {
 func TestDuplicateSequenceIsASuccess(t *testing.T) {
 	c := connect(t, steptest.NewWorld(t))
 	c.send(batch(0, "a"))
-	expect(t, "answer", c.answer(wire.DuplicateSequenceNumber, -1), "answer 0 at -1")
+	expect(t, "answer", c.setKnown(wire.DuplicateSequenceNumber, -1), "answer 0 at -1")
 }
 
 func TestPlainBatchIsLeftAlone(t *testing.T) {

@@ -12,43 +12,43 @@ import (
 type Reservation struct {
 	Records  int32 // how many the batch has; the caller must set it before the turn ends
 	producer *Producer
-	lane     *sequencer.Counter
+	counter  *sequencer.Counter
 }
 
 // End ends a turn as the broker's answer says. open tells whether the client has missed the answer,
 // so that its retry may go into the slot.
-func (t *Reservation) End(fate produceerr.SequenceAction, open bool) {
-	t.end(sequencer.Write{Records: t.Records, Open: open}, fate)
+func (r *Reservation) End(action produceerr.SequenceAction, open bool) {
+	r.end(sequencer.Write{Records: r.Records, Open: open}, action)
 }
 
 // EndWithIDs is End for a slot in which keys are pending. The batch in the slot can't lie before the
 // offset from.
-func (t *Reservation) EndWithIDs(fate produceerr.SequenceAction, from int64) {
-	t.end(sequencer.Write{Records: t.Records, Keys: true, From: from}, fate)
+func (r *Reservation) EndWithIDs(action produceerr.SequenceAction, from int64) {
+	r.end(sequencer.Write{Records: r.Records, PendingIDs: true, From: from}, action)
 }
 
-func (t *Reservation) end(w sequencer.Write, fate produceerr.SequenceAction) {
-	if t.producer == nil {
+func (r *Reservation) end(w sequencer.Write, action produceerr.SequenceAction) {
+	if r.producer == nil {
 		return
 	}
-	t.producer.mu.Lock()
-	defer t.producer.mu.Unlock()
-	t.producer.core.End(t.lane, w, fate)
+	r.producer.mu.Lock()
+	defer r.producer.mu.Unlock()
+	r.producer.core.End(r.counter, w, action)
 }
 
 // Free ends a turn whose slot nobody else writes into. If the broker has stored the batch, the lane
 // moves on by t.Records.
-func (t *Reservation) Free(stored bool) {
+func (r *Reservation) Free(stored bool) {
 	if stored {
-		t.End(produceerr.NextSlot, false)
+		r.End(produceerr.NextSlot, false)
 	} else {
-		t.End(produceerr.SameSlot, false)
+		r.End(produceerr.SameSlot, false)
 	}
 }
 
 // Park ends a turn as Free does, but its slot is not used again. The batch in the slot can't lie
 // before the offset from.
-func (t *Reservation) Park(from int64) { t.EndWithIDs(produceerr.AfterHeld, from) }
+func (r *Reservation) Park(from int64) { r.EndWithIDs(produceerr.AfterSlotContent, from) }
 
 // RetireProducerID records that nobody knows what the broker has of the batch's lane.
-func (t *Reservation) RetireProducerID() { t.End(produceerr.RetireProducerID, false) }
+func (r *Reservation) RetireProducerID() { r.End(produceerr.RetireProducerID, false) }

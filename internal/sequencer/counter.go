@@ -40,8 +40,8 @@ func (l *Counter) Next() int32 { return l.next }
 // Busy reports whether the lane is taken.
 func (l *Counter) Busy() bool { return l.busy }
 
-// moveOn records that a batch of so many records is stored.
-func (l *Counter) moveOn(records int32) {
+// advance records that a batch of so many records is stored.
+func (l *Counter) advance(records int32) {
 	l.next = int32((uint32(l.next) + uint32(records)) & (1<<31 - 1))
 	l.started = true
 	l.Use.Stored++
@@ -49,7 +49,7 @@ func (l *Counter) moveOn(records int32) {
 
 // Counters yields the producer's lanes, in any order.
 func (p *Producer) Counters(yield func(Partition, *Counter) bool) {
-	for at, l := range p.lanes {
+	for at, l := range p.counters {
 		if !yield(at, l) {
 			return
 		}
@@ -60,17 +60,17 @@ func (p *Producer) Counters(yield func(Partition, *Counter) bool) {
 // returns nil if another batch has the lane, or the producer is spoiled. If the lane is parked, it
 // spoils the producer, so that nobody waits for it.
 func (p *Producer) Take(at Partition) *Counter {
-	if p.spoiled {
+	if p.retired {
 		return nil
 	}
 	if p.last == nil || p.last.at != at {
-		if p.last = p.lanes[at]; p.last == nil {
+		if p.last = p.counters[at]; p.last == nil {
 			p.last = &Counter{at: at}
-			p.lanes[at] = p.last
+			p.counters[at] = p.last
 		}
 	}
 	l := p.last
-	if p.spoiled = l.parked; l.parked || l.busy {
+	if p.retired = l.parked; l.parked || l.busy {
 		return nil
 	}
 	l.busy = true
@@ -82,36 +82,36 @@ type Write struct {
 	Records int32
 	// Open is set if the client has missed the answer. Its retry may go into the slot at any time.
 	Open bool
-	// Keys is set if keys are pending in the slot. Whoever has their records may fill it. The batch
+	// PendingIDs is set if keys are pending in the slot. Whoever has their records may fill it. The batch
 	// in it can't lie before the offset From.
-	Keys bool
-	From int64
+	PendingIDs bool
+	From       int64
 }
 
 // End gives a lane back. fate follows from the broker's answer, and is Spoiled if there was none. If
-// nothing was sent, it is SameSlot, or AfterHeld if keys are pending.
+// nothing was sent, it is SameSlot, or AfterSlotContent if keys are pending.
 func (p *Producer) End(l *Counter, w Write, fate produceerr.SequenceAction) {
 	switch {
 	case fate == produceerr.NextSlot:
 		l.busy = false
-		l.moveOn(w.Records)
-	case fate == produceerr.SameSlot && !w.Open && !w.Keys:
+		l.advance(w.Records)
+	case fate == produceerr.SameSlot && !w.Open && !w.PendingIDs:
 		if l.busy = false; !l.started {
-			delete(p.lanes, l.at)
+			delete(p.counters, l.at)
 			p.last = nil
 		}
-	case fate == produceerr.AfterHeld && w.Keys:
+	case fate == produceerr.AfterSlotContent && w.PendingIDs:
 		l.busy, l.parked, l.from = false, true, w.From
 	default:
-		p.spoiled = true
+		p.retired = true
 	}
 }
 
 // Parked returns the first sequence of the slot at which a lane is parked, and the offset from which
 // to look for its batch.
 func (p *Producer) Parked(at Partition) (first int32, from int64, ok bool) {
-	l := p.lanes[at]
-	if l == nil || !l.parked || p.spoiled {
+	l := p.counters[at]
+	if l == nil || !l.parked || p.retired {
 		return 0, 0, false
 	}
 	return l.next, l.from, true
@@ -120,8 +120,8 @@ func (p *Producer) Parked(at Partition) (first int32, from int64, ok bool) {
 // Filled records that all in-sync replicas have a batch of so many records in a slot of the producer.
 // It does nothing unless a lane is parked there.
 func (p *Producer) Filled(at Partition, first, records int32) {
-	if l := p.lanes[at]; l != nil && l.parked && l.next == first {
+	if l := p.counters[at]; l != nil && l.parked && l.next == first {
 		l.parked = false
-		l.moveOn(records)
+		l.advance(records)
 	}
 }

@@ -11,16 +11,16 @@ import (
 // partition of a session, unless Widen is called.
 const MaxInFlight = dedup.MaxInFlight
 
-// maxWidened is the limit of Widen. Some services allow a cluster only 250 producer ids.
-const maxWidened = 4 * MaxInFlight
+// maxRaisedLimit is the limit of Widen. Some services allow a cluster only 250 producer ids.
+const maxRaisedLimit = 4 * MaxInFlight
 
 // Limit returns how many batches may be in flight for one partition.
-func (s *Producers) Limit() int { return max(MaxInFlight, s.widened) }
+func (s *Producers) Limit() int { return max(MaxInFlight, s.raisedLimit) }
 
 // Widen doubles the limit if it is reached. It is for a client whose batches are too large to be joined.
 func (s *Producers) Widen() {
-	if limit := s.Limit(); len(s.all) >= limit && limit < maxWidened {
-		s.widened = 2 * limit
+	if limit := s.Limit(); len(s.all) >= limit && limit < maxRaisedLimit {
+		s.raisedLimit = 2 * limit
 		s.leaseAhead(s.view.Header.Version)
 	}
 }
@@ -60,18 +60,18 @@ func (s *Producers) ReserveSlot(st *step.Stamp, hasKeys bool) error {
 // AwaitResponse waits until the broker has answered a batch. It may return sooner, so the caller has to
 // look again at what it waits for.
 func (s *Producers) AwaitResponse() error {
-	if !s.wanted.Swap(true) {
+	if !s.awaiting.Swap(true) {
 		return nil // the answer may have come before anybody knew that it is wanted
 	}
 	return s.conn.Wait(nil, nil)
 }
 
 // Awaits reports whether AwaitResponse waits, or is about to.
-func (s *Producers) Awaits() bool { return s.wanted.Load() }
+func (s *Producers) Awaits() bool { return s.awaiting.Load() }
 
 // NoteResponse ends AwaitResponse. It is for the goroutine that reads the answers.
 func (s *Producers) NoteResponse() {
-	if s.wanted.Load() && s.wanted.CompareAndSwap(true, false) {
+	if s.awaiting.Load() && s.awaiting.CompareAndSwap(true, false) {
 		s.conn.Wake()
 	}
 }

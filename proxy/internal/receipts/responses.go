@@ -8,19 +8,19 @@ import (
 
 // Meaning returns what a broker's answer means for a batch. resent tells whether the batch was sent
 // again on another connection. Meaning may be called at the same time as Missed.
-func (r *Table) Meaning(b *Batch, told *wire.ProduceResponsePartition, resent bool) produceerr.Meaning {
+func (r *Table) Meaning(b *Batch, resp *wire.ProduceResponsePartition, resent bool) produceerr.Meaning {
 	var c *stamp.Copy
-	if told.ErrorCode != wire.None { // a success for all records needs no lock: no part has their size
+	if resp.ErrorCode != wire.None { // a success for all records needs no lock: no part has their size
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		c = b.Copy
 	}
-	return produceerr.Of(produceerr.Response{Code: told.ErrorCode, Offset: told.BaseOffset, LogStart: told.LogStartOffset, Resent: resent, Slot: slotOf(c, b.Refilled())})
+	return produceerr.Of(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset, Resent: resent, Slot: slotHistory(c, b.Refilled())})
 }
 
-// slotOf returns what else may be in a batch's slot. c is the batch's copy, or nil. For a copy, mu is
+// slotHistory returns what else may be in a batch's slot. c is the batch's copy, or nil. For a copy, mu is
 // held.
-func slotOf(c *stamp.Copy, refilled bool) produceerr.Slot {
+func slotHistory(c *stamp.Copy, refilled bool) produceerr.Slot {
 	switch {
 	case c != nil && c.Partly():
 		return produceerr.Mixed
@@ -34,18 +34,18 @@ func slotOf(c *stamp.Copy, refilled bool) produceerr.Slot {
 func (r *Table) Settle(b *Batch, m produceerr.Meaning) {
 	switch {
 	case m.Outcome == produceerr.Stored:
-		r.Answered(b, stamp.Stored, m.Offset)
+		r.RecordOutcome(b, stamp.Stored, m.Offset)
 	case m.Outcome == produceerr.Deleted:
 		r.Deleted(b.Copy)
 	case m.Taken:
-		r.Answered(b, stamp.Taken, unknownOffset)
+		r.RecordOutcome(b, stamp.Taken, unknownOffset)
 		if b.Copy != nil {
 			r.change(func(*stamp.Table) { limitSearches(b.Copy, m) })
 		}
 	case m.Outcome == produceerr.Refused:
 		r.Refused(b)
 	default:
-		r.Answered(b, stamp.Unknown, unknownOffset)
+		r.RecordOutcome(b, stamp.Unknown, unknownOffset)
 	}
 }
 
