@@ -62,6 +62,18 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	if closed || err != nil {
 		return nil, err
 	}
+	// These records may take another connection. They must not overtake the client's earlier batches.
+	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
+		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == v.Claim.Slot.Partition
+	})
+	if err != nil {
+		return nil, err
+	}
+	if s.acks0 == nil && s.hasLostLeadership(kb) {
+		s.store.Withdraw(kb)
+		notLeader := step.Failure(wire.NotLeaderOrFollower)
+		return &notLeader, nil
+	}
 	job, err := s.fillJob(kb)
 	if err != nil {
 		return nil, err
@@ -97,17 +109,26 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	return nil, nil
 }
 
-// fillJob waits until the records of a batch's verdict may be written, and returns the job for that.
+// hasLostLeadership reports whether the connection's broker says that it no longer leads a batch's partition.
+// The batch must then go back to its client. Oncegate's own connections would follow the leader, and the batch
+// would overtake the earlier ones that the broker has refused.
+func (s *Step) hasLostLeadership(kb *keyed.Batch) bool {
+	part := &s.view.Partitions[kb.Index]
+	if s.ask.HasMoved(part) {
+		return true
+	}
+	leader, known := s.cfg.Cluster.Leader(kb.Topic, part.Index)
+	if !known || s.client.Endpoint.Node < 0 || leader == s.client.Endpoint.Node {
+		return false
+	}
+	at := topics.Partition{Topic: kb.Producer.Topic, Index: part.Index}
+	return s.ask.LogStarts([]topics.Partition{at})[at].ErrorCode == wire.NotLeaderOrFollower
+}
+
+// fillJob returns the job that writes the records of a batch's verdict.
 func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
 	slot := v.Claim.Slot
-	// These records may take another connection. They must not overtake the client's earlier batches.
-	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
-		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == slot.Partition
-	})
-	if err != nil {
-		return job, err
-	}
 	job = s.jobFor(kb, slot, resolver.Fill)
 	job.Batch, job.Coalesced, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
 	if err != nil {
