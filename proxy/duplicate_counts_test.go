@@ -296,6 +296,6 @@ func TestTheFirstConflictIsNoticed(t *testing.T) {
 		b.IDs = "1"
 		write(r.Dial(t), b)
 	}
-	Expect(t, "topic", r.SaidOnce(t, "sends new content", "conflict=reject").Topic, Topic)
+	Expect(t, "topic", r.SaidOnce(t, "sends messages with a known id", "conflict=reject").Topic, Topic)
 	Expect(t, "counted", counted(r), map[string]uint64{"conflicts": 1})
 }

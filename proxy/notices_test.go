@@ -131,7 +131,7 @@ func TestMissingTopicIDsAreNamed(t *testing.T) {
 		for range 2 {
 			Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(8, 1, Plain(0, "a", Recent)))[0].Code, 0)
 		}
-		r.SaidOnce(t, "give topics no ids", "Kafka 2.8")
+		r.SaidOnce(t, "it needs Kafka 2.8", "Kafka 2.8")
 	}
 }
 

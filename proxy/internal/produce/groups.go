@@ -46,7 +46,7 @@ func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
 // JoiningOf is Joining for one batch of a request with the current one's acks.
 func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 	plain := part.Problem == wire.BatchOK && part.Batch.Attributes&^codecBits == 0
-	hasRule, keptApart := s.keying.Groups().Rule(part)
+	hasRule, keptApart := s.keying.JoinRule(part)
 	switch {
 	case hasRule && plain && !keptApart:
 		return ByIDs
@@ -62,7 +62,7 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
 // IsSerial reports whether batches with ids wait for each other just now, though they have no producer id.
-func (s *Pipeline) IsSerial() bool { return s.keying.Groups().EndsTombstones() }
+func (s *Pipeline) IsSerial() bool { return s.keying.EndsTombstones() }
 
 // AwaitTurn waits for the answers that Decide would wait for. It returns how long the broker took for them, and
 // 0 if there were none. full reports whether it has waited since too many batches were in flight.
@@ -71,7 +71,7 @@ func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	if queued == 0 {
 		return 0, false, nil
 	}
-	waited, err := s.keying.Groups().AwaitTurn()
+	waited, err := s.keying.AwaitTurn()
 	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
 		full = true
 		err = s.pids.AwaitResponse()

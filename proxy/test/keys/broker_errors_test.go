@@ -65,7 +65,7 @@ func TestKeysWithoutProducerIDs(t *testing.T) {
 		b.First = int32(i)
 		Expect(t, "answer", c.Produce(ProduceRequest(9, -1, b)), []Answer{{0, 0, i}})
 	}
-	r.Logged(t, "the ids of a topic's messages are not used")
+	r.Logged(t, "a topic's rule is not enforced")
 }
 
 // A client names its topic only by the id, and Oncegate does not know that yet. The client
@@ -141,7 +141,7 @@ func TestKeysOfANewTopic(t *testing.T) {
 		Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", Recent))), []Answer{want})
 	}
 	Expect(t, "log end", r.Direct(t).End(0), 1)
-	if n := r.Logs.FilterMessageSnippet("the ids of a topic's messages are not used").Len(); n > 0 {
+	if n := r.Logs.FilterMessageSnippet("a topic's rule is not enforced").Len(); n > 0 {
 		t.Error("the log says that keys are not used")
 	}
 }

@@ -85,7 +85,7 @@ func TestPendingSlotsOfOwnLogins(t *testing.T) {
 					want := [][2]string{c.stored, c.failed}[i]
 					r.holds(want[0], want[1], c.unchecked[i])
 					if c.unchecked[i] > 0 {
-						r.SaidOnce(t, "a message is stored again", c.remedy)
+						r.SaidOnce(t, "a retry may be stored twice", c.remedy)
 					}
 				})
 			}
@@ -294,7 +294,7 @@ func TestCleanupPolicyOfOwnLogins(t *testing.T) {
 		want, notice string
 	}{
 		{records.ByKey, "root", "delete", "a", ""},
-		{records.ByKey, "root", "compact", "aaa", "it is compacted"},
+		{records.ByKey, "root", "compact", "aaa", "the topic is compacted"},
 		{records.ByKey, "writer", "delete", "aaa", "may not ask whether the topic is compacted"},
 		{records.ByContent, "writer", "delete", "a", "can't find out whether"},
 	} {
@@ -365,7 +365,7 @@ func TestRebuildWithoutALogin(t *testing.T) {
 func TestOwnLoginsAtBrokersThatLackSomething(t *testing.T) {
 	t.Parallel()
 	for notice, offered := range map[string][]any{
-		"give topics no ids":           {kmsg.Metadata, 9, kmsg.InitProducerID, 1},
+		"it needs Kafka 2.8":           {kmsg.Metadata, 9, kmsg.InitProducerID, 1},
 		"give Oncegate no producer id": {kmsg.Metadata, 12, kmsg.ListOffsets, 4},
 	} {
 		r := newLoginsRig(t)

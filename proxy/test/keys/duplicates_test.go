@@ -129,7 +129,7 @@ func TestOtherContentUnderAKey(t *testing.T) {
 		Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, b)), []Answer{{0, 0, 0}})
 		Expect(t, "with other content", r.Stats().KeysChanged.Load(), uint64(max(0, i-1)))
 	}
-	r.Logged(t, "a client sends new content under ids that are stored already")
+	r.Logged(t, "a client sends messages with a known id but other content")
 }
 
 // Records without a key: those of a client with a producer id are recognised by their
@@ -232,7 +232,7 @@ func TestKeysAreObserved(t *testing.T) {
 	Expect(t, "log ends", c.Ends(2), []int64{3, 3})
 	Expect(t, "repeated", r.Stats().KeysRepeated.Load(), 2)
 	Expect(t, "left out", r.Stats().KeysLeftOut.Load(), 0)
-	r.Logged(t, "with enforce, Oncegate would leave them out")
+	r.Logged(t, "with enforce, Oncegate would skip them")
 }
 
 // A part of a batch is written into its slot, but the log can't be read then. After that the
@@ -328,5 +328,5 @@ func TestOtherContentInOneBatch(t *testing.T) {
 	}
 	Expect(t, "left out", r.Stats().KeysLeftOut.Load(), 3)
 	Expect(t, "with other content", r.Stats().KeysChanged.Load(), 2)
-	r.Logged(t, "a client sends new content under ids that are stored already")
+	r.Logged(t, "a client sends messages with a known id but other content")
 }

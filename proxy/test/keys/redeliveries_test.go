@@ -98,7 +98,7 @@ func TestARetryCounterIsNamed(t *testing.T) {
 		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
 		r.Deliver(t, "a x-attempt=1", "a traceparent=1")
 		aboutTheProducer := func(n proxy.Notice) bool {
-			return strings.Contains(n.What, "restarted without enforce") || strings.Contains(n.What, "the offset -1") || strings.Contains(n.What, "came again")
+			return strings.Contains(n.What, "restarted without enforce") || strings.Contains(n.What, "the offset -1") || strings.Contains(n.What, "has seen repeats")
 		}
 		Expect(t, "notices about a record that is stored", len(slices.DeleteFunc(r.Notices(), aboutTheProducer)), 0)
 		r.Deliver(t, "a x-attempt=1 oncegate-again=1", "a traceparent=2 retryCount=2")
@@ -125,7 +125,7 @@ func TestAValueBehindItsTombstone(t *testing.T) {
 		r.Deliver(t, "a oncegate-again=1")
 		Expect(t, "meant again", r.Direct(t).End(0), want+1)
 		if by != records.ByHeader {
-			r.SaidOnce(t, "it is compacted", "header:NAME")
+			r.SaidOnce(t, "the topic is compacted", "header:NAME")
 		}
 	}
 }

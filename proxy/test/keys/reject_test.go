@@ -68,7 +68,7 @@ func TestConflictIsRejected(t *testing.T) {
 		Expect(t, "true repeats", c.Code(Valued{Words: "a=1 b=2 b=2 " + one}), 0)
 		Expect(t, "log ends", c.Ends(2), []int64{2, 2})
 		Expect(t, "counted", r.Stats().KeysRejected.Load(), 5)
-		r.Logged(t, "a rule refuses records")
+		r.Logged(t, "a rule refuses messages")
 	})
 }
 

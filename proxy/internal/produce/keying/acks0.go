@@ -8,19 +8,45 @@ import (
 	"github.com/oncegate/oncegate/internal/acks0"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/joinplan"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/leaderchange"
+	"github.com/oncegate/oncegate/proxy/internal/produce/passthrough"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// A client with acks=0 never retries, so Oncegate does that for it. This file repeats the attempts, as the core
-// acks0 says, and returns what remains to be forwarded. The client's next request waits meanwhile.
+// A client with acks=0 never retries, so Oncegate retries for it. This file repeats the attempts, as package acks0
+// decides, and returns what remains to be forwarded. The client's next request waits meanwhile.
 
-var keysNotInTime = notices.Notice{
-	What:   "messages with acks=0 are stored without a check of their ids while the ids or Kafka's replicas are not available, since their client would not send them again",
+var acks0Unchecked = notices.Notice{
+	What:   "messages with acks=0 are stored without a check of their ids, since ids can't be checked now",
 	Remedy: "set acks=all in the client",
+}
+
+// acks0Writer writes the requests with acks=0 of one connection.
+type acks0Writer struct {
+	cfg          *Config
+	client       *step.Client
+	view         *step.View // the request of the current attempt
+	ask          *ask.Broker
+	login        *passthrough.Login
+	leaderChange *leaderchange.Conn
+	rules        *ruleChooser
+	report       *reporter
+	decider      decider
+
+	current []*acks0Batch // the state of each batch during an attempt; nil otherwise
+}
+
+// decider handles an attempt with acks=0 in the same way as any other request. Step implements it.
+type decider interface {
+	Decide(p *step.Request) error
+	KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.View) error
+	recordResponse(p *step.Request, i int, m produceerr.Meaning)
 }
 
 // acks0Batch is one batch of a request with acks=0.
@@ -37,67 +63,73 @@ type acks0Request struct {
 	batches []acks0Batch
 }
 
-// NoticeForwarded says why the rules are not applied to a request with acks=0 that is forwarded as it came.
+// NoticeForwarded gives a notice that says why the rules are not applied to a request with acks=0 that is forwarded
+// unchanged.
 func (s *Step) NoticeForwarded(tooLarge bool) {
 	if s.cfg.Keys == nil {
 		return
 	}
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		switch rule := s.keyRule(part.Topic, part.TopicID); {
+		switch rule := s.rules.topicRule(part.Topic, part.TopicID); {
 		case rule == nil:
 		case tooLarge:
-			s.skipKeys(part, keysUnreadable)
+			s.report.skipRule(part, batchUnreadable)
 		case rule.Observe:
-			s.skipKeys(part, keysUnanswered)
+			s.report.skipRule(part, clientUsesAcks0)
 		}
 	}
 }
 
-// WriteAcks0 checks the ids of a request with acks=0, and writes its batches. It returns a request with what
-// remains to be forwarded, or nil. The view is of that request.
+// WriteAcks0 checks the ids of a request with acks=0, and writes its batches. It returns a request with what remains
+// to be forwarded, or nil. Afterwards the view holds the returned request.
 //
-// group is nil unless the request was joined from several. A joined batch that would be forwarded or refused
-// is put off instead, so that its parts are tried alone. But if some of it is stored, the rest is forwarded,
-// since its parts would not know that.
+// group is nil unless the request was joined from several. If a joined batch would be forwarded or refused, it is
+// split instead, and its parts are tried one by one. But if some of its records are stored, the rest is forwarded,
+// since the parts would not know which ones are stored.
 func (s *Step) WriteAcks0(request []byte, group *step.Group) (rest []byte, err error) {
+	return s.acks0.write(request, group)
+}
+
+// write implements Step.WriteAcks0.
+func (w *acks0Writer) write(request []byte, group *step.Group) (rest []byte, err error) {
 	r := &acks0Request{frame: request}
 	if err := r.view.Peek(request[frame.LengthPrefix:]); err != nil {
 		return nil, err
 	}
 	r.batches = make([]acks0Batch, len(r.view.Partitions))
-	if err := s.retryAcks0(r, group); err != nil {
+	if err := w.retry(r, group); err != nil {
 		return nil, err
 	}
 	if group != nil {
-		r.putOffUnwritten(group)
+		r.splitUnwritten(group)
 	}
-	return s.restOf(r)
+	return w.restOf(r)
 }
 
-// retryAcks0 makes attempts until no batch is left to be written. It fails only if the connection has ended.
-func (s *Step) retryAcks0(r *acks0Request, group *step.Group) error {
-	k, began := s.cfg.Keys, time.Now()
-	isLate := s.cfg.Draining.Load() && k.IsShutdownLate(began)
+// retry makes attempts until no batch is left to be written. It fails only if the connection has ended.
+func (w *acks0Writer) retry(r *acks0Request, group *step.Group) error {
+	k, began := w.cfg.Keys, time.Now()
+	isLate := w.cfg.Draining.Load() && k.IsShutdownLate(began)
 	for i := range r.batches {
 		if isLate || k.IsPaused(r.partition(i), began) {
 			r.batches[i].Next = acks0.GiveUp
 		}
 	}
 	for {
-		s.dropStranded(r)
-		request, indexes, err := r.only(s.view, acks0.Write)
+		w.dropStranded(r)
+		request, indexes, err := r.only(w.view, acks0.Write)
 		if request == nil {
 			return nil
 		}
 		if err == nil {
 			p := &step.Request{
-				Version: s.view.Header.Version, Since: s.cfg.Clock.Now(), Acks0: true,
+				Version: w.view.Header.Version, Since: w.cfg.Clock.Now(), Acks0: true,
 				Frame: request, Sent: request, Group: group.Subset(indexes),
 			}
-			err = s.attemptAcks0(p, r.at(indexes))
+			err = w.attempt(p, r.at(indexes))
 		}
-		if err != nil && s.client.Ctx.Err() != nil {
+		if err != nil && w.client.Ctx.Err() != nil {
 			return err
 		}
 		took := time.Since(began).Milliseconds()
@@ -114,21 +146,21 @@ func (s *Step) retryAcks0(r *acks0Request, group *step.Group) error {
 // dropStranded drops the batches whose leader has moved, if the client logs in itself. Its login can't follow
 // the leader. Forwarding such a batch would make the former leader end the connection, and the backlog of the
 // other partitions would be lost, too.
-func (s *Step) dropStranded(r *acks0Request) {
-	if !s.login.IsPassthrough() {
+func (w *acks0Writer) dropStranded(r *acks0Request) {
+	if !w.login.IsPassthrough() {
 		return
 	}
 	for i := range r.batches {
 		part := &r.view.Partitions[i]
-		if r.batches[i].Next == acks0.Write && s.LeaderChange.HasMoved(part) {
+		if r.batches[i].Next == acks0.Write && w.leaderChange.HasMoved(part) {
 			r.batches[i].Next = acks0.Done
-			s.LeaderChange.Stranded(part)
+			w.leaderChange.Stranded(part)
 		}
 	}
 }
 
-// putOffUnwritten tells a group which of its batches have to be tried part by part.
-func (r *acks0Request) putOffUnwritten(group *step.Group) {
+// splitUnwritten tells a group which of its batches have to be split and tried part by part.
+func (r *acks0Request) splitUnwritten(group *step.Group) {
 	for i := range r.batches {
 		b, j := &r.batches[i], group.Joined[i]
 		switch {
@@ -142,29 +174,30 @@ func (r *acks0Request) putOffUnwritten(group *step.Group) {
 	}
 }
 
-// restOf returns a request with the records that remain to be forwarded, or nil. It counts those that are unchecked.
-func (s *Step) restOf(r *acks0Request) ([]byte, error) {
-	rest, indexes, err := r.only(s.view, acks0.Forward, acks0.GiveUp)
+// restOf returns a request with the records that remain to be forwarded, or nil. It counts the records whose ids are
+// not checked.
+func (w *acks0Writer) restOf(r *acks0Request) ([]byte, error) {
+	rest, indexes, err := r.only(w.view, acks0.Forward, acks0.GiveUp)
 	if rest == nil || err != nil {
 		return nil, err
 	}
 	batches := r.at(indexes)
-	rest = withoutDone(s.view, rest, batches)
+	rest = withoutDone(w.view, rest, batches)
 	for i, b := range batches {
-		part := &s.view.Partitions[i]
-		switch rule := s.keyRule(part.Topic, part.TopicID); {
+		part := &w.view.Partitions[i]
+		switch rule := w.rules.topicRule(part.Topic, part.TopicID); {
 		case rule == nil:
 		case rule.Observe:
-			s.skipKeys(part, keysUnanswered)
+			w.report.skipRule(part, clientUsesAcks0)
 		case b.Next == acks0.GiveUp:
-			s.cfg.Stats.KeysUnchecked.Add(uint64(max(0, part.Batch.RecordCount)))
-			s.noticeRule(part, keysNotInTime)
+			w.cfg.Stats.KeysUnchecked.Add(uint64(max(0, part.Batch.RecordCount)))
+			w.report.noticeRule(part, acks0Unchecked)
 		}
 	}
 	return rest, nil
 }
 
-// withoutDone returns the request in v without the records that attempts have written.
+// withoutDone returns the request without the records that the attempts have written. v is the view of the request.
 func withoutDone(v *step.View, request []byte, batches []*acks0Batch) []byte {
 	var shorter step.Replacements
 	for i, b := range batches {
@@ -187,8 +220,8 @@ func withoutDone(v *step.View, request []byte, batches []*acks0Batch) []byte {
 	return p.Frame
 }
 
-// only returns a copy of the request with the batches that have one of some actions, and their indexes. It reads
-// the copy into v. It returns nil if there is no such batch.
+// only returns a copy of the request that has only the batches whose next action is one of actions. It also returns
+// their indexes, and reads the copy into v. It returns nil if there is no such batch.
 func (r *acks0Request) only(v *step.View, actions ...acks0.Action) (request []byte, indexes []int, err error) {
 	keep := func(i int) bool { return slices.Contains(actions, r.batches[i].Next) }
 	for i := range r.batches {
@@ -204,7 +237,7 @@ func (r *acks0Request) only(v *step.View, actions ...acks0.Action) (request []by
 	return request, indexes, v.Read(request)
 }
 
-// at returns the batches with some indexes.
+// at returns the batches with the given indexes.
 func (r *acks0Request) at(indexes []int) []*acks0Batch {
 	batches := make([]*acks0Batch, len(indexes))
 	for n, i := range indexes {

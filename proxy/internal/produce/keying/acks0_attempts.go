@@ -13,10 +13,10 @@ import (
 // A batch with acks has a nil *attempts, which records nothing.
 type attempts struct {
 	last  *keyed.Batch
-	slots map[keys.Slot]progress // those that were reserved for the batch
+	slots map[keys.Slot]progress // the slots that were reserved for the batch
 }
 
-// progress says how far a batch has come with a slot of its own.
+// progress says how far a batch has come with a slot that was reserved for it.
 type progress uint8
 
 const (
@@ -25,16 +25,19 @@ const (
 	appended          // the leader has the batch, or it was sent over a connection that broke
 )
 
-// attemptsOn returns the attempts on batch i of the current request.
-func (s *Step) attemptsOn(i int) *attempts {
-	if s.acks0 == nil {
+// isAttempting reports whether the current request is an attempt with acks=0.
+func (w *acks0Writer) isAttempting() bool { return w.current != nil }
+
+// attemptsOn returns the attempts on batch i of the current request. It returns nil if the request has acks.
+func (w *acks0Writer) attemptsOn(i int) *attempts {
+	if w.current == nil {
 		return nil
 	}
-	return &s.acks0[i].attempts
+	return &w.current[i].attempts
 }
 
-// resume returns the batch on which the next attempt decides. With a shared store that is the last attempt's
-// batch, since only its table knows which records are stored. Otherwise it is kb, which was just read.
+// resume returns the batch on which the next attempt decides. With a shared store, that is the last attempt's batch,
+// since only its table knows which records are stored. Otherwise it is kb, which was just read.
 func (a *attempts) resume(store keyed.KeyStore, kb *keyed.Batch) *keyed.Batch {
 	if a == nil {
 		return kb
@@ -59,7 +62,7 @@ func (a *attempts) note(slot keys.Slot, now progress) {
 	a.slots[slot] = max(a.slots[slot], now)
 }
 
-// noteWrite records the result of a write that the resolver has made. m is the meaning of result, unless err is set.
+// noteWrite records the result of a write that the resolver has made. m classifies the result, unless err is set.
 func (a *attempts) noteWrite(slot keys.Slot, result kafkalog.Appended, m produceerr.Meaning, err error) {
 	switch {
 	case !result.Sent:
@@ -73,12 +76,12 @@ func (a *attempts) noteWrite(slot keys.Slot, result kafkalog.Appended, m produce
 // mayHaveFilled reports whether a write of the batch may have filled a slot.
 func (a *attempts) mayHaveFilled(slot keys.Slot) bool { return a != nil && a.slots[slot] >= inDoubt }
 
-// hasClaim reports whether the last attempt has got as far as a claim. Otherwise done can't be used: the topic
-// may have been created again.
+// hasClaim reports whether the last attempt has reached a verdict with a claim. If it has not, done must not be
+// called, since the topic may have been created again.
 func (a *attempts) hasClaim() bool { return a.last != nil && a.last.Verdict.Claim != nil }
 
-// done reports for each record whether it is stored or appended, and so must not be forwarded. It returns nil
-// if none is.
+// done reports for each record whether it is stored or appended. Such a record must not be forwarded. done returns
+// nil if there is none.
 func (a *attempts) done(k *keyed.Keys) []bool {
 	kb := a.last
 	var written map[keys.Key]bool

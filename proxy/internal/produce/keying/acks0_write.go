@@ -20,23 +20,24 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
 )
 
-// This file makes one attempt for a request with acks=0. Decide and recordKeyed do the same as for any request.
-// But the request is sent with acks=all, and its answer goes to the core acks0 instead of the client.
+// This file makes one attempt for a request with acks=0. The Step decides on it, and records the response, as for
+// any request. But the request is sent with acks=all, and the response goes to package acks0 instead of the client.
 
 const acks0Timeout = acks0.TimeoutMillis * time.Millisecond
 
-// attemptAcks0 makes an attempt for the request in the view, whose batches have these states. It changes the request.
-func (s *Step) attemptAcks0(p *step.Request, batches []*acks0Batch) error {
-	p.AddBatches(s.view)
-	s.acks0 = batches
-	defer s.endAttempt(p)
-	if err := s.conn.Connect(); err != nil {
+// attempt makes one attempt for the request in the view, and changes that request. batches holds the state of
+// each of its batches.
+func (w *acks0Writer) attempt(p *step.Request, batches []*acks0Batch) error {
+	p.AddBatches(w.view)
+	w.current = batches
+	defer w.endAttempt(p)
+	if err := w.client.Conn.Connect(); err != nil {
 		return err
 	}
-	if _, err := s.ask.ConfirmTopics(); err != nil {
+	if _, err := w.ask.ConfirmTopics(); err != nil {
 		return err
 	}
-	if err := s.Decide(p); err != nil {
+	if err := w.decider.Decide(p); err != nil {
 		return err
 	}
 	for i := range p.Batches {
@@ -44,26 +45,26 @@ func (s *Step) attemptAcks0(p *step.Request, batches []*acks0Batch) error {
 		case step.Untracked:
 			batches[i].Next = acks0.Forward
 		case step.Local:
-			s.takeLocalAnswer(p, i)
+			w.handleLocalResponse(p, i)
 		}
 	}
 	if !p.HasIDs() {
 		return nil
 	}
-	return s.sendAcks0(p)
+	return w.send(p)
 }
 
 // endAttempt notes which records are done, and frees the slots of the batches that the broker has not answered.
-func (s *Step) endAttempt(p *step.Request) {
-	for _, b := range s.acks0 {
+func (w *acks0Writer) endAttempt(p *step.Request) {
+	for _, b := range w.current {
 		if b.Next != acks0.Done && b.attempts.hasClaim() {
-			b.done = b.attempts.done(s.cfg.Keys)
+			b.done = b.attempts.done(w.cfg.Keys)
 		}
 	}
-	s.acks0 = nil
+	w.current = nil
 	for i := range p.Stamps {
 		if p.Batches[i].Disposition == step.Keyed {
-			s.cfg.Keys.NoteFailed(p.Stamps[i].Keyed)
+			w.cfg.Keys.NoteFailed(p.Stamps[i].Keyed)
 		}
 		if p.Batches[i].Disposition != step.Settled {
 			p.Stamps[i].ReleaseSlot()
@@ -71,53 +72,55 @@ func (s *Step) endAttempt(p *step.Request) {
 	}
 }
 
-// takeLocalAnswer handles the answer that Decide has given to batch i.
-func (s *Step) takeLocalAnswer(p *step.Request, i int) {
-	b, part, answer := s.acks0[i], &s.view.Partitions[i], &p.Batches[i].Response
-	m := produceerr.OfCode(answer.ErrorCode)
+// handleLocalResponse handles the response that Decide has given to batch i.
+func (w *acks0Writer) handleLocalResponse(p *step.Request, i int) {
+	b := w.current[i]
+	part := &w.view.Partitions[i]
+	resp := &p.Batches[i].Response
+	m := produceerr.OfCode(resp.ErrorCode)
 	switch {
-	case answer.ErrorCode == wire.None:
+	case resp.ErrorCode == wire.None:
 		b.Next = acks0.Done
 		if p.Group == nil {
-			s.client.CountLocalResponse(&p.Batches[i], part)
+			w.client.CountLocalResponse(&p.Batches[i], part)
 		}
 	case p.Group != nil && (p.Group.Joined[i].Action != joinplan.Respond || m.AboutBatch()):
 		b.Next = acks0.Forward
-	case answer.Details == rejectedByRule:
-		s.client.Log().Info("a rule has refused a batch with acks=0; closing the client's connection, as Kafka does", zap.String("topic", s.client.Topics.Name(part.Topic, part.TopicID)))
+	case resp.Details == rejectedByRule:
+		w.client.Log().Info("a rule has refused a batch with acks=0; closing the client's connection, as Kafka does", zap.String("topic", w.client.Topics.Name(part.Topic, part.TopicID)))
 		b.Next = acks0.Done
-		s.closeForRefusal(answer.ErrorCode)
+		w.closeForRefusal(resp.ErrorCode)
 	case m.AboutBatch() && m.Final():
 		b.Next = acks0.Done
-		s.brokerRefused(answer.ErrorCode)
-	case m.Cause == produceerr.NotLeader && s.login.IsPassthrough() && !b.attempts.hasClaim() && counting{s}.topicOf(part) != "":
-		s.LeaderChange.Moved(part) // without a claim, the error is about this partition, not about the slot of another
-	case answer.ErrorCode != wire.RequestTimedOut:
+		w.brokerRefused(resp.ErrorCode)
+	case m.Cause == produceerr.NotLeader && w.login.IsPassthrough() && !b.attempts.hasClaim() && w.report.topicOf(part) != "":
+		w.leaderChange.Moved(part) // without a claim, the error is about this partition, not about the slot of another
+	case resp.ErrorCode != wire.RequestTimedOut:
 		b.Next = acks0.GiveUp
 	}
 }
 
-// sendAcks0 sends the batches of p that have slots, and handles the broker's answer.
-func (s *Step) sendAcks0(p *step.Request) error {
-	uplinks := s.client.Uplinks.Load()
-	resp, err := s.ask.Send(s.requestWithAcks(p))
-	p.Resent = s.client.Uplinks.Load() != uplinks
+// send sends the batches of p that have slots, and handles the broker's response.
+func (w *acks0Writer) send(p *step.Request) error {
+	uplinks := w.client.Uplinks.Load()
+	response, err := w.ask.Send(w.requestWithAcks(p))
+	p.Resent = w.client.Uplinks.Load() != uplinks
 	if err != nil || p.Resent {
-		s.noteBrokenConnection(p)
+		w.noteBrokenConnection(p)
 	}
 	if err != nil {
 		return err
 	}
 	answeredAt := time.Now()
-	_ = s.KeepReplaced(p, nil, s.view) // it reports its own failure, and no client waits for a success
-	ctx, cancel := context.WithTimeout(s.client.Ctx, acks0Timeout)
+	_ = w.decider.KeepReplaced(p, nil, w.view) // it reports its own failure, and no client waits for a success
+	ctx, cancel := context.WithTimeout(w.client.Ctx, acks0Timeout)
 	defer cancel()
-	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {
+	for _, topic := range response.(*kmsg.ProduceResponse).Topics {
 		for n := range topic.Partitions {
-			answer := &topic.Partitions[n]
-			i := s.view.Find([]byte(topic.Topic), topic.TopicID, answer.Partition)
+			resp := &topic.Partitions[n]
+			i := w.view.Find([]byte(topic.Topic), topic.TopicID, resp.Partition)
 			if i >= 0 && p.Batches[i].Disposition == step.Keyed {
-				s.takeBrokerAnswer(ctx, p, i, answer, answeredAt)
+				w.handleBrokerResponse(ctx, p, i, resp, answeredAt)
 			}
 		}
 	}
@@ -125,12 +128,12 @@ func (s *Step) sendAcks0(p *step.Request) error {
 }
 
 // requestWithAcks returns a request with acks=all for the batches of p that have slots, and counts them.
-func (s *Step) requestWithAcks(p *step.Request) *kmsg.ProduceRequest {
+func (w *acks0Writer) requestWithAcks(p *step.Request) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = p.Version, -1, acks0.TimeoutMillis
 	lastTopic := -1
 	for i := range p.Batches {
-		part := &s.view.Partitions[i]
+		part := &w.view.Partitions[i]
 		if p.Batches[i].Disposition != step.Keyed {
 			continue
 		}
@@ -139,19 +142,19 @@ func (s *Step) requestWithAcks(p *step.Request) *kmsg.ProduceRequest {
 			req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: string(part.Topic), TopicID: part.TopicID})
 		}
 		topic := &req.Topics[len(req.Topics)-1]
-		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: part.Index, Records: s.view.RecordsOf(i)})
+		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: part.Index, Records: w.view.RecordsOf(i)})
 		if p.Group == nil {
-			s.cfg.Stats.Stamped.Add(1)
+			w.cfg.Stats.Stamped.Add(1)
 		}
-		s.cfg.Stats.RecordsProtected.Add(uint64(part.Batch.RecordCount))
+		w.cfg.Stats.RecordsProtected.Add(uint64(part.Batch.RecordCount))
 	}
-	s.cfg.Stats.AcksRaised.Add(1)
+	w.cfg.Stats.AcksRaised.Add(1)
 	return req
 }
 
 // noteBrokenConnection records that the batches of p may be stored. From now on, only a copy in the same slot is safe.
-func (s *Step) noteBrokenConnection(p *step.Request) {
-	for i, b := range s.acks0 {
+func (w *acks0Writer) noteBrokenConnection(p *step.Request) {
+	for i, b := range w.current {
 		if p.Batches[i].Disposition != step.Keyed {
 			continue
 		}
@@ -164,55 +167,57 @@ func (s *Step) noteBrokenConnection(p *step.Request) {
 	}
 }
 
-// takeBrokerAnswer handles the broker's answer to batch i.
-func (s *Step) takeBrokerAnswer(ctx context.Context, p *step.Request, i int, answer *kmsg.ProduceResponseTopicPartition, answeredAt time.Time) {
-	b, kb, part := s.acks0[i], p.Stamps[i].Keyed, &s.view.Partitions[i]
+// handleBrokerResponse handles the broker's response to batch i.
+func (w *acks0Writer) handleBrokerResponse(ctx context.Context, p *step.Request, i int, resp *kmsg.ProduceResponseTopicPartition, answeredAt time.Time) {
+	b := w.current[i]
+	kb := p.Stamps[i].Keyed
+	part := &w.view.Partitions[i]
 	resent := p.Resent
-	if produceerr.OfCode(answer.ErrorCode).Cause == produceerr.NotLeader {
-		s.LeaderChange.Moved(part)
-		if newer := s.followLeader(ctx, kb, answeredAt); newer != nil {
-			answer, resent = newer, true
+	if produceerr.OfCode(resp.ErrorCode).Cause == produceerr.NotLeader {
+		w.leaderChange.Moved(part)
+		if newer := w.followLeader(ctx, kb, answeredAt); newer != nil {
+			resp, resent = newer, true
 		}
 	}
-	m := meaningOf(answer.ErrorCode, answer.BaseOffset, resent)
-	s.recordKeyed(p, i, m)
+	m := meaningOf(resp.ErrorCode, resp.BaseOffset, resent)
+	w.decider.recordResponse(p, i, m)
 	if m.Outcome == produceerr.Unknown {
 		b.attempts.note(kb.NewSlot, inDoubt)
 	}
-	if p.Group != nil && m.AboutBatch() { // perhaps only one of its parts is to blame
+	if p.Group != nil && m.AboutBatch() { // perhaps only one of its parts has caused the error
 		b.Next = acks0.Forward
-		p.Group.Joined[i].Code = answer.ErrorCode
+		p.Group.Joined[i].Code = resp.ErrorCode
 		return
 	}
-	refused := b.Answered(meaningOf(answer.ErrorCode, step.UnknownOffset, false)) // b knows of earlier copies itself
+	refused := b.Answered(meaningOf(resp.ErrorCode, step.UnknownOffset, false)) // b itself remembers whether the batch was resent
 	if refused {
-		s.brokerRefused(answer.ErrorCode)
+		w.brokerRefused(resp.ErrorCode)
 	}
 	if !m.Taken && hasRecordWithoutID(kb) {
 		b.StopRetries()
 	}
 	if m.Cause == produceerr.NotLeader && b.Next == acks0.GiveUp {
-		s.LeaderChange.Stranded(part)
+		w.leaderChange.Stranded(part)
 	}
 }
 
-// electionTime is for how long after a former leader's answer Oncegate looks for the next leader.
+// electionTime is how long Oncegate looks for the next leader after the former leader's response.
 const electionTime = 500 * time.Millisecond
 
-// followLeader sends a batch to its partition's new leader, exactly as it went to the former one, which may have
-// stored it. The stamp makes that safe also for records without an id; a new attempt would store those again.
-// followLeader returns the new leader's answer if that says that the slot is full, and nil otherwise.
-func (s *Step) followLeader(ctx context.Context, kb *keyed.Batch, answeredAt time.Time) *kmsg.ProduceResponseTopicPartition {
-	if s.login.IsPassthrough() { // it reaches no other broker
+// followLeader sends a batch to its partition's new leader, exactly as it went to the former leader, which may have
+// stored it. The stamp makes that safe even for records without an id; a new attempt would store those again.
+// followLeader returns the new leader's response if it shows that the slot is full, and nil otherwise.
+func (w *acks0Writer) followLeader(ctx context.Context, kb *keyed.Batch, answeredAt time.Time) *kmsg.ProduceResponseTopicPartition {
+	if w.login.IsPassthrough() { // the client's login reaches no other broker
 		return nil
 	}
 	res := resolve.Run(ctx, resolve.Job{
 		Task:  resolver.Task{Goal: resolver.Write, Slot: produceerr.Mixed, Repeat: resolver.UntilLeader, Resent: true},
-		Log:   s.ask.Log(kb.Topic, kb.Producer.Partition),
-		Batch: s.view.RecordsOf(kb.Index),
+		Log:   w.ask.Log(kb.Topic, kb.Producer.Partition),
+		Batch: w.view.RecordsOf(kb.Index),
 		Until: answeredAt.Add(electionTime),
 		Wrote: func(result kafkalog.Appended, m produceerr.Meaning, err error) {
-			s.attemptsOn(kb.Index).noteWrite(kb.NewSlot, result, m, err)
+			w.attemptsOn(kb.Index).noteWrite(kb.NewSlot, result, m, err)
 		},
 	})
 	if res.Why != resolver.Full {
@@ -226,14 +231,14 @@ func hasRecordWithoutID(kb *keyed.Batch) bool {
 }
 
 // brokerRefused handles a batch that the broker has refused, or would refuse.
-func (s *Step) brokerRefused(code int16) {
-	s.client.Log().Info("the broker refused a batch with acks=0; closing the client's connection, as Kafka does", zap.Int16("code", code))
-	s.closeForRefusal(code)
+func (w *acks0Writer) brokerRefused(code int16) {
+	w.client.Log().Info("the broker refused a batch with acks=0; closing the client's connection, as Kafka does", zap.Int16("code", code))
+	w.closeForRefusal(code)
 }
 
 // closeForRefusal ends the connection, as a broker does after it has refused a batch with acks=0. The client
 // then asks for metadata again. Its waiting requests are handled first, or its next connection would overtake them.
-func (s *Step) closeForRefusal(code int16) {
-	s.cfg.Stats.Clients.Failed(s.client.Name(), code)
-	s.conn.StopWhenCaughtUp()
+func (w *acks0Writer) closeForRefusal(code int16) {
+	w.cfg.Stats.Clients.Failed(w.client.Name(), code)
+	w.client.Conn.StopWhenCaughtUp()
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// noticeEarlier says so if a partition has messages whose ids a restart has lost. It is told the partition's end
-// before each write.
-func (s *Step) noticeEarlier(topic string, at topics.Partition, end int64) {
-	if !s.cfg.Keys.AreVolatile() || s.cfg.Keys.Rebuild {
+// noticeLostIDs gives a notice if a partition has messages whose ids were lost in a restart. It is called with the
+// partition's end offset before each write.
+func (rep *reporter) noticeLostIDs(topic string, at topics.Partition, end int64) {
+	if !rep.cfg.Keys.AreVolatile() || rep.cfg.Keys.Rebuild {
 		return
 	}
-	isFirst := s.cfg.Written.For(int64(at.Topic)<<32 | int64(at.Index))
+	isFirst := rep.cfg.Written.For(int64(at.Topic)<<32 | int64(at.Index))
 	if isFirst && end > 0 {
-		s.client.Notice(notices.Notice{
+		rep.client.Notice(notices.Notice{
 			What:   "a topic has earlier messages whose ids Oncegate does not know, as after a restart; repeats of them are stored again",
 			Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, so that ids outlive a restart; or IDEMPOTENCY_REBUILD=on, to read them from the topic at each start",
 			Topic:  topic,
@@ -28,33 +28,45 @@ func (s *Step) noticeEarlier(topic string, at topics.Partition, end int64) {
 	}
 }
 
-// countLeftOut counts the records of a batch that are left out.
-func (s *Step) countLeftOut(kb *keyed.Batch, n int) {
-	s.cfg.Stats.KeysLeftOut.Add(uint64(n))
+// countSkipped counts n skipped records of a batch, and gives the notices about them.
+func (rep *reporter) countSkipped(kb *keyed.Batch, n int) {
+	rep.cfg.Stats.KeysLeftOut.Add(uint64(n))
 	if n > 0 {
-		s.noticeUntoldPolicy(kb)
+		rep.noticeUnknownPolicy(kb)
 	}
 	if n > 0 && len(kb.RetryCounters) > 0 {
 		written := writtenOf(kb)
 		for _, c := range kb.RetryCounters {
 			if !written[c.Record] {
-				s.noticeCounter(kb.Topic, c.Header)
+				rep.noticeCounter(kb.Topic, c.Header)
 			}
 		}
 	}
 	changed := kb.Verdict.Changed
-	s.cfg.Stats.KeysChanged.Add(uint64(changed))
+	rep.cfg.Stats.KeysChanged.Add(uint64(changed))
 	if changed > 0 {
-		s.client.NoticeOnce(notices.Notice{
-			What:   "a client sends new content under ids that are stored already; these messages are left out",
+		rep.client.NoticeOnce(notices.Notice{
+			What:   "a client sends messages with a known id but other content; these messages are skipped",
 			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
 			Topic:  kb.Topic,
 		})
 	}
 }
 
-// writtenOf reports for each record of a batch whether it is written for this batch: now, or in an
-// earlier turn, into the slot of the batch's own claim.
+// countPartlySkipped counts the client's batches of which only some records are written.
+func (rep *reporter) countPartlySkipped(kb *keyed.Batch) {
+	partly := uint64(1)
+	if kb.Parts != nil {
+		_, partly = knownParts(kb)
+	}
+	for range partly {
+		rep.cfg.Stats.PartlyLeftOut.Add(1)
+		rep.cfg.Stats.Clients.Retried(rep.client.Name())
+	}
+}
+
+// writtenOf reports for each record of a batch whether it is written for this batch. That includes the records that
+// an earlier turn has written into a slot that this batch has claimed.
 func writtenOf(kb *keyed.Batch) []bool {
 	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
 	if kb.NewClaim != nil {
@@ -64,7 +76,7 @@ func writtenOf(kb *keyed.Batch) []bool {
 	}
 	for i, r := range kb.Records {
 		written[i] = claimed[r.Key] || r.Key == keys.Key{}
-		delete(claimed, r.Key) // a second record with this key is left out
+		delete(claimed, r.Key) // a second record with this id is skipped
 	}
 	for _, i := range kb.Verdict.Write {
 		written[i] = true
@@ -72,8 +84,8 @@ func writtenOf(kb *keyed.Batch) []bool {
 	return written
 }
 
-// Observe counts the stored batches that have a rule, and got no slot by their keys: the rule only
-// observes, or it has found no id. r is the broker's answer to p.
+// Observe counts the stored batches that have a rule but got no slot from this step: the rule only observes, or it
+// has found no id. r is the broker's response to p.
 func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 	k := s.cfg.Keys
 	if k == nil || p.Version < wire.MinProduce {
@@ -87,43 +99,43 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 		return
 	}
 	for j := range r.Partitions {
-		told := &r.Partitions[j]
-		i := s.sent.IndexOf(told, j)
-		if i < 0 || told.ErrorCode != wire.None || told.BaseOffset < 0 {
+		resp := &r.Partitions[j]
+		i := s.sent.IndexOf(resp, j)
+		if i < 0 || resp.ErrorCode != wire.None || resp.BaseOffset < 0 {
 			continue
 		}
 		if rule := p.Batches[i].NoIDs; rule != nil {
-			counting{s}.countWithoutIDs(&s.sent.Partitions[i], rule, told.BaseOffset)
-		} else if rule := s.keyRule(told.Topic, told.TopicID); rule != nil && rule.Observe {
-			counting{s}.seeKeys(&s.sent.Partitions[i], s.sent.RecordsOf(i), rule, told.BaseOffset)
+			s.report.countWithoutIDs(&s.sent.Partitions[i], rule, resp.BaseOffset)
+		} else if rule := s.rules.topicRule(resp.Topic, resp.TopicID); rule != nil && rule.Observe {
+			s.report.countObserved(&s.sent.Partitions[i], s.sent.RecordsOf(i), rule, resp.BaseOffset)
 		}
 	}
 }
 
-// seeKeys counts the records of an observed batch that is stored at an offset.
-func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
-	if part.Batch.Transactional() { // enforce stores it as usual
-		s.skipKeys(part, keysInTransaction)
+// countObserved counts the records of a batch whose rule only observes. The batch is stored at offset.
+func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
+	if part.Batch.Transactional() { // enforce would not check it either
+		rep.skipRule(part, clientInTransaction)
 		return
 	}
 	decoded, err := records.Decode(raw)
 	if err != nil {
-		s.skipKeys(part, keysUnreadable)
+		rep.skipRule(part, batchUnreadable)
 		return
 	}
-	topic, topicID := s.topicOf(part), s.client.Topics.ID(part.Topic, part.TopicID)
-	identity := s.cfg.Keys.Identity(rule, topicID)
+	topic, topicID := rep.topicOf(part), rep.client.Topics.ID(part.Topic, part.TopicID)
+	identity := rep.cfg.Keys.Identity(rule, topicID)
 	identity.Topic = topic
-	got, ok := s.observedKeys(part, decoded, &identity)
+	got, ok := rep.readObservedIDs(part, decoded, &identity)
 	if !ok {
 		return
 	}
-	s.cfg.Stats.Keyless.Add(uint64(len(got.Lacking)))
-	s.noticeLacking(part, rule, got.Lacking)
+	rep.cfg.Stats.Keyless.Add(uint64(len(got.Lacking)))
+	rep.noticeLacking(part, rule, got.Lacking)
 	t := tally{rule: rule, topic: topic}
 	counters := decoded.Counters(&identity)
-	var named []string // the counters of repeats
-	s.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
+	var named []string // the retry counters that repeats have
+	rep.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
 		t.repeat(r)
 		for ; len(counters) > 0 && counters[0].Record <= r.Index; counters = counters[1:] {
 			if counters[0].Record == r.Index {
@@ -132,28 +144,28 @@ func (s counting) seeKeys(part *wire.ProducePartition, raw []byte, rule *keyed.R
 		}
 	})
 	for _, header := range named {
-		s.noticeCounter(topic, header)
+		rep.noticeCounter(topic, header)
 	}
-	if !s.isFreshAt(topic, part, offset) { // the broker has recognised a retry
+	if !rep.isUncountedAt(topic, part, offset) { // the broker has recognised a retry
 		return
 	}
 	t.NoID, t.Stored = uint64(len(got.Lacking)), uint64(got.Declared)-t.Repeated
-	s.add(&t)
-	s.cfg.Stats.KeysRepeated.Add(t.Repeated)
+	rep.add(&t)
+	rep.cfg.Stats.KeysRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
-		s.noticeRule(part, keysObserved)
+		rep.noticeRule(part, repeatsObserved)
 	}
 }
 
 // countOtherValues counts the records of a stored batch whose record key had another value before.
 // They are new messages. But then the record key is not an id, and the user should know.
-func (s *Step) countOtherValues(kb *keyed.Batch) {
+func (rep *reporter) countOtherValues(kb *keyed.Batch) {
 	if kb.ValueDigests == nil {
 		return
 	}
-	n := s.cfg.Keys.CountOtherValues(kb)
-	s.cfg.Stats.OtherValues.Add(uint64(n))
-	if n > 0 && s.cfg.values.ForName(s.client.Name()) {
-		s.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
+	n := rep.cfg.Keys.CountOtherValues(kb)
+	rep.cfg.Stats.OtherValues.Add(uint64(n))
+	if n > 0 && rep.cfg.loggedOtherValues.ForName(rep.client.Name()) {
+		rep.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
 	}
 }

@@ -16,46 +16,46 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// With dead-letter=, no record with an id gets a success unless it is surely stored, or in the dead-letter topic.
-// It is surely stored only if its batch has claimed the id itself, and no rival has written into that slot
-// (rivals.go). So a record that goes into the slot of another batch is a dead letter, too: the broker would
-// acknowledge it even if the other batch is there.
+// With dead-letter=, a record with an id is acknowledged only if it is surely stored, or if a copy of it (a
+// "letter") is in the dead-letter topic. It is surely stored only if its batch has claimed the id itself, and no
+// rival has written into that slot (rivals.go). So a record that goes into another batch's slot needs a letter, too:
+// the broker would acknowledge it even if the slot holds the other batch.
 //
-// The letters of a verdict are written before it is carried out. So neither a broker nor a receipt can answer the
-// retry of a batch whose letters are missing. The final verdicts of a request wait together, and the requests that
-// arrive meanwhile are joined.
+// The letters of a verdict are written before the verdict is carried out. So neither a broker nor a receipt can
+// answer the retry of a batch whose letters are missing. The batches of a request wait together for the letters of
+// their last turns. The requests that arrive meanwhile are joined.
 
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
 	Remedy: "see the log for the reason, or run 'oncegate check kafka'",
 }
 
-// deadLetterOf returns the dead-letter topic of a batch's rule, "" if it has none.
+// deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
 func deadLetterOf(kb *keyed.Batch) string {
 	_, topic := records.CutDeadLetter(kb.Rule.Parts)
 	return topic
 }
 
-// letters follows one batch through its turns.
+// letters remembers which records of one batch need no more letters, from turn to turn.
 type letters struct {
-	safe []bool // for each record: it is surely stored, or its letter is written; nil if none is
-	own  bool   // the batch has claimed the slot of its last verdict itself
+	safe     []bool // for each record: it is surely stored, or its letter is written; nil if none is
+	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
 }
 
-// heldBatch is a batch whose final verdict waits for its letters.
+// heldBatch is a batch whose last verdict waits for its letters.
 type heldBatch struct {
 	kb       *keyed.Batch
 	written  int // see storeBatch
 	delivery *deadletter.Delivery
 }
 
-// errHeld says that the decision on a batch goes on in releaseHeld.
+// errHeld means that releaseHeld will finish the decision on a batch.
 var errHeld = errors.New("the batch waits for its dead letters")
 
-// hold begins to write the letters for a batch's final verdict. It returns nil if there are none, and errHeld
-// if they are under way.
-func (l *letters) hold(s *Step, p *step.Request, kb *keyed.Batch, written int) error {
-	d, err := l.post(s, p, kb)
+// holdForLetters begins to write the letters for a batch's last verdict. It returns nil if there are none, and
+// errHeld if they are being written.
+func (s *Step) holdForLetters(p *step.Request, kb *keyed.Batch, l *letters, written int) error {
+	d, err := s.postLetters(p, kb, l)
 	if d == nil {
 		return err
 	}
@@ -63,21 +63,22 @@ func (l *letters) hold(s *Step, p *step.Request, kb *keyed.Batch, written int) e
 	return errHeld
 }
 
-// beforeTurn writes the letters for a verdict whose records are written beside the request.
-func (l *letters) beforeTurn(s *Step, p *step.Request, kb *keyed.Batch) error {
-	d, err := l.post(s, p, kb)
+// writeLetters writes the letters for a turn that is not the last one, and waits for them.
+func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letters) error {
+	d, err := s.postLetters(p, kb, l)
 	if d == nil {
 		return err
 	}
 	return s.awaitLetters(p, kb, d, time.Now())
 }
 
-// afterTurn notes which records a turn has surely stored.
-func (l *letters) afterTurn(s *Step, kb *keyed.Batch) {
-	if !l.own {
+// noteSurelyStored records which of a batch's records a turn has surely stored.
+func (s *Step) noteSurelyStored(kb *keyed.Batch, l *letters) {
+	if !l.ownsSlot {
 		return
 	}
-	stored, rivalled := s.cfg.Keys.StoredRecords(kb), s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
+	stored := s.cfg.Keys.StoredRecords(kb)
+	rivalled := s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
 	for _, i := range kb.Verdict.Write {
 		if stored != nil && stored[i] && !rivalled(kb.Records[i].Key) {
 			l.setSafe(kb, i)
@@ -92,23 +93,24 @@ func (l *letters) setSafe(kb *keyed.Batch, i int) {
 	l.safe[i] = true
 }
 
-// note looks at whose slot a new verdict names. It must be called before anything is written there.
-func (l *letters) note(s *Step, kb *keyed.Batch) {
+// noteSlotOwner records whether the slot of a new verdict belongs to the batch. If not, the batch becomes a rival.
+// It must be called before anything is written into the slot.
+func (s *Step) noteSlotOwner(kb *keyed.Batch, l *letters) {
 	c := kb.Verdict.Claim
-	l.own = c != nil && s.store.OwnsSlot(kb)
-	if c != nil && !l.own {
+	l.ownsSlot = c != nil && s.store.OwnsSlot(kb)
+	if c != nil && !l.ownsSlot {
 		s.store.AddRival(kb, func() bool {
 			return s.hasInFlight(func(other *keyed.Batch) bool { return other.NewClaim == c })
 		})
 	}
 }
 
-// post begins to write the letters for a verdict. It returns nil if there are none, or after an error.
-func (l *letters) post(s *Step, p *step.Request, kb *keyed.Batch) (*deadletter.Delivery, error) {
+// postLetters begins to write the letters for a verdict. It returns nil if there are none, or after an error.
+func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letters) (*deadletter.Delivery, error) {
 	if deadLetterOf(kb) == "" {
 		return nil, nil
 	}
-	l.note(s, kb)
+	s.noteSlotOwner(kb, l)
 	due := l.due(kb)
 	if len(due) == 0 {
 		return nil, nil
@@ -124,7 +126,7 @@ func (l *letters) post(s *Step, p *step.Request, kb *keyed.Batch) (*deadletter.D
 		l.setSafe(kb, r.Index)
 	}
 	s.conn.Flush()
-	ctx, cancel := context.WithTimeout(s.client.Ctx, s.patience(p))
+	ctx, cancel := context.WithTimeout(s.client.Ctx, s.lettersTimeout(p))
 	defer cancel()
 	return s.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, s.view.RecordsOf(kb.Index), due)), nil
 }
@@ -135,7 +137,7 @@ func (l *letters) due(kb *keyed.Batch) (due []keys.Repeat) {
 	for r := range v.Repeats() {
 		due = append(due, r)
 	}
-	if v.Claim != nil && !l.own {
+	if v.Claim != nil && !l.ownsSlot {
 		claimed := make(map[keys.Key]keys.Place)
 		for _, r := range v.Claim.Records() {
 			claimed[r.Key] = r.At(v.Claim.Slot.Partition, step.UnknownOffset)
@@ -149,7 +151,7 @@ func (l *letters) due(kb *keyed.Batch) (due []keys.Repeat) {
 	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
 }
 
-// lettersOf yields the letters for some records of raw.
+// lettersOf yields the letters for the records of raw that are listed in due.
 func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadletter.Letter, error] {
 	return func(yield func(*deadletter.Letter, error) bool) {
 		decoded, err := records.Decode(raw)
@@ -171,8 +173,8 @@ func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadle
 	}
 }
 
-// patience returns how long a request may wait for its letters.
-func (s *Step) patience(p *step.Request) time.Duration {
+// lettersTimeout returns how long a request may wait for its letters.
+func (s *Step) lettersTimeout(p *step.Request) time.Duration {
 	if p.Acks0 {
 		return acks0Timeout
 	}
@@ -181,14 +183,15 @@ func (s *Step) patience(p *step.Request) time.Duration {
 
 // awaitLetters waits for the letters of a verdict. If they fail, it withdraws the verdict.
 func (s *Step) awaitLetters(p *step.Request, kb *keyed.Batch, d *deadletter.Delivery, since time.Time) error {
-	err := s.awaitDelivery(kb, d, since.Add(s.patience(p)))
+	err := s.awaitDelivery(kb, d, since.Add(s.lettersTimeout(p)))
 	if err != nil {
 		s.withdraw(kb)
 	}
 	return err
 }
 
-// awaitDelivery is for either of the session's goroutines.
+// awaitDelivery waits until the letters are written, and gives a notice if that fails. Both goroutines of the
+// connection may call it.
 func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time.Time) (err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, until)
 	defer cancel()
@@ -208,13 +211,13 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 	n := lettersNotWritten
 	n.Topic, n.Detail = kb.Topic, deadLetterOf(kb)
 	s.client.Notice(n)
-	return fmt.Errorf("the dead letters are not written: %v", err) // its code is not about the client's topic
+	return fmt.Errorf("the dead letters are not written: %v", err) // not wrapped: its code is about another topic
 }
 
 // withdraw takes back a verdict for which nothing was written.
 func (s *Step) withdraw(kb *keyed.Batch) {
 	s.store.Withdraw(kb)
-	kb.Verdict = keys.Verdict{} // so that no attempt with acks=0 takes its repeats for done
+	kb.Verdict = keys.Verdict{} // or an attempt with acks=0 would treat its repeats as done
 }
 
 // releaseHeld waits for the letters of the request's batches, and then carries out their verdicts.
@@ -229,7 +232,7 @@ func (s *Step) releaseHeld(p *step.Request, shorter *step.Replacements) error {
 		if err == nil {
 			rest, err = s.carryOut(p, h.kb, h.written)
 		}
-		if err := s.conclude(p, h.kb, err); err != nil {
+		if err := s.finishBatch(p, h.kb, err); err != nil {
 			return err
 		}
 		shorter.Add(h.kb.Index, rest)

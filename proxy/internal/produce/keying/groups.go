@@ -8,35 +8,29 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// A request may stand for several of the client's; see package coalesce. Its batches are decided like any
-// other, unless that could differ from what their parts would get.
+// Package coalesce may join several of a client's requests into one, which is called a group. The client's batches
+// are then the parts of a joined batch. A joined batch is decided like any other. But if the result could differ
+// from what its parts would get one by one, the batch is split again.
 
-// Groups is the part of a step that deals with such requests.
-type Groups struct{ step *Step }
-
-// Groups returns that part.
-func (s *Step) Groups() Groups { return Groups{s} }
-
-// Rule reports whether a batch's topic has an enforced rule, and whether the batch can't be joined for want of a right.
-func (g Groups) Rule(part *wire.ProducePartition) (enforced, keptApart bool) {
-	if g.step.cfg.Keys == nil || g.step.chooseRule(part, g.step.keyRule(part.Topic, part.TopicID)).rule == nil {
+// JoinRule reports whether a batch has an enforced rule. keptApart reports whether the batch can't be joined with
+// others, because the user may not read its topic.
+func (s *Step) JoinRule(part *wire.ProducePartition) (enforced, keptApart bool) {
+	if s.cfg.Keys == nil || s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule == nil {
 		return false, false
 	}
-	return true, g.step.login.KeepsApart(part)
+	return true, s.login.KeepsApart(part)
 }
 
-// HasValuesAfterTombstone reports whether the last request with ids had new values for deleted record keys. The next one
-// may have to wait for its answer; see inOrder.
-func (g Groups) EndsTombstones() bool { return g.step.endsTombstones }
+// EndsTombstones reports whether the last request with ids had new values for deleted record keys. The next request
+// may have to wait for its response; see awaitOrder.
+func (s *Step) EndsTombstones() bool { return s.endsTombstones }
 
 // AwaitTurn waits for the earlier batches that Decide may have to wait for: those of the same idempotent producer,
-// and those that end tombstones. It reports whether there were any.
-func (g Groups) AwaitTurn() (waited bool, err error) {
-	s := g.step
+// and those with new values for deleted record keys. It reports whether there were any.
+func (s *Step) AwaitTurn() (waited bool, err error) {
 	if s.cfg.Keys == nil {
 		return false, nil
 	}
@@ -47,27 +41,30 @@ func (g Groups) AwaitTurn() (waited bool, err error) {
 		}
 	}
 	for i := range s.view.Partitions {
-		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 {
-			by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
-			same := func(other *keyed.Batch) bool { return other.Producer == by }
-			if s.hasInFlight(same) {
-				if waited, err = true, s.awaitKeyed(same); err != nil {
-					break
-				}
+		part := &s.view.Partitions[i]
+		if part.Batch.ProducerID < 0 {
+			continue
+		}
+		by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
+		same := func(other *keyed.Batch) bool { return other.Producer == by }
+		if s.hasInFlight(same) {
+			waited = true
+			if err := s.awaitKeyed(same); err != nil {
+				return waited, err
 			}
 		}
 	}
-	return waited, err
+	return waited, nil
 }
 
-// admits reports whether a batch of a group can be decided as one.
-func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
+// mayDecideJoined reports whether a joined batch can be decided as a whole.
+func (s *Step) mayDecideJoined(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
 	j := p.Group.Joined[kb.Index]
 	kb.Parts = j.Counts
 	if j.Remaining != nil {
 		kb.Parts = j.Remaining
 	}
-	idempotent := g.step.view.Partitions[kb.Index].Batch.ProducerID >= 0
+	idempotent := s.view.Partitions[kb.Index].Batch.ProducerID >= 0
 	hasValues := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) // without an id
 	switch {
 	case got.Batch == nil: // it can't be read
@@ -76,7 +73,7 @@ func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) boo
 	case kb.Rule.RejectMissing && hasValues:
 		return false
 	case idempotent:
-		if kb.Identity.Shared && hasEqualMarks(got) { // their keys depend on the bounds of their batch
+		if kb.Identity.Shared && hasEqualMarks(got) { // their synthetic ids depend on where their batch begins and ends
 			return false
 		}
 	case p.Acks0:
@@ -86,7 +83,7 @@ func (g Groups) admits(p *step.Request, kb *keyed.Batch, got *keyed.Reading) boo
 	case hasValues && !p.Group.Backlog:
 		return false
 	}
-	return g.step.checkOrder(kb.Index, kb) == keys.InOrder
+	return s.checkOrder(kb.Index, kb) == keys.InOrder
 }
 
 // hasEqualMarks reports whether two records without an id are equal.
@@ -98,8 +95,9 @@ func hasEqualMarks(got *keyed.Reading) bool {
 	return len(met) < len(got.Lacking)
 }
 
-// putOffUntaken takes batch i out of a group if it has got no keys, unless it can be stamped like a batch without a rule.
-func (g Groups) putOffUntaken(p *step.Request, i int) {
+// splitIfWithoutIDs splits batch i of a group if this step has not taken it, unless it can be stamped like a batch
+// without a rule.
+func splitIfWithoutIDs(p *step.Request, i int) {
 	if p.Group == nil || p.Batches[i].Disposition != step.Untracked {
 		return
 	}
@@ -108,9 +106,9 @@ func (g Groups) putOffUntaken(p *step.Request, i int) {
 	}
 }
 
-// apart puts off the batches of a group that can't be decided now, and returns the others. These are all of
-// them if one is left for its parts: it may have a key first.
-func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
+// postponeDependent postpones the batches of a group that can't be decided now, and returns the others. If one batch is split,
+// it postpones all others, since a part of that batch may be the first to have one of their ids.
+func postponeDependent(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	if p.Group == nil {
 		return all
 	}
@@ -141,17 +139,18 @@ func (g Groups) apart(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
 	return stay
 }
 
-// takesBack undoes the verdict on a joined batch if only its parts can have one, and reports whether it did.
-func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
-	k, v := g.step.cfg.Keys, &kb.Verdict
+// splitIfNeeded undoes the verdict on a joined batch and splits the batch, if its parts need separate verdicts. It
+// reports whether it did.
+func (s *Step) splitIfNeeded(p *step.Request, kb *keyed.Batch) bool {
+	k, v := s.cfg.Keys, &kb.Verdict
 	switch {
 	case p.Group == nil:
 		return false
 	case v.Refusal != nil:
-		g.step.store.Release(g.step.client.Ctx, kb)
+		s.store.Release(s.client.Ctx, kb)
 	case len(kb.Parts) > 1 && kb.Missing == keys.LacksSlot && kb.MayReuseClientID(k):
 	case len(kb.Parts) > 1 && v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence):
-		g.step.store.Refused(kb)
+		s.store.Refused(kb)
 	default:
 		return false
 	}
@@ -161,19 +160,19 @@ func (g Groups) takesBack(p *step.Request, kb *keyed.Batch) bool {
 	return true
 }
 
-// noteStored tells a group what became of each part of a stored batch, whose own offset is whole. The records of
-// its last verdict lie from written on.
-func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int64) {
+// noteStored tells a group what became of each part of a stored batch. whole is the offset of the whole batch.
+// written is the offset of the records that its last verdict has written.
+func (s *Step) noteStored(p *step.Request, kb *keyed.Batch, whole, written int64) {
 	if p.Group == nil {
 		return
 	}
 	j := p.Group.Joined[kb.Index]
-	j.Offsets = kb.Offsets(g.step.cfg.Keys, whole)
+	j.Offsets = kb.Offsets(s.cfg.Keys, whole)
 	j.Known, _ = knownParts(kb)
 	if whole >= 0 || written < 0 || kb.Verdict.Claim != kb.NewClaim {
 		return
 	}
-	// No table knows where records without a key lie.
+	// No table knows the offsets of records without an id, so they are computed here.
 	first, write := 0, kb.Verdict.Write
 	for n, count := range kb.Parts {
 		rank, _ := slices.BinarySearch(write, first)
@@ -185,26 +184,8 @@ func (g Groups) noteStored(p *step.Request, kb *keyed.Batch, whole, written int6
 	}
 }
 
-// skip is skipKeys for batch i.
-func (g Groups) skip(p *step.Request, i int, why notices.Notice) {
-	part := &g.step.view.Partitions[i]
-	g.countKeyless(p, i, int(part.Batch.RecordCount))
-	g.step.noticeRule(part, why)
-}
-
-// countKeyless counts n records of batch i as stored without a look at an id. A group counts them later, since its
-// parts may be decided again.
-func (g Groups) countKeyless(p *step.Request, i, n int) {
-	if p.Group == nil {
-		g.step.cfg.Stats.Keyless.Add(uint64(max(0, n)))
-		return
-	}
-	j := p.Group.Joined[i]
-	j.Keyless, j.NoIDs = n, n == int(g.step.view.Partitions[i].Batch.RecordCount)
-}
-
-// knownParts reports for each part of a batch whether none of its records is written; nil if all are. It also
-// returns the number of the parts of which only some records are.
+// knownParts reports for each part of a batch whether all its records are skipped. known is nil if no record is
+// skipped. partly is the number of parts of which only some records are skipped.
 func knownParts(kb *keyed.Batch) (known []bool, partly uint64) {
 	if len(kb.Verdict.Write) == len(kb.Records) {
 		return nil, 0
@@ -218,7 +199,8 @@ func knownParts(kb *keyed.Batch) (known []bool, partly uint64) {
 		if some && slices.Contains(written[:n], false) {
 			partly++
 		}
-		known, written = append(known, !some), written[n:]
+		known = append(known, !some)
+		written = written[n:]
 	}
 	return known, partly
 }

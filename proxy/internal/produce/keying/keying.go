@@ -1,5 +1,17 @@
-// Package keying is the step for topics that have a rule for idempotency keys. It leaves out the records
-// whose keys are stored, and writes the others into slots. The rules are in dedup/keys.
+// Package keying is the step for topics that have a rule. It skips the records whose ids are stored already, and
+// writes the others into slots. The core that decides is dedup/keys.
+//
+// Start with Step.Decide, which reads the ids of each batch, and Step.storeBatch, which decides on one batch.
+// Step.Settle handles the broker's response. Four jobs have types of their own:
+//
+//   - ruleChooser chooses a batch's rule, also while the rules change (rules.go).
+//   - producerReader reads what an idempotent producer has stored before Oncegate started (producer_state.go).
+//   - acks0Writer retries for clients with acks=0 (acks0.go).
+//   - reporter counts records, and gives notices (notices.go).
+//
+// Three terms come from dedup/keys. An id is claimed for a slot before its record is written. It is pending until
+// Oncegate knows what the slot holds. A verdict is the core's decision on which records of a batch go into which
+// slot.
 package keying
 
 import (
@@ -25,25 +37,27 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// Config is what the steps of all connections share.
+// Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
-	Keys    *keyed.Keys // nil if no topic has keys
+	Keys    *keyed.Keys // nil if no topic has a rule
 	Windows *windows.Table
 
-	values, rejected notices.Once
-	registry         registryTrouble
-	policies         sync.Map      // see isCompacted; by topic id
-	withoutIDs       recentMarks   // values with a record key
-	answered         stats.Counted // see noteSequences
-	history          ruleHistory
-	sent             passthrough.Sent
-	moves            leaderchange.Board
+	loggedOtherValues notices.Once // by client id
+	loggedRejected    notices.Once // by topic
+	registry          registryFailures
+	policies          sync.Map      // the policy of each topic id; see isCompacted
+	valuesWithoutID   recentMarks   // recent records that have a record key and a value, but no id
+	answered          stats.Counted // the idempotent producers' batches that were acknowledged; see noteSequences
+	history           ruleHistory
+	sent              passthrough.Sent
+	leaderChanges     leaderchange.Registry
 }
 
-// Step is the step of one connection.
+// Step handles the batches of one connection. The goroutine that reads the requests calls Decide. The goroutine that
+// reads the responses calls KeepReplaced, Settle and Observe.
 type Step struct {
-	LeaderChange leaderchange.Seat // its owner must call Leave in the end
+	LeaderChange leaderchange.Conn // the caller of Init must call Leave when the connection ends
 
 	cfg    *Config
 	store  keyed.KeyStore // nil if no topic has a rule
@@ -55,37 +69,56 @@ type Step struct {
 	pids   *producerids.Producers
 	login  passthrough.Login
 
-	recalls    recalls
-	endRefused set[topics.Partition] // the broker has not told their ends
+	rules     ruleChooser
+	report    reporter
+	producers producerReader
+	acks0     acks0Writer
 
-	flush          func() // sends what is gathered for the broker
-	replaceValues  func(i int)
-	acks0          []*acks0Batch // the state of each batch during an attempt with acks=0; nil otherwise
-	foundFull      bool          // see countRefilled
-	claimFailed    bool          // see waitsForStore
-	endsTombstones bool          // see Groups.HasValuesAfterTombstone
-	askedFor       []string      // the topics whose ids were asked for since the request came
-	held           []heldBatch   // see releaseHeld
+	flush         func()      // sends the requests that are buffered for the broker
+	replaceValues func(i int) // see Init
+
+	endRefused     set[topics.Partition] // the broker has refused to return their end offsets
+	claimFailed    bool                  // the last lookup has failed; see waitsForStore
+	endsTombstones bool                  // see EndsTombstones
+
+	// These are about the current request.
+	verifiedTopics []string    // see verifyTopic
+	held           []heldBatch // the batches that wait for their dead letters
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
 // its record keys.
 func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers, replaceValues func(i int)) {
-	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
-	s.pids, s.replaceValues, s.flush = ids, replaceValues, client.Conn.Flush
-	s.LeaderChange = leaderchange.Seat{Board: &cfg.moves, Client: client}
+	s.cfg = cfg
+	s.client = client
+	s.conn = client.Conn
+	s.view = view
+	s.sent = sent
+	s.ask = broker
+	s.pids = ids
+	s.replaceValues = replaceValues
+	s.flush = client.Conn.Flush
+	s.LeaderChange = leaderchange.Conn{Registry: &cfg.leaderChanges, Client: client}
 	if cfg.Keys != nil {
 		s.store = cfg.Keys.KeyStore()
 	}
 	s.login.Init(cfg.Keys, &cfg.sent, client, view, broker)
+	s.rules = ruleChooser{cfg: cfg, client: client, view: view}
+	s.report = reporter{cfg: cfg, client: client, view: view}
+	s.producers = producerReader{cfg: cfg, client: client, ask: broker, report: &s.report, flush: s.flush}
+	s.acks0 = acks0Writer{
+		cfg: cfg, client: client, view: view, ask: broker, login: &s.login,
+		leaderChange: &s.LeaderChange, rules: &s.rules, report: &s.report, decider: s,
+	}
 }
 
-// Decide handles the batches of topics that have a keyed.Rule. It leaves out the records whose
-// keys are stored. The others get a producer id of Oncegate's, also if the client has one. So a
-// retry can be written into the same slot later, whoever sends it. loans.go has an exception.
+// Decide handles the batches of topics that have a keyed.Rule. It skips the records whose ids are stored already. It
+// stamps the others with one of Oncegate's producer ids, even if the client has its own. So a retry can be written
+// into the same slot later, whoever sends it. See reuse.go for the exception.
 func (s *Step) Decide(p *step.Request) error {
 	var all []*keyed.Batch
-	s.askedFor, s.held = s.askedFor[:0], nil
+	s.verifiedTopics = s.verifiedTopics[:0]
+	s.held = nil
 	for i := range s.view.Partitions {
 		kb, err := s.takeBatch(p, i)
 		if err != nil {
@@ -95,28 +128,29 @@ func (s *Step) Decide(p *step.Request) error {
 			all = append(all, kb)
 		}
 	}
-	if all = s.Groups().apart(p, all); len(all) == 0 {
+	all = postponeDependent(p, all)
+	if len(all) == 0 {
 		return nil
 	}
-	unlooked := all
+	toLookUp := all
 	if p.Acks0 {
 		for n, kb := range all {
-			all[n] = s.attemptsOn(kb.Index).resume(s.store, kb)
+			all[n] = s.acks0.attemptsOn(kb.Index).resume(s.store, kb)
 		}
-		unlooked = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.LookedUp })
+		toLookUp = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.LookedUp })
 	}
-	if err := s.look(p, unlooked...); err != nil {
-		s.client.Log().Debug("can't look up the keys of a request; its batches are looked at one by one", zap.Error(err))
+	if err := s.lookUp(p, toLookUp...); err != nil {
+		s.client.Log().Debug("can't look up the ids of a request; its batches are looked up one by one", zap.Error(err))
 	}
-	s.recalls.batches = all
-	defer s.recalls.end()
+	s.producers.beginRequest(all)
+	defer s.producers.endRequest()
 	var shorter step.Replacements
 	for _, kb := range all {
 		rest, err := s.storeBatch(p, kb)
 		if err == errHeld {
 			continue
 		}
-		if err := s.conclude(p, kb, err); err != nil {
+		if err := s.finishBatch(p, kb, err); err != nil {
 			return err
 		}
 		shorter.Add(kb.Index, rest)
@@ -128,24 +162,25 @@ func (s *Step) Decide(p *step.Request) error {
 	return s.view.Replace(p, shorter)
 }
 
-// conclude ends the decision on a batch, which has failed if err is set.
-func (s *Step) conclude(p *step.Request, kb *keyed.Batch, err error) error {
+// finishBatch ends the decision on a batch. err is set if the decision has failed. It returns an error only if the
+// connection has ended.
+func (s *Step) finishBatch(p *step.Request, kb *keyed.Batch, err error) error {
 	if err != nil || p.Batches[kb.Index].Response.ErrorCode != wire.None {
 		s.cfg.Keys.GiveUp(kb)
 	}
-	if err := s.decided(p, kb.Index, kb.Rule, err); err != nil {
+	if err := s.handleFailure(p, kb.Index, kb.Rule, err); err != nil {
 		return err
 	}
 	if p.Batches[kb.Index].Disposition != step.Keyed {
 		p.Stamps[kb.Index].ReleaseSlot()
 	}
-	s.noteRule(p, kb.Index, kb.Rule)
+	s.rules.noteRule(p, kb.Index, kb.Rule)
 	s.pids.NoteLocalResponse(p, kb.Index)
 	return nil
 }
 
-// takeBatch returns batch i with its keys, if it needs a slot. Otherwise the batch is answered, put off, or left to
-// the other steps.
+// takeBatch returns batch i with its ids, if it needs a slot. Otherwise it returns nil, and the batch is answered,
+// postponed, or left to the later steps.
 func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	part, b := &s.view.Partitions[i], &p.Batches[i]
 	if part.Problem != wire.BatchOK || part.Batch.Control() || b.Disposition != step.Untracked {
@@ -160,13 +195,13 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 		return nil, err
 	}
 	if c.rule == nil {
-		s.noteRule(p, i, nil)
+		s.rules.noteRule(p, i, nil)
 		return nil, nil
 	}
 	topic := s.client.Topics.Name(part.Topic, part.TopicID)
 	switch {
 	case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
-		s.skipKeys(part, keysInTransaction)
+		s.report.skipRule(part, clientInTransaction)
 		return nil, nil
 	case s.cfg.Keys.IsRebuilding(topic):
 		s.refuse(p, i, c.rule, wire.NotEnoughReplicas)
@@ -177,56 +212,60 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	}
 	p.EnsureStamps()
 	kb, err := s.openBatch(p, i, topic, c.rule)
-	if kb == nil && err == nil && c.numbered && p.Group == nil && b.Disposition == step.Untracked { // the new rule can't be used
+	if kb == nil && err == nil && c.stamped && p.Group == nil && b.Disposition == step.Untracked { // the new rule can't be used
 		kb, err = s.openBatch(p, i, topic, withoutIDs)
 	}
-	if err := s.decided(p, i, c.rule, err); err != nil {
+	if err := s.handleFailure(p, i, c.rule, err); err != nil {
 		return nil, err
 	}
 	switch {
 	case kb == nil && b.Disposition == step.Untracked: // it may still be recognised as a retry
-		s.Groups().putOffUntaken(p, i)
-		s.noteRule(p, i, c.rule)
+		splitIfWithoutIDs(p, i)
+		s.rules.noteRule(p, i, c.rule)
 	case kb != nil && !p.Stamps[i].IsCheckedForRetries():
 		s.replaceValues(i)
 	}
 	return kb, nil
 }
 
-// refuse gives batch i an error. The later batches of its producer must fail as well.
+// refuse gives batch i an error. It records the batch's sequence numbers, so that the later batches of its producer
+// fail, too.
 func (s *Step) refuse(p *step.Request, i int, rule *keyed.Rule, code int16) {
 	p.Batches[i].RespondLocally(step.Failure(code))
 	s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 }
 
-// RecordBytes is the memory that a record with a key takes while it is in flight.
+// RecordBytes is the memory that a record with an id takes while it is in flight.
 const RecordBytes = 128
 
-// Memory returns the memory that Decide needs for the request, in bytes. The request's
-// size says nothing of that: a few compressed kilobytes can hold many thousand records.
+// Memory returns how many bytes Decide needs for the request. The request's size does not show that: a few
+// compressed kilobytes can hold many thousand records.
 func (s *Step) Memory() (need int64) {
 	if s.cfg.Keys == nil {
 		return 0
 	}
 	var rule *keyed.Rule
-	unnamed, of := false, -1
+	unnamed := false // the topic's name is not known yet, so it may have a rule
+	topicIndex := -1
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		if part.TopicIndex != of {
+		if part.TopicIndex != topicIndex {
 			unnamed = len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
-			rule, of = s.keyRule(part.Topic, part.TopicID), part.TopicIndex
+			rule = s.rules.topicRule(part.Topic, part.TopicID)
+			topicIndex = part.TopicIndex
 		}
 		n := part.Batch.RecordCount
-		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (unnamed || s.chooseRule(part, rule).rule != nil) {
+		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (unnamed || s.rules.chooseRule(part, rule).rule != nil) {
 			need += int64(n) * RecordBytes
 		}
 	}
 	return need
 }
 
-// decided is called after a step of the decision on batch i. If the step has failed, the client
-// gets a retriable error for the batch.
-func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) error {
+// handleFailure is called after each stage of the decision on batch i. If err is set, the client gets a retriable error
+// for the batch, or the broker's refusal. If the batch has got any error, the later batches of its producer will
+// fail, too. handleFailure returns err only if the connection has ended.
+func (s *Step) handleFailure(p *step.Request, i int, rule *keyed.Rule, err error) error {
 	if err != nil {
 		if s.client.Ctx.Err() != nil {
 			return err
@@ -238,22 +277,22 @@ func (s *Step) decided(p *step.Request, i int, rule *keyed.Rule, err error) erro
 			code = wire.UnknownTopicOrPartition
 		}
 		if errors.Is(err, keyed.ErrNoSchema) {
-			s.cfg.registry.notice(s, &s.view.Partitions[i], err)
+			s.report.noticeNoSchema(&s.view.Partitions[i], err)
 			code = wire.NotEnoughReplicas
 		}
 		p.Batches[i].RespondLocally(step.Failure(cmp.Or(s.login.CodeOf(err), code)))
 	}
-	// A client that may not write could name the producer id of another one.
+	// A client that may not write must not change a producer's state, since it could name another client's producer id.
 	if b := &p.Batches[i]; b.Disposition == step.Local && b.Response.ErrorCode != wire.None && !errors.Is(err, ask.Forbidden) {
-		// Those behind it must fail as well, even if it was the producer's first.
+		// The producer's later batches must fail, too, even if this was its first one.
 		s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
 	}
 	return nil
 }
 
-// learnName makes sure that the name of a batch's topic is known, if the client uses only the
-// id. Otherwise nobody could say whether the topic has a rule. If there is no such topic,
-// learnName returns the error that a broker would give.
+// learnName finds out the name of batch i's topic, if the client has sent only the topic id. Without the name,
+// Oncegate can't tell whether the topic has a rule. If there is no such topic, learnName returns the error that a
+// broker would give.
 func (s *Step) learnName(i int) (code int16) {
 	part := &s.view.Partitions[i]
 	if len(part.Topic) > 0 {
@@ -265,26 +304,57 @@ func (s *Step) learnName(i int) (code int16) {
 	case err != nil:
 		return wire.NotLeaderOrFollower // the client will ask for the topic again, and then Oncegate learns its name
 	}
-	return refusalOfUnnamed(s, i)
+	return s.refusalOfUnnamed(i)
 }
 
-// openBatch reads the keys of batch i, and waits until it is the batch's turn. It returns nil if
-// the batch needs no slot of its own.
+// openBatch reads the ids of batch i, and waits for the earlier batches on which it depends. It returns nil if the
+// batch needs no slot from this step.
 func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
-	if admitted, err := admit(s, p, i, rule); !admitted {
+	if admitted, err := s.admit(p, i, rule); !admitted {
 		return nil, err
 	}
-	kb, err := s.readKeys(p, i, topic, rule)
+	kb, err := s.readIDs(p, i, topic, rule)
 	if kb == nil || err != nil {
 		return nil, err
 	}
-	code, err := s.inOrder(i, kb)
+	code, err := s.awaitOrder(i, kb)
 	if code != wire.None {
 		p.Batches[i].RespondLocally(step.Failure(code))
 	}
 	if code != wire.None || err != nil {
 		return nil, err
 	}
-	kb.ReusesClientID, kb.Link = s.borrows(kb), uint64(s.client.Link)
+	kb.ReusesClientID = s.cfg.reusesClientID(&s.view.Partitions[i].Batch)
+	kb.Link = uint64(s.client.Link)
 	return kb, nil
+}
+
+// admit reports whether the ids of batch i may be looked up. That depends on what the client's login can do.
+func (s *Step) admit(p *step.Request, i int, rule *keyed.Rule) (bool, error) {
+	switch err := s.login.Admit(i, rule); err {
+	case nil:
+		if p.Group == nil {
+			return true, nil
+		}
+		return s.login.MayJoin(i, p.Group.Parts, s.cfg.reusesClientID(&s.view.Partitions[i].Batch))
+	case passthrough.ErrNoLogin:
+		return false, nil
+	case passthrough.ErrNoTopicIDs:
+		s.report.skipBatch(p, i, ruleNeedsTopicIDs)
+		return false, nil
+	case passthrough.ErrPolicyUnknown:
+		s.report.skipBatch(p, i, ruleNeedsPolicy)
+		return false, nil
+	default:
+		return false, err
+	}
+}
+
+// refusalOfUnnamed returns the error for batch i, for whose topic id the broker has returned no name. The topic may
+// not exist, or the client's user may not see it.
+func (s *Step) refusalOfUnnamed(i int) (code int16) {
+	if s.login.IsPassthrough() && errors.Is(s.ask.TryWriting(i), ask.Forbidden) {
+		return wire.TopicAuthorizationFailed
+	}
+	return wire.UnknownTopicID
 }

@@ -36,8 +36,8 @@ func (c *conn) send(batch []byte) string {
 // answer settles the oldest batch. It returns what the client gets instead of the broker's answer, if anything.
 func (c *conn) answer(code int16, offset int64) string {
 	c.t.Helper()
-	p, told := c.Answer(code, offset)
-	c.Settle(p, 0, told)
+	p, resp := c.Answer(code, offset)
+	c.Settle(p, 0, resp)
 	if !p.Batches[0].HasLocalResponse {
 		return ""
 	}
@@ -72,7 +72,7 @@ var (
 	plain = steptest.Plain
 )
 
-func TestKnownKeysAreLeftOut(t *testing.T) {
+func TestRepeatsAreSkipped(t *testing.T) {
 	w := newWorld(t, byID)
 	c := w.connect(t)
 	expect(t, "first", c.send(plain("1=a 2=b 1=a")), "send a b as 100/0")
@@ -80,8 +80,8 @@ func TestKnownKeysAreLeftOut(t *testing.T) {
 	other := w.connect(t)
 	expect(t, "all known", other.send(plain("2=b")), "answer 0 at 41")
 	expect(t, "some known", other.send(plain("1=a 3=c d")), "send c d as 101/0")
-	expect(t, "left out", w.Stats.KeysLeftOut.Load(), 3)
-	expect(t, "without a key", w.Stats.Keyless.Load(), 1)
+	expect(t, "skipped", w.Stats.KeysLeftOut.Load(), 3)
+	expect(t, "without an id", w.Stats.Keyless.Load(), 1)
 }
 
 func TestRepeatGoesIntoThePendingSlot(t *testing.T) {
@@ -96,7 +96,7 @@ func TestRepeatGoesIntoThePendingSlot(t *testing.T) {
 	expect(t, "once more", other.send(plain("1=a")), "answer 0 at 40")
 }
 
-func TestRefusedKeysAreFree(t *testing.T) {
+func TestRefusedIDsAreFree(t *testing.T) {
 	c := newWorld(t, byID).connect(t)
 	c.send(plain("1=a"))
 	c.answer(wire.MessageTooLarge, -1)
@@ -115,7 +115,7 @@ func TestBatchesThatAreNotForThisStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule  keyed.Rule
 		words string
-	}{"no rule": {other, "1=a"}, "observed": {observed, "1=a"}, "no key": {byID, "a"}} {
+	}{"no rule": {other, "1=a"}, "observed": {observed, "1=a"}, "no id": {byID, "a"}} {
 		expect(t, name, newWorld(t, c.rule).connect(t).send(plain(c.words)), "send a as -1/-1")
 	}
 }
@@ -126,7 +126,7 @@ func TestDamagedBatchIsRefused(t *testing.T) {
 	expect(t, "batch", newWorld(t, byID).connect(t).send(b), "answer 2 at -1")
 }
 
-func TestUnheardBatchIsWrittenWithAcks(t *testing.T) {
+func TestAcks0BatchIsWrittenWithAcks(t *testing.T) {
 	for code, stops := range map[int16]bool{wire.None: false, wire.MessageTooLarge: true} {
 		c := newWorld(t, byID).connect(t)
 		var acks []int16

@@ -10,69 +10,79 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// Why a topic's rule is not applied to any of its records.
+// reporter updates the metrics and the status page for one connection, and gives its notices. It decides nothing.
+// Its methods for counting are in counts.go and tally.go.
+type reporter struct {
+	cfg    *Config
+	client *step.Client
+	view   *step.View // the request that is being decided on
+
+	foundFull bool // the last slot that fillSlot has tried was full already; see countRefilled
+}
+
+// These notices say why a topic's rule is not applied to any of its records.
 var (
-	keysNeedThePolicy = notices.Notice{
-		What:   "the ids of a topic's messages are not used: a client's user may not ask whether the topic is compacted",
+	ruleNeedsPolicy = notices.Notice{
+		What:   "a topic's rule is not enforced: a client's user may not ask whether the topic is compacted",
 		Remedy: "give the clients' users DESCRIBE_CONFIGS on the topic and restart the clients, or use header:NAME in the rule", Severe: true,
 	}
-	keysNeedProducerIDs = notices.Notice{
-		What:   "the ids of a topic's messages are not used: the brokers give Oncegate no producer ids",
+	ruleNeedsProducerIDs = notices.Notice{
+		What:   "a topic's rule is not enforced: the brokers give Oncegate no producer ids",
 		Remedy: "give the user that the brokers see WRITE on the topic; 'oncegate check kafka' says what else is missing", Severe: true,
 	}
-	keysNeedTopicIDs = notices.Notice{
-		What:   "the ids of a topic's messages are not used: the brokers give topics no ids",
+	ruleNeedsTopicIDs = notices.Notice{
+		What:   "a topic's rule is not enforced: it needs Kafka 2.8 or newer",
 		Remedy: "use Kafka 2.8 or newer, with inter.broker.protocol.version 2.8 or higher; or remove the rule", Severe: true,
 	}
-	keysOfCompacted = notices.Notice{
-		What:   "the ids of a topic's messages are not used: it is compacted, so an equal record may be meant to replace a newer one",
+	topicIsCompacted = notices.Notice{
+		What:   "a topic's rule is not enforced: the topic is compacted, and the rule compares record keys or content",
 		Remedy: "send an id in a header, and use header:NAME in the rule; if each message has a record key of its own, add compacted=enforce", Severe: true,
 	}
 )
 
-// Why it is not applied to some of them.
+// These notices say why a rule is not applied to some records.
 var (
-	keysInTransaction = notices.Notice{
+	clientInTransaction = notices.Notice{
 		What:   "a topic's rule is not applied to a client that writes in transactions",
 		Remedy: "write to this topic without transactional.id, or let its consumers drop repeats",
 	}
-	keysUnanswered = notices.Notice{
+	clientUsesAcks0 = notices.Notice{
 		What:   "a topic's rule is not applied to a client that wants no answer (acks=0)",
 		Remedy: "set acks=all in the client",
 	}
-	keysUnchecked = notices.Notice{
+	storeWasDown = notices.Notice{
 		What:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",
 		Remedy: "repair the store; with IDEMPOTENCY_STORE_DOWN=reject, producers wait for it instead",
 	}
-	keysObserved = notices.Notice{
-		What:   "messages came again whose ids are stored already; with enforce, Oncegate would leave them out",
+	repeatsObserved = notices.Notice{
+		What:   "a rule with observe has seen repeats; with enforce, Oncegate would skip them",
 		Remedy: "if they are repeats, change observe to enforce; 'oncegate check kafka' says whether they differ",
 		Mild:   true,
 	}
-	keysUnreadable = notices.Notice{
+	batchUnreadable = notices.Notice{
 		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
 		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",
 	}
-	keysMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no id"}
+	idsMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no id"}
 )
 
-// Why a rule is probably wrong.
+// These notices say why a rule is probably wrong.
 var (
-	ruleFindsNoIDs = notices.Notice{What: "most records of a rule have no id, so the rule does not protect them"}
-	ruleRejectsAll = notices.Notice{What: "most records of a rule have no id, so the rule rejects them"}
+	ruleFindsNoIDs = notices.Notice{What: "most messages of a rule have no id, so the rule does not protect them"}
+	ruleRejectsAll = notices.Notice{What: "most messages of a rule have no id, so the rule rejects them"}
 
 	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
-	conflictsDropped = notices.Notice{
-		What: "many records of a rule have a known id but other content, and are dropped",
+	conflictsSkipped = notices.Notice{
+		What: "many messages of a rule have a known id but other content, and are skipped",
 		Remedy: "if they are repeats that only have a new time or schema, all is well. " + findID +
 			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
 	}
 	conflictsObserved = notices.Notice{
-		What:   "many records of a rule have a known id but other content, and enforce would not store them",
-		Remedy: "'oncegate check kafka' names the fields in which they differ: " + conflictsDropped.Remedy,
+		What:   "many messages of a rule have a known id but other content, and enforce would not store them",
+		Remedy: "'oncegate check kafka' names the fields in which they differ: " + conflictsSkipped.Remedy,
 	}
 	conflictsRejected = notices.Notice{
-		What:   "many records of a rule have a known id but other content, and are rejected",
+		What:   "many messages of a rule have a known id but other content, and are rejected",
 		Remedy: "if they are repeats that only have a new time or schema, remove conflict=reject. " + findID,
 	}
 )
@@ -81,7 +91,7 @@ const findID = "If they are different messages, find a unique id with 'oncegate 
 
 const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
 
-// remedyFor says what to do about records without an id.
+// remedyFor returns advice about records that have no id.
 func remedyFor(why identity.Why) string {
 	if remedy := why.Remedy(); remedy != "" {
 		return remedy
@@ -101,85 +111,114 @@ func remedyFor(why identity.Why) string {
 	return "give that part a value in every message" + orCorrect
 }
 
-// noticeRule says why a rule is not applied to a batch. What does not hold for the whole topic is
-// said for each client.
-func (s *Step) noticeRule(part *wire.ProducePartition, why notices.Notice) {
-	if why.Topic = string(part.Topic); why.Topic == "" {
-		why.Topic = s.client.Topics.Name(nil, part.TopicID)
+// noticeRule gives a notice about the rule of a batch's topic. A severe notice is about the whole topic. Any other
+// is given once for each client.
+func (rep *reporter) noticeRule(part *wire.ProducePartition, why notices.Notice) {
+	why.Topic = string(part.Topic)
+	if why.Topic == "" {
+		why.Topic = rep.client.Topics.Name(nil, part.TopicID)
 	}
 	if why.Severe {
-		s.client.Notice(why)
+		rep.client.Notice(why)
 	} else {
-		s.client.NoticeOnce(why)
+		rep.client.NoticeOnce(why)
 	}
 }
 
-// skipKeys counts the records of a batch that is stored without a look at its keys, and says why.
-func (s *Step) skipKeys(part *wire.ProducePartition, why notices.Notice) {
-	s.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
-	s.noticeRule(part, why)
+// noticeBatch calls noticeRule for a batch of the current request.
+func (rep *reporter) noticeBatch(kb *keyed.Batch, why notices.Notice) {
+	rep.noticeRule(&rep.view.Partitions[kb.Index], why)
 }
 
-// noteLacking is told which records of a batch have no id, before an enforced rule decides on it.
-func (s counting) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
-	part := &s.view.Partitions[kb.Index]
+// skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice why.
+func (rep *reporter) skipRule(part *wire.ProducePartition, why notices.Notice) {
+	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
+	rep.noticeRule(part, why)
+}
+
+// noteLacking records which records of a batch have no id. It is called before an enforced rule decides on the
+// batch.
+func (rep *reporter) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
+	part := &rep.view.Partitions[kb.Index]
 	kb.WithoutID = lacking
-	s.Groups().countKeyless(p, kb.Index, len(lacking))
-	s.noticeLacking(part, kb.Rule, lacking)
+	rep.countNoID(p, kb.Index, len(lacking))
+	rep.noticeLacking(part, kb.Rule, lacking)
 	switch {
 	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // it gets a slot
 	case p.Acks0:
-		s.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
+		rep.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
 	default:
 		p.Batches[kb.Index].NoIDs = kb.Rule
 	}
 }
 
-// noticeLacking says why records of a batch have no id, and warns if most of the rule's records have none.
-// It is told of every batch. Tombstones don't count: few can have an id.
-func (s counting) noticeLacking(part *wire.ProducePartition, rule *keyed.Rule, lacking []records.Lacking) {
+// noticeLacking gives a notice that says why records of a batch have no id. It warns if most of the rule's records
+// have none, so it must be called for every batch. Tombstones don't count, since few of them can have an id.
+func (rep *reporter) noticeLacking(part *wire.ProducePartition, rule *keyed.Rule, lacking []records.Lacking) {
 	var lack identity.Lack
 	without := 0
 	for i := range lacking {
 		if !lacking[i].Tombstone {
-			lack, without = lacking[i].Lack, without+1
+			lack = lacking[i].Lack
+			without++
 		}
 	}
 	with := max(0, int(part.Batch.RecordCount)-len(lacking))
-	detail, most := s.cfg.Stats.Rules.Of(rule.Name()).SawIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
+	detail, mostLackID := rep.cfg.Stats.Rules.Of(rule.Name()).SawIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
 	var n notices.Notice
 	switch rejects := rule.Enforced() && rule.RejectMissing; {
-	case without == 0, rejects && !most: // the client gets an error
+	case without == 0, rejects && !mostLackID: // the client gets an error
 		return
 	case rejects:
 		n = ruleRejectsAll
-	case most:
+	case mostLackID:
 		n = ruleFindsNoIDs
 	default:
-		n = keysMissing
-		n.Client = s.client.Name()
+		n = idsMissing
+		n.Client = rep.client.Name()
 	}
-	n.Topic, n.Detail, n.Remedy = s.topicOf(part), detail, remedyFor(lack.Why)
-	s.client.Notice(n)
+	n.Topic, n.Detail, n.Remedy = rep.topicOf(part), detail, remedyFor(lack.Why)
+	rep.client.Notice(n)
 }
 
 // noticeConflicts warns that many records of a rule conflict.
-func (s counting) noticeConflicts(topic string, rule *keyed.Rule, name string) {
-	n := conflictsDropped
+func (rep *reporter) noticeConflicts(topic string, rule *keyed.Rule, name string) {
+	n := conflictsSkipped
 	if rule.Observe {
 		n = conflictsObserved
 	} else if rule.RejectConflicts {
 		n = conflictsRejected
 	}
 	n.Topic, n.Detail = topic, name
-	s.client.Notice(n)
+	rep.client.Notice(n)
 }
 
-// noticeCounter names a header that looks like a retry counter, on a record whose key is stored.
-func (s *Step) noticeCounter(topic, header string) {
-	s.client.Notice(notices.Notice{
-		What:   "a message counts as a repeat, but has a header that looks like a retry counter; with enforce, it is left out",
+// noticeCounter gives a notice about a header that looks like a retry counter, on a record whose id is stored
+// already.
+func (rep *reporter) noticeCounter(topic, header string) {
+	rep.client.Notice(notices.Notice{
+		What:   "a message counts as a repeat, but has a header that looks like a retry counter; with enforce, it is skipped",
 		Remedy: "if each attempt is to be stored, add the header to IDEMPOTENCY_DELIVERY_HEADERS, or exclude the topic from the rule",
 		Topic:  topic, Detail: header,
 	})
+}
+
+// countNoID counts n records of batch i as stored without a check of their ids. A group counts them later, since
+// its parts may be decided again.
+func (rep *reporter) countNoID(p *step.Request, i, n int) {
+	if p.Group == nil {
+		rep.cfg.Stats.Keyless.Add(uint64(max(0, n)))
+		return
+	}
+	j := p.Group.Joined[i]
+	j.Keyless = n
+	j.NoIDs = n == int(rep.view.Partitions[i].Batch.RecordCount)
+}
+
+// skipBatch counts the records of batch i as stored without a check of their ids, and gives the notice why. Unlike
+// skipRule, it works for a joined batch.
+func (rep *reporter) skipBatch(p *step.Request, i int, why notices.Notice) {
+	part := &rep.view.Partitions[i]
+	rep.countNoID(p, i, int(part.Batch.RecordCount))
+	rep.noticeRule(part, why)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// inOrder returns an error code for a batch that is out of order. If the client has a producer
-// id, its earlier batches are settled first. A success for a later batch would tell
-// some clients that the earlier ones are stored, too.
-func (s *Step) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
+// awaitOrder waits for the earlier batches on which a batch depends, and returns an error code if it is out of order.
+// If the client has a producer id, its earlier batches are settled first. Otherwise some clients would conclude from
+// this batch's acknowledgement that the earlier ones are stored, too.
+func (s *Step) awaitOrder(i int, kb *keyed.Batch) (code int16, err error) {
 	s.readStamp(i, kb)
 	if kb.Producer.ID >= 0 {
 		if err := s.awaitKeyed(func(other *keyed.Batch) bool { return other.Producer == kb.Producer }); err != nil {
@@ -38,7 +38,7 @@ func (s *Step) inOrder(i int, kb *keyed.Batch) (code int16, err error) {
 	return wire.NotEnoughReplicas, nil
 }
 
-// checkOrder returns how a batch stands to those before it. It does not wait.
+// checkOrder checks a batch's sequence numbers against the earlier batches of its producer. It does not wait.
 func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
 	s.readStamp(i, kb)
 	if kb.Producer.ID < 0 {
@@ -47,15 +47,15 @@ func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
 	return s.cfg.Keys.CheckSequence(kb, s.cfg.Clock.Seconds())
 }
 
-// readStamp reads the client's own stamp from batch i.
+// readStamp copies the client's producer id, epoch and sequence numbers from batch i into kb.
 func (s *Step) readStamp(i int, kb *keyed.Batch) {
 	part := &s.view.Partitions[i]
 	h := &part.Batch
-	kb.Producer = s.producerOf(part)
+	kb.Producer = s.rules.producerOf(part)
 	kb.Epoch, kb.BaseSequence, kb.LastSequence = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
 }
 
-// awaitKeyed waits until the broker has answered those of the session's batches with keys that match.
+// awaitKeyed waits until the broker has answered the connection's batches with ids that match.
 func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
 	for s.hasInFlight(matches) {
 		if err := s.pids.AwaitResponse(); err != nil {
@@ -65,14 +65,14 @@ func (s *Step) awaitKeyed(matches func(*keyed.Batch) bool) error {
 	return nil
 }
 
-// hasInFlight reports whether a batch that matches awaits its answer in this session.
+// hasInFlight reports whether a batch with ids that matches is in flight on this connection.
 func (s *Step) hasInFlight(matches func(*keyed.Batch) bool) bool {
 	return s.hasQueued(func(p *step.Request, i int) bool {
 		return p.Batches[i].Disposition == step.Keyed && matches(p.Stamps[i].Keyed)
 	})
 }
 
-// hasQueued reports whether a request that awaits its answer has a batch that matches.
+// hasQueued reports whether a request in flight has a batch that matches.
 func (s *Step) hasQueued(matches func(p *step.Request, i int) bool) bool {
 	s.conn.Lock()
 	defer s.conn.Unlock()

@@ -16,9 +16,9 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// readKeys returns the keys of batch i. It returns nil if the batch has none, or if they can't
-// be used.
-func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
+// readIDs returns batch i with its ids. It returns nil if the batch needs no slot from this step: it has no ids, or
+// they can't be used, or it is refused.
+func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
 	part := &s.view.Partitions[i]
 	kb := &keyed.Batch{Origin: keyed.Origin{Index: i, Topic: topic, TopicID: s.client.Topics.ID(part.Topic, part.TopicID), Rule: rule}}
 	kb.OldestTimestamp = part.Batch.BaseTimestamp
@@ -28,7 +28,7 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 			return nil, sarama.ErrUnknownTopicOrPartition // it may be so new that the broker does not know it yet
 		}
 		if err == nil {
-			s.Groups().skip(p, i, keysNeedTopicIDs)
+			s.report.skipBatch(p, i, ruleNeedsTopicIDs)
 		}
 		return nil, err
 	}
@@ -40,13 +40,13 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 			return nil, err
 		}
 		if compacted {
-			s.Groups().skip(p, i, keysOfCompacted)
+			s.report.skipBatch(p, i, topicIsCompacted)
 			return nil, nil
 		}
 	}
 	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.store.IsShared()
 	raw := s.view.RecordsOf(i)
-	if wire.SumBatch(raw) != part.Batch.CRC { // if records are left out, no broker sees this checksum
+	if wire.SumBatch(raw) != part.Batch.CRC { // if records are skipped, no broker sees this checksum
 		p.Batches[i].RespondLocally(step.Failure(wire.CorruptMessage))
 		return nil, nil
 	}
@@ -55,28 +55,28 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 		return nil, err
 	}
 	defer got.Batch.Release()
-	if p.Group != nil && !s.Groups().admits(p, kb, &got) {
+	if p.Group != nil && !s.mayDecideJoined(p, kb, &got) {
 		return nil, nil
 	}
 	if err != nil {
 		if part.Batch.ProducerID < 0 {
-			s.skipKeys(part, keysUnreadable)
+			s.report.skipRule(part, batchUnreadable)
 			return nil, nil // it is too large, or the broker will refuse it
 		}
 		if part.Batch.RecordCount > records.MaxRecords {
 			p.Batches[i].RespondLocally(step.Failure(wire.MessageTooLarge)) // some clients then split it
 			return nil, nil
 		}
-		s.skipKeys(part, keysUnreadable)
-		// It needs a slot all the same, since the brokers know nothing of the client's sequences.
+		s.report.skipRule(part, batchUnreadable)
+		// It still needs a slot, since the brokers don't know the client's sequence numbers.
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
 	if got.Declared == 0 && !p.Acks0 && s.waitsForStore() {
-		return nil, errBehindRefused
+		return nil, errAfterRefused
 	}
-	if rule.RejectMissing && (&gate{s: s, p: p}).rejectMissing(kb, got.Lacking) {
-		counting{s}.noticeLacking(part, rule, got.Lacking)
+	if rule.RejectMissing && s.rejectMissing(p, kb, got.Lacking) {
+		s.report.noticeLacking(part, rule, got.Lacking)
 		return nil, nil
 	}
 	decoded, declared := got.Batch, got.Declared
@@ -87,30 +87,31 @@ func (s *Step) readKeys(p *step.Request, i int, topic string, rule *keyed.Rule) 
 	if rule == withoutIDs {
 		return kb, nil
 	}
-	if err := s.readRows(kb, &got); err != nil {
+	if err := s.readRecordKeys(kb, &got); err != nil {
 		return nil, err
 	}
 	kb.RetryCounters = decoded.Counters(&kb.Identity)
-	counting{s}.noteLacking(p, kb, got.Lacking)
+	s.report.noteLacking(p, kb, got.Lacking)
 	if declared == 0 && part.Batch.ProducerID < 0 {
 		s.markReplays(kb)
-		return nil, nil // it is stamped like others without a producer id
+		return nil, nil // it is stamped like any batch without a producer id
 	}
 	return kb, nil
 }
 
-var errBehindRefused = errors.New("earlier records with ids were refused, since the store is down")
+var errAfterRefused = errors.New("earlier records with ids were refused, since the store is down")
 
 // waitsForStore reports whether the connection's last claim has failed, and the store is still down. A batch without
-// ids must not overtake those that were refused: a tombstone would be undone by the retry of an older value.
+// ids must not overtake the batches that were refused: the retry of an older value would undo a tombstone.
 func (s *Step) waitsForStore() bool { return s.claimFailed && s.cfg.Keys.Stats().StoreDown }
 
-// askCompacts asks whether batch i's topic is compacted. If the brokers will never tell, a rule by
-// record key can't be used, and a rule by content is enforced as the user has asked.
+// askCompacts asks whether batch i's topic is compacted. The brokers may refuse to say so. Then a rule by record key
+// can't be used, but a rule by content is enforced as the user has asked.
 func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
 	s.conn.Flush()
 	if rule.By != records.ByContent {
-		if compacted, err = s.cfg.Cluster.Compacts(topic); errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
+		compacted, err = s.cfg.Cluster.Compacts(topic)
+		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
 			s.client.Notice(notices.Notice{
 				What:   "producers get a retriable error for a topic with a rule; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
 				Remedy: "give it that right, or use header:NAME in the rule", Topic: topic, Severe: true,
@@ -118,12 +119,12 @@ func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted boo
 		}
 		return compacted, err
 	}
-	compacted, told, err := s.ask.ViewLog(i).Compacts(s.client.Ctx)
-	if told || err != nil && !upstream.IsFinal(err) {
+	compacted, isKnown, err := s.ask.ViewLog(i).Compacts(s.client.Ctx)
+	if isKnown || err != nil && !upstream.IsFinal(err) {
 		return compacted, err
 	}
 	s.client.Notice(notices.Notice{
-		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be left out",
+		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be skipped",
 		Remedy: "give Oncegate's user DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule", Topic: topic,
 	})
 	return false, nil

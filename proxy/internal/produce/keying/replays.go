@@ -13,13 +13,14 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// A record without an id is stored each time that it comes. It must not end up after a later record of its record
-// key that is left out.
+// A record without an id is stored each time that it is sent. Suppose that a later record with the same record key
+// is then skipped as a repeat. The record key would end with the wrong value, so such a repeat is stored again.
 
-// readRows tells a batch which of its records replace the value of their record key without having an id. Tombstones
-// do that, and on a compacted topic any value does. Elsewhere only a value does that comes again: the known ones after
-// it are then part of the same retry. One that is older than this process may have come before.
-func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
+// readRecordKeys finds the records of a batch that have no id but replace the value of their record key, and treats them
+// all as tombstones. On a compacted topic, that is any value. On other topics, it is only a value that is sent
+// again: the repeats after it are then part of the same retry. A value that is older than this process may have been
+// sent before, so it counts, too.
+func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
 	compacted, err := s.isCompacted(kb)
 	if err != nil {
 		return err
@@ -32,7 +33,7 @@ func (s *Step) readRows(kb *keyed.Batch, got *keyed.Reading) error {
 		l := &found.Lacking[i]
 		got.Batch.Record(l.Record, &r)
 		if !l.Tombstone && r.Key != nil {
-			l.Tombstone = compacted || s.cfg.withoutIDs.meet(found.Records[l.Record].Mark) || r.Timestamp < started
+			l.Tombstone = compacted || s.cfg.valuesWithoutID.checkAndAdd(found.Records[l.Record].Mark) || r.Timestamp < started
 		}
 	}
 	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
@@ -55,16 +56,16 @@ var storedAgain = map[replay.Cause]notices.Notice{
 		Remedy: "put the id into a header that all messages have, tombstones too, and name that header in the rule",
 	},
 	replay.AfterNewValue: {
-		What:   "a repeat on a compacted topic is stored again, since its producer has just sent another value for its record key, which may be an old one whose id Oncegate has forgotten",
+		What:   "a repeat on a compacted topic is stored again, so that its record key keeps the newest value",
 		Remedy: "this ends when Oncegate has enforced the rule for a whole window; with ids in STATE_DIR, a restart does not interrupt that",
 	},
 	replay.NoRoom: {
-		What:   "a repeat is stored again, since Oncegate has no room to remember which record keys were deleted or written after it",
+		What:   "a repeat is stored again to be safe, since there are too many tombstones or new values to remember",
 		Remedy: "put the id into a header that all messages have, tombstones too; keep the ids in STATE_DIR or IDEMPOTENCY_STORE",
 	},
 }
 
-// recentMarks remembers the newest records without an id by their marks. The zero value is empty.
+// recentMarks remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.
 type recentMarks struct {
 	mu    sync.Mutex
 	marks recent.Map[uint64, struct{}]
@@ -73,8 +74,8 @@ type recentMarks struct {
 // minRecentMarks limits the memory of recentMarks to about 2 MiB.
 const minRecentMarks = 50_000
 
-// meet adds a mark, and reports whether it was there.
-func (m *recentMarks) meet(mark uint64) bool {
+// checkAndAdd adds a mark, and reports whether it was known before.
+func (m *recentMarks) checkAndAdd(mark uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.marks.Min = minRecentMarks
@@ -83,29 +84,30 @@ func (m *recentMarks) meet(mark uint64) bool {
 	return was
 }
 
-// policy is what a broker has said of a topic's cleanup.policy.
-type policy struct{ compacted, told bool }
+// policy is what a broker has said about a topic's cleanup.policy. isKnown is false if it has refused to say.
+type policy struct{ compacted, isKnown bool }
 
 // isCompacted reports whether the broker says that a batch's topic is compacted. It asks once for each topic.
 func (s *Step) isCompacted(kb *keyed.Batch) (bool, error) {
-	if kb.Identity.SkipsCompacted() { // readKeys has asked
+	if kb.Identity.SkipsCompacted() { // readIDs has asked
 		return false, nil
 	}
 	if known, ok := s.cfg.policies.Load(kb.TopicID); ok {
 		return known.(policy).compacted, nil
 	}
-	compacted, told, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
+	compacted, isKnown, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
 	if err != nil && !upstream.IsFinal(err) {
 		return false, err
 	}
-	s.cfg.policies.Store(kb.TopicID, policy{compacted, told})
+	s.cfg.policies.Store(kb.TopicID, policy{compacted, isKnown})
 	return compacted, nil
 }
 
-// noticeUntoldPolicy is called when repeats of a batch are left out.
-func (s *Step) noticeUntoldPolicy(kb *keyed.Batch) {
-	if known, ok := s.cfg.policies.Load(kb.TopicID); ok && !known.(policy).told {
-		s.client.Notice(notices.Notice{
+// noticeUnknownPolicy gives a notice if Oncegate does not know whether a batch's topic is compacted. It is called
+// when repeats are skipped.
+func (rep *reporter) noticeUnknownPolicy(kb *keyed.Batch) {
+	if known, ok := rep.cfg.policies.Load(kb.TopicID); ok && !known.(policy).isKnown {
+		rep.client.Notice(notices.Notice{
 			What:   "can't find out whether a topic with a rule is compacted; if it is, a program that sends old messages again can leave an old value last",
 			Remedy: "if the topic is compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate",
 			Topic:  kb.Topic,
@@ -113,8 +115,8 @@ func (s *Step) noticeUntoldPolicy(kb *keyed.Batch) {
 	}
 }
 
-// overtakes reports whether a batch's verdict would write records before an earlier one without a key. That can
-// happen only if slots can't be read.
+// overtakes reports whether a batch's verdict would write records ahead of an earlier record that has no id. That
+// can happen only if slots can't be read.
 func overtakes(kb *keyed.Batch) bool {
 	v := &kb.Verdict
 	return !v.Last && slices.ContainsFunc(kb.Records[:v.Write[0]], func(r keys.Record) bool { return r.Key == keys.Key{} })

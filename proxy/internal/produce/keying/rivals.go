@@ -11,28 +11,30 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// A rival is a batch that writes into the slot of another one, since it has some of the same ids. It may get there
-// first. The broker then acknowledges the owner's batch, too, without comparing them. So with dead-letter=, the owner
-// looks for rivals after its success, and writes the letters of the records that they may have replaced.
+// A rival is a batch that writes into another batch's slot, because it has some of the same ids. It may get there
+// first. The broker then acknowledges the owner's batch, too, without comparing the two. So with dead-letter=, the
+// owner looks for rivals after its acknowledgement. It writes dead letters for the records that they may have
+// replaced.
 
-// wasFull reports whether the broker's answer shows that a batch's slot was filled before it was claimed. A producer's
-// first slot is borrowed without a question, and the rivals of an earlier process are not known.
-func wasFull(kb *keyed.Batch, r *wire.ProduceResponse, v *step.View) bool {
+// wasFullBeforeClaim reports whether the broker's response shows that a batch's slot was filled before it was
+// claimed. That can happen when a client's producer id is reused. Its first slot is used without asking the broker,
+// and the rivals in an earlier process are not known.
+func wasFullBeforeClaim(kb *keyed.Batch, r *wire.ProduceResponse, v *step.View) bool {
 	slot := kb.Verdict.Claim.Slot
 	if r == nil || !kb.ReusesClientID || slot.First != 0 {
 		return false
 	}
 	for j := range r.Partitions {
-		if told := &r.Partitions[j]; v.IndexOf(told, j) == kb.Index {
-			return told.ErrorCode == wire.None && told.BaseOffset < slot.From
+		if resp := &r.Partitions[j]; v.IndexOf(resp, j) == kb.Index {
+			return resp.ErrorCode == wire.None && resp.BaseOffset < slot.From
 		}
 	}
 	return false
 }
 
-// KeepReplaced writes the dead letters of the records in p that rivals may have replaced. It must be called
-// after the broker has answered p, and before that answer is used. r is the answer; it may be nil for acks=0. v may
-// become the view of p. After an error, the client must get no success.
+// KeepReplaced writes dead letters for the records in p that rivals may have replaced. It must be called after the
+// broker has answered p, and before the response r is used. r may be nil for acks=0. KeepReplaced may read p into v.
+// After an error, the client must get no acknowledgement.
 func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.View) error {
 	var owners []*keyed.Batch
 	for i := range p.Stamps {
@@ -47,11 +49,11 @@ func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.Vi
 	if err := v.ReadOnce(p.Frame); err != nil {
 		return err
 	}
-	until := time.Now().Add(s.patience(p))
+	until := time.Now().Add(s.lettersTimeout(p))
 	deliveries := make([]*deadletter.Delivery, len(owners))
 	for n, rivalled := range s.store.Rivals(s.client.Ctx, owners, p.Resent) {
 		kb := owners[n]
-		wasFull := wasFull(kb, r, v)
+		wasFull := wasFullBeforeClaim(kb, r, v)
 		var due []keys.Repeat
 		for rank, i := range kb.Verdict.Write { // p has only these
 			if (wasFull || rivalled(kb.Records[i].Key)) && !kb.LacksID(i) {

@@ -17,13 +17,13 @@ import (
 
 // The rules can change while an idempotent producer writes. Its next batch gets the new rule, with three exceptions:
 //
-//   - A retry keeps the rule of its first attempt. Under another one, it would not be recognised.
-//   - Once Oncegate has numbered a producer's batches, the broker lacks the producer's own sequences, and would
-//     refuse them. So without an enforced rule, Oncegate goes on numbering them; see withoutIDs.
-//   - Oncegate begins to number a producer's batches only when all earlier ones are stored. Until then, only the
+//   - A retry keeps the rule of its first attempt. Under another rule, it would not be recognised.
+//   - Once Oncegate has stamped a producer's batches, the broker lacks the client's sequence numbers, and would
+//     refuse the next ones. So Oncegate goes on stamping, even without an enforced rule; see withoutIDs.
+//   - Oncegate begins to stamp a producer's batches only when all earlier ones are stored. Until then, only the
 //     broker can refuse a batch that would leave a gap.
 
-// withoutIDs is the rule under which no record has an id. Only the retries of an idempotent producer are left out.
+// withoutIDs is the rule under which no record has an id. Only the retries of an idempotent producer are skipped.
 var withoutIDs = &keyed.Rule{By: records.ByNothing}
 
 // ruleHistory knows the rules under which idempotent producers have written. The zero value is empty.
@@ -37,11 +37,11 @@ const minHistories = 50_000
 
 // span is a run of a producer's batches under one rule.
 type span struct {
-	rule     *keyed.Rule // nil unless it is enforced
-	last     int32       // the highest sequence
-	epoch    int16
-	exists   bool
-	numbered bool // otherwise the batches went to the broker with their own sequences
+	rule    *keyed.Rule // nil unless it is enforced
+	last    int32       // the highest sequence number
+	epoch   int16
+	exists  bool
+	stamped bool // otherwise the batches went to the broker with the client's sequence numbers
 }
 
 // covers reports whether a batch belongs to the span, or to an earlier one.
@@ -57,72 +57,83 @@ func (r *ruleHistory) of(by keys.Producer) [2]span {
 }
 
 // add records the rule of a batch, unless it is a retry.
-func (r *ruleHistory) add(by keys.Producer, h *wire.BatchHeader, rule *keyed.Rule, numbered bool) {
+func (r *ruleHistory) add(by keys.Producer, h *wire.BatchHeader, rule *keyed.Rule, stamped bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spans.Min = minHistories
 	spans, _ := r.spans.Get(by)
 	newest := spans[1]
-	if newest.exists && h.ProducerEpoch <= newest.epoch && (h.ProducerEpoch < newest.epoch || sequence.AtOrAfter(newest.last, h.LastSequence())) {
+	hasOlderEpoch := h.ProducerEpoch < newest.epoch
+	hasOldSequences := h.ProducerEpoch == newest.epoch && sequence.AtOrAfter(newest.last, h.LastSequence())
+	if newest.exists && (hasOlderEpoch || hasOldSequences) {
 		return
 	}
-	if newest.rule != rule || newest.numbered != numbered {
+	if newest.rule != rule || newest.stamped != stamped {
 		spans[0] = newest
 	}
-	spans[1] = span{rule: rule, last: h.LastSequence(), epoch: h.ProducerEpoch, exists: true, numbered: numbered}
+	spans[1] = span{rule: rule, last: h.LastSequence(), epoch: h.ProducerEpoch, exists: true, stamped: stamped}
 	r.spans.Put(by, spans)
 }
 
-// keyRule returns the rule for a topic, nil if there is none. It allocates nothing.
-func (s *Step) keyRule(name []byte, id [16]byte) *keyed.Rule {
-	rules := s.cfg.Keys.Rules()
+// ruleChooser chooses the rule for each batch of one connection, and keeps the ruleHistory up to date.
+type ruleChooser struct {
+	cfg    *Config
+	client *step.Client
+	view   *step.View // the request that is being decided on
+}
+
+// topicRule returns the rule for a topic, or nil if there is none. It allocates nothing.
+func (rc *ruleChooser) topicRule(name []byte, id [16]byte) *keyed.Rule {
+	rules := rc.cfg.Keys.Rules()
 	if len(name) == 0 {
-		return rules.Of(s.client.Topics.Name(nil, id))
+		return rules.Of(rc.client.Topics.Name(nil, id))
 	}
 	return rules.OfName(name)
 }
 
-// choice is the rule for a batch, and how it came about.
+// choice is the rule for a batch, and the reason for it.
 type choice struct {
-	rule     *keyed.Rule // nil unless it is enforced
-	isRetry  bool        // the batch has come before, and the topic's rule is another one now
-	numbered bool        // Oncegate has numbered the producer's last batch
-	begins   bool        // it begins to do that with this batch; see mayBegin
+	rule    *keyed.Rule // nil unless it is enforced
+	isRetry bool        // the batch was sent before, and the topic's rule has changed since
+	stamped bool        // Oncegate has stamped the producer's last batch
+	begins  bool        // Oncegate would begin to stamp with this batch; see mayBeginStamping
 }
 
-// chooseRule returns the rule for a batch. now is that of its topic. It changes nothing, and never waits.
-func (s *Step) chooseRule(part *wire.ProducePartition, now *keyed.Rule) choice {
+// chooseRule returns the rule for a batch. now is the present rule of its topic. It changes nothing, and never
+// waits.
+func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, now *keyed.Rule) choice {
 	if !now.Enforced() {
 		now = nil
 	}
 	h := &part.Batch
-	if !isIdempotent(part) || !s.cfg.Keys.RulesChanged() {
+	if !isIdempotent(part) || !rc.cfg.Keys.RulesChanged() {
 		return choice{rule: now}
 	}
-	by := s.producerOf(part)
-	spans := s.cfg.history.of(by)
+	by := rc.producerOf(part)
+	spans := rc.cfg.history.of(by)
 	for _, earlier := range spans {
 		if earlier.covers(h) {
-			return choice{rule: earlier.rule, isRetry: earlier.rule != now, numbered: earlier.numbered}
+			return choice{rule: earlier.rule, isRetry: earlier.rule != now, stamped: earlier.stamped}
 		}
 	}
 	newest := spans[1]
 	if !newest.exists { // it is new, or the history had no room for it
-		newest.numbered = s.cfg.Keys.FirstRule(by) != nil
-		if !newest.numbered && !s.cfg.Windows.Knows(windowOf(by)) {
+		newest.stamped = rc.cfg.Keys.FirstRule(by) != nil
+		if !newest.stamped && !rc.cfg.Windows.Knows(windowOf(by)) {
 			return choice{rule: now}
 		}
 	}
-	if newest.numbered && now == nil {
-		return choice{rule: withoutIDs, numbered: true}
+	if newest.stamped && now == nil {
+		return choice{rule: withoutIDs, stamped: true}
 	}
-	return choice{rule: now, numbered: newest.numbered, begins: !newest.numbered && now != nil && now != newest.rule}
+	return choice{rule: now, stamped: newest.stamped, begins: !newest.stamped && now != nil && now != newest.rule}
 }
 
-// ruleFor is chooseRule for batch i of a request that is being decided. It may wait, or put the batch off.
+// ruleFor returns the rule for batch i of the current request. Unlike chooseRule, it may wait, or split a joined
+// batch.
 func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 	part := &s.view.Partitions[i]
-	c := s.chooseRule(part, s.keyRule(part.Topic, part.TopicID))
+	c := s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID))
 	if c.isRetry && p.Group != nil { // its later parts may be new
 		p.Postpone(i, joinplan.Split)
 		return choice{}, nil
@@ -130,18 +141,18 @@ func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 	if !c.begins {
 		return c, nil
 	}
-	may, err := s.mayBegin(part)
+	may, err := s.mayBeginStamping(part)
 	if !may {
 		c.rule = nil
-		s.Groups().countKeyless(p, i, int(part.Batch.RecordCount))
+		s.report.countNoID(p, i, int(part.Batch.RecordCount))
 	}
 	return c, err
 }
 
-// mayBegin waits for the answers to a producer's batches that have their own sequences. It reports whether all
-// batches before this one are stored.
-func (s *Step) mayBegin(part *wire.ProducePartition) (bool, error) {
-	window := windowOf(s.producerOf(part))
+// mayBeginStamping waits for the responses to the producer's batches that were sent with the client's sequence numbers. It
+// reports whether all batches before this one are stored.
+func (s *Step) mayBeginStamping(part *wire.ProducePartition) (bool, error) {
+	window := windowOf(s.rules.producerOf(part))
 	isEarlier := func(p *step.Request, i int) bool {
 		return p.Batches[i].Disposition == step.Tracked && p.Batches[i].Tracked.Key == *window
 	}
@@ -155,21 +166,21 @@ func (s *Step) mayBegin(part *wire.ProducePartition) (bool, error) {
 		return false, nil
 	}
 	_, leavesNoGap := s.cfg.Windows.MayBeStored(&b)
-	if leavesNoGap { // an earlier attempt to begin may have left its sequence there
-		s.cfg.Keys.ForgetProducer(s.producerOf(part))
+	if leavesNoGap { // an earlier attempt to begin may have left a sequence number in the core
+		s.cfg.Keys.ForgetProducer(s.rules.producerOf(part))
 	}
 	return leavesNoGap, nil
 }
 
-// noteRule records how batch i was decided. rule is nil unless it is enforced.
-func (s *Step) noteRule(p *step.Request, i int, rule *keyed.Rule) {
-	part, b := &s.view.Partitions[i], &p.Batches[i]
+// noteRule records the rule of batch i in the history. rule is nil unless it is enforced.
+func (rc *ruleChooser) noteRule(p *step.Request, i int, rule *keyed.Rule) {
+	part, b := &rc.view.Partitions[i], &p.Batches[i]
 	switch {
 	case !isIdempotent(part):
 	case p.Group != nil && (b.Disposition == step.Untracked || p.Group.Joined[i].Action != joinplan.Respond): // its parts come again
-	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // its sequences may be used again
+	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // its sequence numbers may be used again
 	default:
-		s.cfg.history.add(s.producerOf(part), &part.Batch, rule, b.Disposition != step.Untracked)
+		rc.cfg.history.add(rc.producerOf(part), &part.Batch, rule, b.Disposition != step.Untracked)
 	}
 }
 
@@ -177,8 +188,8 @@ func isIdempotent(part *wire.ProducePartition) bool {
 	return part.Batch.ProducerID >= 0 && !part.Batch.Transactional()
 }
 
-func (s *Step) producerOf(part *wire.ProducePartition) keys.Producer {
-	return keys.Producer{Topic: s.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
+func (rc *ruleChooser) producerOf(part *wire.ProducePartition) keys.Producer {
+	return keys.Producer{Topic: rc.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
 }
 
 func windowOf(by keys.Producer) *dedup.Key {

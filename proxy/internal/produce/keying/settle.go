@@ -8,29 +8,30 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// meaningOf returns what a broker's answer means for a slot in which keys are pending. Others may
-// have written into it. A key counts for its window, even if Kafka has deleted its record.
+// meaningOf classifies a broker's response for a slot in which ids are pending. Other batches may have written into
+// that slot. An id counts as stored for its whole window, even if Kafka has deleted its record.
 func meaningOf(code int16, offset int64, resent bool) produceerr.Meaning {
 	return produceerr.Of(produceerr.Response{Code: code, Offset: offset, Resent: resent, Slot: produceerr.Mixed})
 }
 
-// Settle records the broker's answer for a batch whose records have keys. If nobody
-// knows whether the batch is stored, its keys stay pending, and the client's retry goes into the
-// same slot. Settle returns what the answer means.
-func (s *Step) Settle(p *step.Request, i int, told *wire.ProduceResponsePartition) produceerr.Meaning {
-	m := meaningOf(told.ErrorCode, told.BaseOffset, p.Resent)
-	s.recordKeyed(p, i, m)
+// Settle records the broker's response to a batch with ids, and returns what it means. If nobody knows whether the
+// batch is stored, its ids stay pending, and the client's retry goes into the same slot.
+func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) produceerr.Meaning {
+	m := meaningOf(resp.ErrorCode, resp.BaseOffset, p.Resent)
+	s.recordResponse(p, i, m)
 	s.pids.NoteResponse()
 	return m
 }
 
-// recordKeyed is Settle for either of the session's goroutines.
-func (s *Step) recordKeyed(p *step.Request, i int, m produceerr.Meaning) {
-	k, b, st := s.cfg.Keys, &p.Batches[i], &p.Stamps[i]
+// recordResponse records what has become of batch i. Both goroutines of the connection may call it.
+func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
+	k := s.cfg.Keys
+	b := &p.Batches[i]
+	st := &p.Stamps[i]
 	kb := st.Keyed
 	s.login.Answered(kb, m)
 	if m.Outcome == produceerr.Stored && kb.Verdict.Claim.Borrowed() {
-		s.showLoan(kb)
+		s.report.showOnStatusPage(kb)
 	}
 	if m.Outcome != produceerr.Stored {
 		k.NoteFailed(kb)
@@ -49,10 +50,10 @@ func (s *Step) recordKeyed(p *step.Request, i int, m produceerr.Meaning) {
 		written := m.Offset
 		k.NoteAcknowledged(kb, written)
 		k.NoteStored(kb)
-		counting{s}.countAnswered(kb)
+		s.report.countAnswered(kb)
 		k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
 		offset := k.Offset(kb, b.Partition, written)
-		s.Groups().noteStored(p, kb, offset, written)
+		s.noteStored(p, kb, offset, written)
 		if offset != written || len(kb.Verdict.Write) < len(kb.Records) {
 			b.ReplaceResponse(wire.None)
 			b.Response.BaseOffset = offset
@@ -67,7 +68,8 @@ func (s *Step) recordKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	st.Reservation.EndWithIDs(m.Producer, kb.NewSlot.From)
 }
 
-// Lost records that a batch with keys gets no answer. Its keys stay pending; the connection is locked.
+// Lost records that a batch with ids gets no response. Its ids stay pending. The caller must hold the connection's
+// lock.
 func (s *Step) Lost(st *step.Stamp) {
 	st.Reservation.RetireProducerID()
 	s.cfg.Keys.NoteFailed(st.Keyed)

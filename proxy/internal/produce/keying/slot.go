@@ -19,27 +19,27 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// look reserves a new slot for each of some batches, and finds out what is known of their keys.
-func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
+// lookUp reserves a new slot for each batch, and looks up their ids.
+func (s *Step) lookUp(p *step.Request, all ...*keyed.Batch) (err error) {
 	for _, kb := range all {
 		st := &p.Stamps[kb.Index]
 		st.ReleaseSlot()
 		if kb.ReusesClientID {
-			kb.NewSlot, err = s.ownSlot(kb)
+			kb.NewSlot, err = s.clientSlot(kb)
 		} else {
 			kb.NewSlot, err = s.reserveSlot(kb, st)
 		}
 		if err != nil {
 			return err
 		}
-		s.attemptsOn(kb.Index).note(kb.NewSlot, reserved)
+		s.acks0.attemptsOn(kb.Index).note(kb.NewSlot, reserved)
 	}
 	unchecked, err := s.store.LookUp(s.client.Ctx, all, s.flush)
 	s.claimFailed = err != nil
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, kb := range all {
 		if unchecked > 0 {
-			s.noticeRule(&s.view.Partitions[kb.Index], keysUnchecked)
+			s.report.noticeBatch(kb, storeWasDown)
 		}
 		if kb.Claimed {
 			p.Stamps[kb.Index].Keyed = kb
@@ -48,14 +48,14 @@ func (s *Step) look(p *step.Request, all ...*keyed.Batch) (err error) {
 	return err
 }
 
-// fillSlot writes records into the slot in which their keys are pending, and finds out what the slot holds.
-// Afterwards the batch must be submitted again. The slot may be in another partition than the client's
-// batch. If the leader of that partition answers with an error, fillSlot returns that answer.
+// fillSlot writes records into the slot in which their ids are pending, and finds out what the slot holds.
+// Afterwards the batch needs a new verdict. The slot may be in another partition than the client's batch. If the
+// leader of that partition responds with an error, fillSlot returns that response.
 func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline time.Time) (refusal *wire.PartitionResponse, err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	k, v := s.cfg.Keys, &kb.Verdict
-	delete(s.recalls.states, kb) // the write may change it
+	s.producers.forget(kb) // the write may change it
 	detour.Stale = false
 	s.conn.Flush()
 	closed, err := s.login.CloseUnused(ctx, kb)
@@ -69,7 +69,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	if err != nil {
 		return nil, err
 	}
-	if s.acks0 == nil && s.hasLostLeadership(kb) {
+	if !s.acks0.isAttempting() && s.hasLostLeadership(kb) {
 		s.store.Withdraw(kb)
 		notLeader := step.Failure(wire.NotLeaderOrFollower)
 		return &notLeader, nil
@@ -79,7 +79,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 		return nil, err
 	}
 	res := resolve.Run(ctx, job)
-	s.foundFull = counting{s}.wasFull(kb, &res)
+	s.report.foundFull = s.report.slotWasFull(kb, &res)
 	switch {
 	case res.Outcome == resolver.Stored:
 		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)
@@ -100,7 +100,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	case res.Why == resolver.NotShown && !s.store.SearchedInVain(v.Claim):
 		return nil, receipts.ErrNotFound
 	default:
-		s.client.Log().Warn("can't find out whether records are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
+		s.client.Log().Warn("can't find out whether messages are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
 		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
 		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
@@ -137,8 +137,8 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	wire.StampBatch(job.Batch, slot.ProducerID, slot.Epoch, slot.First)
 	s.conn.Flush()
 
-	earlier := s.attemptsOn(kb.Index)
-	isCounted := s.store.IsShared() && earlier.mayHaveFilled(slot) // as a writer, and it stays one
+	earlier := s.acks0.attemptsOn(kb.Index)
+	isCounted := s.store.IsShared() && earlier.mayHaveFilled(slot) // the store still counts the batch as a writer
 	job.Sure = v.Sure
 	job.Joins = !isCounted
 	job.Old = s.store.IsExpired(kb) || s.isForgotten(kb, v.Claim)
@@ -160,7 +160,7 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	return job, nil
 }
 
-// jobFor returns a job for a slot in kb's topic.
+// jobFor returns a resolver job for a slot in the batch's topic.
 func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resolve.Job {
 	log := s.ask.Log(kb.Topic, slot.Partition)
 	if slot.Partition == kb.Producer.Partition {
@@ -174,19 +174,19 @@ func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resol
 	}
 }
 
-// noteSlot records what the log has shown of the slot of a batch's verdict.
+// noteSlot records what the log shows about the slot of a batch's verdict.
 func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Result) error {
 	k := s.cfg.Keys
 	if res.Outcome == resolver.Unknown {
 		return res.Err
 	}
-	if res.Outcome == resolver.Empty || res.Untouched && s.store.IsExpired(kb) { // records behind their window don't count
+	if res.Outcome == resolver.Empty || res.Untouched && s.store.IsExpired(kb) { // records whose window has ended don't count
 		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
 		return nil
 	}
 	s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}, res.Held)
 	identity := kb.Identity
-	identity.Partition = kb.Verdict.Claim.Slot.Partition // equal sequences of two partitions name different records
+	identity.Partition = kb.Verdict.Claim.Slot.Partition // equal sequence numbers in two partitions are different records
 	got, err := k.ReadStored(ctx, res.Held, kb.Rule, &identity, s.flush)
 	if err != nil {
 		return err
@@ -199,9 +199,9 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	return nil
 }
 
-// isForgotten reports whether the brokers may have forgotten the producer of a claim's slot.
-// They remember it for a day, counted from the timestamps of its records. After that they would
-// fill the slot again. If Kafka has no idempotence, Oncegate's own memory counts, too.
+// isForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They remember it for
+// a day, counted from the timestamps of its records. After that, they would fill the slot again. If Kafka has no
+// idempotence, it also matters whether Oncegate still remembers the producer id.
 func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 	return time.Since(time.UnixMilli(min(c.At, kb.OldestTimestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }

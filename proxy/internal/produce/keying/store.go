@@ -1,6 +1,7 @@
 package keying
 
 import (
+	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -15,138 +16,216 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// storeBatch decides on a batch. If only some of its records have to be written, it returns a
-// batch of them. If it leaves the batch as it is, others decide on it.
+// storeBatch decides on a batch. It answers the batch, or stamps it for the broker, or leaves it to the later steps.
+// If only some of its records have to be sent, it returns a batch of those.
+//
+// Each round of the loop is a turn. In a turn, the core gives a verdict, which names at most one slot. Nearly all
+// batches need one turn: all their ids are stored already, or the new records go into one slot with the client's
+// request. But some ids may be pending in an older slot, and nobody knows yet whether they are stored. Their records
+// must go into that same slot, so that the broker recognises a second copy. Oncegate writes them there with a request
+// of its own, finds out what the slot holds, and asks the core again. The last turn handles the remaining records.
+// A turn also starts again if the core needs more information for its verdict.
 func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
-	k, part, b, st, topic := s.cfg.Keys, &s.view.Partitions[kb.Index], &p.Batches[kb.Index], &p.Stamps[kb.Index], kb.Topic
+	k := s.cfg.Keys
+	part := &s.view.Partitions[kb.Index]
 	deadline := time.Now().Add(s.cfg.GiveUp)
-	written := 0 // records that went into new slots, and were read back
-	g := gate{s: s, p: p}
-	var detour passthrough.Detour
-	var dead letters
-	for sure := false; ; {
+	var (
+		isVerified bool        // verifyTopic has confirmed the topic
+		written    int         // how many records earlier turns have written into the batch's new slots
+		checked    []keys.Slot // see checkRivals
+		detour     passthrough.Detour
+		dead       letters
+	)
+	for {
+		// Reserve a new slot, and look up the ids.
 		if !kb.LookedUp {
-			err := s.look(p, kb)
+			err := s.lookUp(p, kb)
 			if err == ask.ErrUnstampable {
-				s.skipKeys(part, keysNeedProducerIDs)
-				k.ForgetProducer(kb.Producer) // the broker checks the client's own sequences
+				s.report.skipRule(part, ruleNeedsProducerIDs)
+				k.ForgetProducer(kb.Producer) // the broker checks the client's sequence numbers
 				return nil, nil
 			}
 			if err != nil {
 				return nil, err
 			}
 		}
-		s.markReplays(kb)
-		s.store.BeginTurn(kb)
-		if kb.ReusesClientID && len(kb.Parts) > 1 {
-			kb.JoinedBytes = s.view.RecordsOf(kb.Index)
-		}
-		if !sure && !k.SubmitIfAllNew(kb, s.isForgotten) {
-			// A batch of nothing but known records never reaches a broker. So nobody else would
-			// notice that the topic was deleted and created again, or that the user may not write.
-			if err := verify(s, kb); err != nil {
+
+		// Get a verdict. Unless all ids are new, the topic must be verified first.
+		s.beginTurn(kb)
+		isAllNew := !isVerified && k.SubmitIfAllNew(kb, s.isForgotten)
+		if !isAllNew && !isVerified {
+			isVerified, err = s.verifyTopic(kb)
+			if err != nil {
 				return nil, err
 			}
-			switch now := s.client.Topics.ID([]byte(topic), [16]byte{}); {
-			case now == kb.TopicID:
-				sure = true
-			case part.TopicID == kb.TopicID: // the client means the old topic, and the broker will tell it
-				st.ReleaseSlot()
-				return nil, nil
-			default:
-				st.ReleaseSlot()
-				if kb, err = s.openBatch(p, kb.Index, topic, kb.Rule); kb == nil || err != nil {
+			if !isVerified {
+				kb, err = s.reopenBatch(p, kb)
+				if kb == nil || err != nil {
 					return nil, err
 				}
-				kb = s.attemptsOn(kb.Index).resume(s.store, kb)
 				continue
 			}
 		}
-		if sure {
+		if !isAllNew {
 			kb.Verdict = k.Submit(kb, s.isForgotten)
 		}
-		if s.Groups().takesBack(p, kb) {
+		if s.splitIfNeeded(p, kb) {
 			return nil, nil
 		}
+
+		// Give the core what it lacks.
 		switch kb.Missing {
 		case keys.LacksState:
-			if err := s.recall(kb, deadline); err != nil {
+			if err := s.producers.readState(kb, deadline); err != nil {
 				return nil, err
 			}
 			continue
-		case keys.LacksSlot:
-			kb.ReusesClientID, kb.LookedUp = false, false
+		case keys.LacksSlot: // the client's producer id can't be used
+			kb.ReusesClientID = false
+			kb.LookedUp = false
 			continue
 		}
+
+		// Reject conflicts, unless the other content turns out not to be stored.
 		if kb.Verdict.Refusal != nil {
-			if again, err := g.checkRivals(kb, deadline); err != nil {
+			again, err := s.checkRivals(kb, &checked, deadline)
+			if err != nil {
 				return nil, err
-			} else if again {
+			}
+			if again {
 				continue
 			}
-			g.rejectConflicts(kb)
+			s.rejectConflicts(p, kb)
 			return nil, nil
 		}
-		s.noteLoan(kb)
-		v := &kb.Verdict
-		leaveSlot(kb, st)
-		// With acks=0, an old slot is filled at its leader: the client may not know that it has moved.
-		if v.Claim == nil || v.Last && v.Claim.Slot.Partition == part.Index && (!p.Acks0 || v.Claim.Slot == kb.NewSlot) {
-			if err := dead.hold(s, p, kb, written); err != nil {
+
+		s.report.noticeSequenceLag(kb)
+		releaseUnusedSlot(kb, &p.Stamps[kb.Index])
+
+		// In the last turn, answer the batch or send it with the client's request.
+		if isLastTurn(kb, part.Index, p.Acks0) {
+			if err := s.holdForLetters(p, kb, &dead, written); err != nil {
 				return nil, err
 			}
 			return s.carryOut(p, kb, written)
 		}
+
+		// In an earlier turn, fill the verdict's slot with a separate request.
 		if overtakes(kb) { // a duplicate is better than a wrong last value
-			s.cfg.Stats.KeysUnchecked.Add(uint64(s.store.Abandon(kb)))
+			abandoned := s.store.Abandon(kb)
+			s.cfg.Stats.KeysUnchecked.Add(uint64(abandoned))
 			kb.LookedUp = kb.HasPendingWork()
 			continue
 		}
-		if err := dead.beforeTurn(s, p, kb); err != nil {
+		if err := s.writeLetters(p, kb, &dead); err != nil {
 			return nil, err
 		}
-		switch refusal, err := s.fillSlot(kb, &detour, deadline); {
-		case err != nil:
+		refusal, err := s.fillSlot(kb, &detour, deadline)
+		if err != nil {
 			return nil, err
-		case refusal == nil:
-		case v.Claim.Slot.Partition == part.Index:
-			b.RespondLocally(*refusal)
-			return nil, nil
-		case produceerr.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
-			refusal.LogStartOffset = step.UnknownOffset // it is that of another partition
-			b.RespondLocally(*refusal)
-			return nil, nil
-		default:
-			return nil, sarama.KError(refusal.ErrorCode)
 		}
-		counting{s}.countTurn(kb)
-		dead.afterTurn(s, kb)
-		if v.Claim == kb.NewClaim || v.Claim.Slot == kb.NewSlot || s.attemptsOn(kb.Index).mayHaveFilled(v.Claim.Slot) {
-			written += len(v.Write)
+		if refusal != nil {
+			return nil, passOnRefusal(&p.Batches[kb.Index], *refusal, kb.Verdict.Claim.Slot.Partition == part.Index)
+		}
+		s.report.countTurn(kb)
+		s.noteSurelyStored(kb, &dead)
+		if s.wroteNewSlot(kb) {
+			written += len(kb.Verdict.Write)
 		}
 		s.store.EndTurn(kb, detour.Stale)
 	}
 }
 
-// carryOut answers a batch, or makes it a part of the request, as its final verdict says. written is how many of its
-// records earlier turns have put into new slots.
+// beginTurn prepares a batch for its next verdict.
+func (s *Step) beginTurn(kb *keyed.Batch) {
+	s.markReplays(kb)
+	s.store.BeginTurn(kb)
+	if kb.ReusesClientID && len(kb.Parts) > 1 {
+		kb.JoinedBytes = s.view.RecordsOf(kb.Index)
+	}
+}
+
+// verifyTopic reports whether a batch's topic still has the same topic id. It fails if the user may not write there.
+// It asks the broker once for each request and topic.
+//
+// A batch that has only repeats never reaches a broker. So nobody else would notice that the topic was deleted and
+// created again, or that the user may not write.
+func (s *Step) verifyTopic(kb *keyed.Batch) (isSame bool, err error) {
+	if !slices.Contains(s.verifiedTopics, kb.Topic) {
+		if err := s.ask.Verify(kb.Index); err != nil {
+			return false, err
+		}
+		s.verifiedTopics = append(s.verifiedTopics, kb.Topic)
+	}
+	return s.client.Topics.ID([]byte(kb.Topic), [16]byte{}) == kb.TopicID, nil
+}
+
+// reopenBatch reads a batch again after its topic was created again. It returns nil if the batch needs no slot now.
+func (s *Step) reopenBatch(p *step.Request, old *keyed.Batch) (*keyed.Batch, error) {
+	p.Stamps[old.Index].ReleaseSlot()
+	if s.view.Partitions[old.Index].TopicID == old.TopicID { // the client means the old topic; the broker will refuse that
+		return nil, nil
+	}
+	kb, err := s.openBatch(p, old.Index, old.Topic, old.Rule)
+	if kb == nil || err != nil {
+		return nil, err
+	}
+	return s.acks0.attemptsOn(kb.Index).resume(s.store, kb), nil
+}
+
+// isLastTurn reports whether a batch's verdict needs no write, or only one that the client's request can make.
+func isLastTurn(kb *keyed.Batch, partition int32, isAcks0 bool) bool {
+	v := &kb.Verdict
+	if v.Claim == nil {
+		return true
+	}
+	if !v.Last || v.Claim.Slot.Partition != partition {
+		return false
+	}
+	// With acks=0, an older slot is filled at its leader, since the client may not know that the leader has moved.
+	return !isAcks0 || v.Claim.Slot == kb.NewSlot
+}
+
+// wroteNewSlot reports whether the slot of a batch's verdict was reserved for this batch, in this attempt or an earlier one.
+func (s *Step) wroteNewSlot(kb *keyed.Batch) bool {
+	c := kb.Verdict.Claim
+	return c == kb.NewClaim || c.Slot == kb.NewSlot || s.acks0.attemptsOn(kb.Index).mayHaveFilled(c.Slot)
+}
+
+// passOnRefusal gives the client the error with which a leader has refused a write into a slot. A retriable error of
+// another partition would mislead the client, so passOnRefusal returns it instead.
+func passOnRefusal(b *step.Batch, refusal wire.PartitionResponse, isSamePartition bool) error {
+	switch {
+	case isSamePartition:
+	case produceerr.OfCode(refusal.ErrorCode).Final(): // no partition would take the records
+		refusal.LogStartOffset = step.UnknownOffset // it belongs to the other partition
+	default:
+		return sarama.KError(refusal.ErrorCode)
+	}
+	b.RespondLocally(refusal)
+	return nil
+}
+
+// carryOut answers a batch, or sends it with the client's request, as its last verdict says. written is how many of
+// its records earlier turns have written into new slots.
 func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []byte, err error) {
 	if kb.Verdict.Claim != nil {
 		return s.sendKeyed(p, kb)
 	}
 	s.cfg.Keys.NoteStored(kb)
-	counting{s}.countAnswered(kb)
-	s.countLeftOut(kb, max(0, len(kb.Records)-written))
-	b, a := &p.Batches[kb.Index], step.Failure(wire.None)
+	s.report.countAnswered(kb)
+	s.report.countSkipped(kb, max(0, len(kb.Records)-written))
+	b := &p.Batches[kb.Index]
 	b.Written = written > 0
-	a.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
-	b.RespondLocally(a)
-	s.Groups().noteStored(p, kb, a.BaseOffset, step.UnknownOffset)
+	resp := step.Failure(wire.None)
+	resp.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
+	b.RespondLocally(resp)
+	s.noteStored(p, kb, resp.BaseOffset, step.UnknownOffset)
 	return nil, nil
 }
 
-// leaveSlot gives a batch's new slot up, unless the client's request will go into it: now, or after this turn.
-func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
+// releaseUnusedSlot releases a batch's new slot, unless the client's request will go into it, in this turn or a later one.
+func releaseUnusedSlot(kb *keyed.Batch, st *step.Stamp) {
 	v := &kb.Verdict
 	switch {
 	case v.Claim == nil:
@@ -159,26 +238,20 @@ func leaveSlot(kb *keyed.Batch, st *step.Stamp) {
 	}
 }
 
-// sendKeyed puts the records that have to be written into the slot of their claim, and makes
-// them a part of the client's request.
+// sendKeyed stamps the records that have to be written with the slot of their claim. They go to the broker with the
+// client's request. If some records are skipped, it returns a batch of the others.
 func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
 	v, st := &kb.Verdict, &p.Stamps[kb.Index]
 	st.Keyed = kb
 	some := s.view.RecordsOf(kb.Index)
 	if left := len(kb.Records) - len(v.Write); left > 0 {
-		if some, err = kb.ToWrite(some); err != nil {
+		some, err = kb.ToWrite(some)
+		if err != nil {
 			return nil, err
 		}
 		rest = some
-		s.countLeftOut(kb, left)
-		partly := uint64(1)
-		if kb.Parts != nil {
-			_, partly = knownParts(kb)
-		}
-		for range partly {
-			s.cfg.Stats.PartlyLeftOut.Add(1)
-			s.cfg.Stats.Clients.Retried(s.client.Name())
-		}
+		s.report.countSkipped(kb, left)
+		s.report.countPartlySkipped(kb)
 	}
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}

@@ -7,23 +7,25 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/resolve"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// The records of a rule are counted when their outcome is known: as stored on the broker's word, and as
-// left out when their client gets a success. So an attempt that fails counts nothing.
-
-// counting is the part of a step that counts the records of each rule.
-type counting struct{ *Step }
+// The records of a rule are counted when their outcome is known. A record counts as stored when the broker
+// acknowledges it, and as skipped when its client gets an acknowledgement. So an attempt that fails counts nothing.
 
 // tally gathers the counts of one batch.
 type tally struct {
 	stats.Tally
 	rule  *keyed.Rule
 	topic string
-	last  [stats.MostRepeats]keys.Repeat // a ring
+	last  [stats.MostRepeats]keys.Repeat // a ring buffer
 }
 
 // stored counts a stored record that is no repeat. lacking are the batch's records without an id.
@@ -35,7 +37,7 @@ func (t *tally) stored(i int, lacking []records.Lacking) {
 	}
 }
 
-// repeat counts a record whose key is known.
+// repeat counts a record whose id is known.
 func (t *tally) repeat(r keys.Repeat) {
 	t.last[(t.LeftOut+t.Repeated)%stats.MostRepeats] = r
 	if t.rule.Observe {
@@ -48,76 +50,76 @@ func (t *tally) repeat(r keys.Repeat) {
 	}
 }
 
-// add adds a tally to the counts of its rule, and its last repeats to the list.
-func (s counting) add(t *tally) {
+// add adds a tally to the counts of its rule, and adds its last repeats to the list on the status page.
+func (rep *reporter) add(t *tally) {
 	if t.rule == withoutIDs {
 		return
 	}
-	counts := s.cfg.Stats.Rules.Of(t.rule.Name())
+	counts := rep.cfg.Stats.Rules.Of(t.rule.Name())
 	if all := t.LeftOut + t.Repeated; all > 0 {
-		one := stats.Repeat{At: time.Now(), Client: s.client.Name(), Topic: t.topic, Rule: counts.Name, Observed: t.rule.Observe}
+		one := stats.Repeat{At: time.Now(), Client: rep.client.Name(), Topic: t.topic, Rule: counts.Name, Observed: t.rule.Observe}
 		for n := all - min(all, stats.MostRepeats); n < all; n++ {
 			r := &t.last[n%stats.MostRepeats]
 			one.Conflicts, one.Partition, one.Offset = r.Conflicts, r.Original.Partition, r.Original.Offset
-			s.cfg.Stats.Repeats.Add(one)
+			rep.cfg.Stats.Repeats.Add(one)
 		}
 	}
 	if counts.Add(t.Tally) {
-		s.noticeConflicts(t.topic, t.rule, counts.Name)
+		rep.noticeConflicts(t.topic, t.rule, counts.Name)
 	}
 }
 
 // topicOf returns the name of a batch's topic. It allocates nothing if the topic is known.
-func (s counting) topicOf(part *wire.ProducePartition) string {
-	if name := s.client.Topics.NameOf(s.client.Topics.Known(part.Topic, part.TopicID)); name != "" {
+func (rep *reporter) topicOf(part *wire.ProducePartition) string {
+	if name := rep.client.Topics.NameOf(rep.client.Topics.Known(part.Topic, part.TopicID)); name != "" {
 		return name
 	}
-	return s.client.Topics.Name(part.Topic, part.TopicID)
+	return rep.client.Topics.Name(part.Topic, part.TopicID)
 }
 
 var placeSeed = maphash.MakeSeed()
 
-// freshIn returns how many of n records that a slot holds are not counted yet.
-func (s counting) freshIn(slot keys.Slot, n int) int {
+// uncountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
+func (rep *reporter) uncountedIn(slot keys.Slot, n int) int {
 	slot.From = 0
-	return s.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, slot), n)
+	return rep.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, slot), n)
 }
 
-// isFreshAt reports whether the batch that is stored at an offset is not counted yet.
-func (s counting) isFreshAt(topic string, part *wire.ProducePartition, offset int64) bool {
+// isUncountedAt records that the batch at an offset is counted, and reports whether it was not counted before.
+func (rep *reporter) isUncountedAt(topic string, part *wire.ProducePartition, offset int64) bool {
 	type place struct {
 		topic     uint64
 		topicID   [16]byte
 		partition int32
 		offset    int64
 	}
-	at := place{maphash.String(placeSeed, topic), s.client.Topics.ID(part.Topic, part.TopicID), part.Index, offset}
-	return offset < 0 || s.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, at), 1) > 0
+	at := place{maphash.String(placeSeed, topic), rep.client.Topics.ID(part.Topic, part.TopicID), part.Index, offset}
+	return offset < 0 || rep.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, at), 1) > 0
 }
 
-// countTurn counts the records that were written beside the request, as far as their slot holds them.
-// The batch's next verdict takes them for repeats.
-func (s counting) countTurn(kb *keyed.Batch) {
-	stored := s.cfg.Keys.StoredRecords(kb)
+// countTurn counts the records that fillSlot has written, if their slot holds them. The batch's next verdict will
+// see them as repeats.
+func (rep *reporter) countTurn(kb *keyed.Batch) {
+	stored := rep.cfg.Keys.StoredRecords(kb)
 	held := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
 	if kb.Counted == nil {
 		kb.Counted = make([]bool, len(kb.Records))
 	}
 	t := tally{rule: kb.Rule, topic: kb.Topic}
-	for _, i := range held[:s.freshIn(kb.Verdict.Claim.Slot, len(held))] {
+	for _, i := range held[:rep.uncountedIn(kb.Verdict.Claim.Slot, len(held))] {
 		kb.Counted[i] = true
 		t.stored(i, kb.WithoutID)
 	}
-	s.countRefilled(kb, t.Stored)
-	s.add(&t)
+	rep.countRefilled(kb, t.Stored)
+	rep.add(&t)
 }
 
-// countAnswered counts the records of a batch whose client gets a success.
-func (s counting) countAnswered(kb *keyed.Batch) {
-	k, v := s.cfg.Keys, &kb.Verdict
+// countAnswered counts the records of a batch whose client gets an acknowledgement.
+func (rep *reporter) countAnswered(kb *keyed.Batch) {
+	k, v := rep.cfg.Keys, &kb.Verdict
 	t := tally{rule: kb.Rule, topic: kb.Topic}
 	if v.Claim != nil {
-		again := len(v.Write) - s.freshIn(v.Claim.Slot, len(v.Write)) // another batch has filled the slot with them
+		again := len(v.Write) - rep.uncountedIn(v.Claim.Slot, len(v.Write)) // another batch has filled the slot with them
 		for _, i := range v.Write {
 			if again > 0 && kb.Records[i].Key != (keys.Key{}) {
 				again--
@@ -126,9 +128,9 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 				t.stored(i, kb.WithoutID)
 			}
 		}
-		s.countOtherValues(kb)
+		rep.countOtherValues(kb)
 	}
-	written := t.Tally // the broker's answer shows what became of them
+	written := t.Tally // the broker's response shows what became of them
 	for r := range v.Repeats() {
 		if kb.Counted != nil && kb.Counted[r.Index] {
 			continue
@@ -138,23 +140,83 @@ func (s counting) countAnswered(kb *keyed.Batch) {
 		}
 		t.repeat(r)
 	}
-	s.countRepeats(kb, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
-	s.add(&t)
+	rep.countRepeats(kb, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
+	rep.add(&t)
 }
 
 // countWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
-func (s counting) countWithoutIDs(part *wire.ProducePartition, rule *keyed.Rule, offset int64) {
-	if topic := s.topicOf(part); s.isFreshAt(topic, part, offset) {
-		s.add(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
+func (rep *reporter) countWithoutIDs(part *wire.ProducePartition, rule *keyed.Rule, offset int64) {
+	if topic := rep.topicOf(part); rep.isUncountedAt(topic, part, offset) {
+		rep.add(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
 	}
 }
 
-// countRejected counts the records for which a batch got INVALID_RECORD.
-func (s *Step) countRejected(part *wire.ProducePartition, rule *keyed.Rule, conflicts, missing int) {
-	s.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
-	c := counting{s}
-	c.add(&tally{
-		rule: rule, topic: c.topicOf(part),
+// countRejected counts the records because of which a batch got INVALID_RECORD.
+func (rep *reporter) countRejected(part *wire.ProducePartition, rule *keyed.Rule, conflicts, missing int) {
+	rep.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
+	rep.add(&tally{
+		rule: rule, topic: rep.topicOf(part),
 		Tally: stats.Tally{Rejected: uint64(conflicts + missing), Conflicts: uint64(conflicts)},
 	})
+}
+
+// countRepeats counts the repeats in a batch that is acknowledged. If the same sequence numbers of an idempotent
+// producer were acknowledged before, Kafka alone would have skipped the records, too.
+func (rep *reporter) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
+	retried := min(repeats, rep.noteSequences(kb))
+	conflicts = min(conflicts, repeats-retried)
+	if repeats > 0 {
+		rep.client.Counts().Idempotent.Add(retried)
+		rep.client.Counts().Conflicts.Add(conflicts)
+		rep.client.Counts().ByID.Add(repeats - retried - conflicts)
+	}
+}
+
+// countRefilled counts the records that the turn has found in an older slot, or has written into it. They are
+// repeats if the slot was full before. But an idempotent producer may have sent them with the same sequence numbers,
+// so its records count as unsure.
+func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64) {
+	switch {
+	case kb.Verdict.Claim.Slot == kb.NewSlot:
+	case rep.foundFull && kb.Producer.ID < 0:
+		rep.client.Counts().ByID.Add(records)
+	default:
+		rep.client.Counts().Unsure.Add(records)
+	}
+}
+
+// slotWasFull reports whether the slot of a batch's verdict was full before the batch tried to fill it.
+func (rep *reporter) slotWasFull(kb *keyed.Batch, res *resolve.Result) bool {
+	if res.Appended.Response == nil || res.Appended.Partition().ErrorCode != wire.None {
+		return res.Outcome == resolver.Holds || res.Outcome == resolver.Stored
+	}
+	resp := res.Appended.Partition()
+	success := step.Success{Version: res.Appended.Response.Version, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
+	at := topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}
+	return rep.client.HadBatch(at, success, rep.view.Partitions[kb.Index].Batch.MaxTimestamp)
+}
+
+// noteSequences remembers the client's sequence numbers of a batch. It returns how many of its records were
+// acknowledged with the same numbers before.
+func (rep *reporter) noteSequences(kb *keyed.Batch) (retried uint64) {
+	if kb.Producer.ID < 0 {
+		return 0
+	}
+	type stamp struct {
+		keys.Producer
+		epoch int16
+		first int32
+	}
+	parts := kb.Parts
+	if parts == nil {
+		parts = []int32{int32(len(kb.Records))}
+	}
+	at := stamp{kb.Producer, kb.Epoch, kb.BaseSequence}
+	for _, n := range parts {
+		if rep.cfg.answered.Add(maphash.Comparable(placeSeed, at), 1) == 0 {
+			retried += uint64(n)
+		}
+		at.first = sequence.Add(at.first, n)
+	}
+	return retried
 }

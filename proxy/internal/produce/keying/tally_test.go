@@ -30,12 +30,12 @@ func (w world) originals() (all []string) {
 	return all
 }
 
-// store sends a batch that gets no slot by its keys, and lets the broker answer.
+// store sends a batch that gets no slot from this step, and lets the broker answer.
 func (c *conn) store(batch []byte, code int16, offset int64) {
 	c.t.Helper()
 	c.send(batch)
-	p, told := c.Answer(code, offset)
-	c.Observe(p, &wire.ProduceResponse{Partitions: []wire.ProduceResponsePartition{*told}})
+	p, resp := c.Answer(code, offset)
+	c.Observe(p, &wire.ProduceResponse{Partitions: []wire.ProduceResponsePartition{*resp}})
 }
 
 func TestEachRecordHasOneResult(t *testing.T) {
@@ -66,7 +66,7 @@ func TestRetriesCountOnce(t *testing.T) {
 }
 
 // The broker acknowledges both batches in a slot, and stores one.
-func TestRepeatInFlightIsLeftOut(t *testing.T) {
+func TestRepeatInFlightIsSkipped(t *testing.T) {
 	t.Parallel()
 	for _, first := range []int{0, 1} {
 		w := newWorld(t, byID)
@@ -125,8 +125,8 @@ func TestCountingAllocatesNothing(t *testing.T) {
 	c.answer(wire.None, 40)
 	count := func() {
 		kb.Verdict.Claim.Slot.First++
-		counting{&c.Step}.noticeLacking(part, kb.Rule, kb.WithoutID)
-		counting{&c.Step}.countAnswered(kb)
+		c.report.noticeLacking(part, kb.Rule, kb.WithoutID)
+		c.report.countAnswered(kb)
 	}
 	for range 20_000 { // until the warnings are given, and the tables have their size
 		count()
@@ -157,16 +157,16 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		batch []byte
 		want  []string // parts of the only notice; nil if there is none
 	}{
-		"no header":           {byID, plain(words("v%d", 10)), []string{"most records", "not protect", "header:id is missing (rule: " + steptest.Topic + " header:id)", "match exactly"}},
-		"no field":            {byJSON, plain(words(`{"id":%d}`, 10)), []string{"most records", "json:a.id is missing", "check kafka"}},
-		"no JSON":             {byJSON, plain(words("v%d", 10)), []string{"most records", "not in that format", "send values in the format"}},
-		"no ids, observed":    {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("v%d", 10)), []string{"most records", "not protect"}},
-		"no ids, rejected":    {with(func(r *keyed.Rule) { r.RejectMissing = true }), plain(words("v%d", 10)), []string{"most records", "rejects them", "header:id is missing"}},
+		"no header":           {byID, plain(words("v%d", 10)), []string{"most messages", "not protect", "header:id is missing (rule: " + steptest.Topic + " header:id)", "match exactly"}},
+		"no field":            {byJSON, plain(words(`{"id":%d}`, 10)), []string{"most messages", "json:a.id is missing", "check kafka"}},
+		"no JSON":             {byJSON, plain(words("v%d", 10)), []string{"most messages", "not in that format", "send values in the format"}},
+		"no ids, observed":    {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("v%d", 10)), []string{"most messages", "not protect"}},
+		"no ids, rejected":    {with(func(r *keyed.Rule) { r.RejectMissing = true }), plain(words("v%d", 10)), []string{"most messages", "rejects them", "header:id is missing"}},
 		"a few without":       {byJSON, plain(words(`{"a":{"id":%d}}`, 200) + words(`{"a":{"id":null},"n":%d}`, 15)), []string{"messages that have no id", "json:a.id is null or empty"}},
 		"tombstones":          {byJSON, batches.Of(batches.Plain(), tombstones...), nil},
 		"repeats":             {byID, plain(strings.Repeat("1=a ", 50)), nil},
 		"a few conflicts":     {byID, plain(words("%d=a", 2000) + words("%d=b", 15)), nil},
-		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are dropped", "only have a new time or schema, all is well", "conflict=reject", "+content", steptest.Topic + " header:id"}},
+		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time or schema, all is well", "conflict=reject", "+content", steptest.Topic + " header:id"}},
 		"conflicts, observed": {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("1=%d", 11)), []string{"enforce would not store"}},
 		"conflicts, rejected": {with(func(r *keyed.Rule) { r.RejectConflicts = true }), plain(words("1=%d", 11)), []string{"are rejected", "+content"}},
 	} {
@@ -179,7 +179,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		}
 		// The first conflict and the first observed repeat are notices about a client. They don't judge the rule.
 		said := slices.DeleteFunc(w.Notices.All(), func(n notices.Said) bool {
-			return n.What == keysObserved.What || strings.Contains(n.What, "sends new content")
+			return n.What == repeatsObserved.What || strings.Contains(n.What, "sends messages with a known id")
 		})
 		expect(t, name+": notices", len(said), min(1, len(c.want)))
 		for _, part := range c.want {

@@ -1,8 +1,10 @@
-// Package leaderchange keeps the order of a client with acks=0 and keys when a leader moves.
+// Package leaderchange keeps the messages of a client with acks=0 in order when a partition's leader moves. It is
+// used for topics that have a rule.
 //
-// Kafka drops what still waits on the connection to the former leader. Oncegate stores it at the new
-// one, which takes time. The client may write there meanwhile. So its newer batches for that partition
-// wait until the old connection has ended. Namesakes wait, too, since nothing tells them apart.
+// Kafka drops the requests that still wait on the connection to the former leader. Oncegate stores them at the new
+// leader, which takes time. Meanwhile the client may write to the new leader. So its newer batches for that
+// partition wait until the old connection has ended. Other clients with the same user, client id and host wait, too,
+// since nothing tells them apart.
 package leaderchange
 
 import (
@@ -16,127 +18,129 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// Board lists the connections that have batches for partitions whose leader has moved. The zero value
+// Registry lists the connections that have batches for partitions whose leader has moved. The zero value
 // is empty.
-type Board struct {
-	mu      sync.Mutex
-	leaving []*leaver
-	size    atomic.Int32
+type Registry struct {
+	mu       sync.Mutex
+	draining []*drainingConn
+	size     atomic.Int32
 }
 
-// leaver is such a connection.
-type leaver struct {
-	places map[place]bool
-	done   chan struct{}
-	awaits *leaver // nil unless it waits itself
+// drainingConn is a connection that still has batches for partitions whose leader has moved.
+type drainingConn struct {
+	partitions map[clientPartition]bool
+	done       chan struct{}
+	awaits     *drainingConn // the connection that this one waits for, or nil
 }
 
-type place struct {
+// clientPartition is a partition to which one client writes.
+type clientPartition struct {
 	client, topic string
 	topicID       [16]byte
 	partition     int32
 }
 
-// Seat belongs to one connection. Only the goroutine that reads its requests may use it, until it has ended.
-type Seat struct {
-	Board  *Board
-	Client *step.Client
-	mine   *leaver
+// Conn is one connection's access to the Registry. Until the connection has ended, only the goroutine that reads its
+// requests may use it.
+type Conn struct {
+	Registry *Registry
+	Client   *step.Client
+	entry    *drainingConn // nil unless the connection is in the Registry
 }
 
-func (s *Seat) placeOf(part *wire.ProducePartition) place {
-	return place{s.Client.Digest(), string(part.Topic), part.TopicID, part.Index}
+func (c *Conn) partitionOf(part *wire.ProducePartition) clientPartition {
+	return clientPartition{c.Client.Digest(), string(part.Topic), part.TopicID, part.Index}
 }
 
 // Moved records that the connection's broker no longer leads a partition. The client has to find the
 // new leader. So the connection ends, once the requests that have arrived are handled.
-func (s *Seat) Moved(part *wire.ProducePartition) {
-	s.Client.Conn.StopReading()
-	b := s.Board
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if s.mine == nil {
-		s.mine = &leaver{places: make(map[place]bool), done: make(chan struct{})}
-		b.leaving = append(b.leaving, s.mine)
-		b.size.Add(1)
+func (c *Conn) Moved(part *wire.ProducePartition) {
+	c.Client.Conn.StopReading()
+	r := c.Registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c.entry == nil {
+		c.entry = &drainingConn{partitions: make(map[clientPartition]bool), done: make(chan struct{})}
+		r.draining = append(r.draining, c.entry)
+		r.size.Add(1)
 	}
-	s.mine.places[s.placeOf(part)] = true
+	c.entry.partitions[c.partitionOf(part)] = true
 }
 
 // HasMoved reports whether Moved was called for a partition.
-func (s *Seat) HasMoved(part *wire.ProducePartition) bool {
-	return s.mine != nil && s.mine.places[s.placeOf(part)]
+func (c *Conn) HasMoved(part *wire.ProducePartition) bool {
+	return c.entry != nil && c.entry.partitions[c.partitionOf(part)]
 }
 
-// Stranded says that a batch can't be brought to its partition's new leader.
-func (s *Seat) Stranded(part *wire.ProducePartition) {
-	s.Client.Common.Stats.Clients.Failed(s.Client.Name(), wire.NotLeaderOrFollower)
-	s.Client.NoticeOnce(notices.Notice{
-		What:   "messages with acks=0 can be lost, since their leader has moved out of reach",
+// Stranded counts a batch that can't be sent to its partition's new leader, and gives a notice.
+func (c *Conn) Stranded(part *wire.ProducePartition) {
+	c.Client.Common.Stats.Clients.Failed(c.Client.Name(), wire.NotLeaderOrFollower)
+	c.Client.NoticeOnce(notices.Notice{
+		What:   "messages with acks=0 can be lost, since Oncegate can't reach their partition's new leader",
 		Remedy: "set acks=all in the client; if it logs in itself, a user for Oncegate (UPSTREAM_SASL_MECHANISM) helps, too",
-		Topic:  s.Client.Topics.Name(part.Topic, part.TopicID),
+		Topic:  c.Client.Topics.Name(part.Topic, part.TopicID),
 	})
 }
 
-// Leave lets those go on that wait for the connection.
-func (s *Seat) Leave() {
-	if s.mine == nil {
+// Leave removes the connection from the Registry, and wakes the connections that wait for it.
+func (c *Conn) Leave() {
+	if c.entry == nil {
 		return
 	}
-	b := s.Board
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.leaving = slices.DeleteFunc(b.leaving, func(l *leaver) bool { return l == s.mine })
-	b.size.Add(-1)
-	s.mine.awaits = nil
-	close(s.mine.done)
-	s.mine = nil
+	r := c.Registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.draining = slices.DeleteFunc(r.draining, func(l *drainingConn) bool { return l == c.entry })
+	r.size.Add(-1)
+	c.entry.awaits = nil
+	close(c.entry.done)
+	c.entry = nil
 }
 
-// Await waits until no other connection has older batches for some partitions, but no longer than
-// GiveUp. It fails only if the connection has ended.
-func (s *Seat) Await(parts []wire.ProducePartition) error {
-	if s.Board.size.Load() == 0 {
+// Await waits until no other connection has older batches for the given partitions, but no longer than GiveUp. It
+// fails only if the connection has ended.
+func (c *Conn) Await(parts []wire.ProducePartition) error {
+	if c.Registry.size.Load() == 0 {
 		return nil
 	}
-	giveUp := time.After(s.Client.Common.GiveUp)
+	giveUp := time.After(c.Client.Common.GiveUp)
 	for {
-		older, inCircle := s.older(parts)
+		older, wouldDeadlock := c.older(parts)
 		if older == nil {
 			return nil
 		}
-		if inCircle {
-			s.Leave()
+		if wouldDeadlock {
+			c.Leave()
 		}
-		if s.Client.Conn.Wait(older.done, giveUp) != nil {
-			s.older(nil)
-			return s.Client.Ctx.Err()
+		if c.Client.Conn.Wait(older.done, giveUp) != nil {
+			c.older(nil) // this connection waits for no other now
+			return c.Client.Ctx.Err()
 		}
 	}
 }
 
-// older returns a connection with older batches, nil if there is none. It records that this one waits for it,
-// unless the two would wait for each other.
-func (s *Seat) older(parts []wire.ProducePartition) (older *leaver, inCircle bool) {
-	b := s.Board
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// older returns a connection that has older batches for the given partitions, or nil. It records that this
+// connection waits for that one, unless they would wait for each other.
+func (c *Conn) older(parts []wire.ProducePartition) (older *drainingConn, wouldDeadlock bool) {
+	r := c.Registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for i := 0; i < len(parts) && older == nil; i++ {
-		at := s.placeOf(&parts[i])
-		n := slices.IndexFunc(b.leaving, func(l *leaver) bool { return l.places[at] })
-		if n >= 0 && (s.mine == nil || !s.mine.places[at]) {
-			older = b.leaving[n]
+		at := c.partitionOf(&parts[i])
+		n := slices.IndexFunc(r.draining, func(l *drainingConn) bool { return l.partitions[at] })
+		if n >= 0 && (c.entry == nil || !c.entry.partitions[at]) {
+			older = r.draining[n]
 		}
 	}
-	if s.mine == nil {
+	if c.entry == nil {
 		return older, false
 	}
-	s.mine.awaits = nil
+	c.entry.awaits = nil
 	for l := older; l != nil; l = l.awaits {
-		if l == s.mine {
+		if l == c.entry {
 			return older, true
 		}
 	}
-	s.mine.awaits = older
+	c.entry.awaits = older
 	return older, false
 }

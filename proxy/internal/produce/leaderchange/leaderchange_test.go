@@ -32,15 +32,15 @@ func (waiter) Wait(changed <-chan struct{}, giveUp <-chan time.Time) error {
 func TestLeadersSwap(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var board Board
-		seat := func() *Seat {
+		var registry Registry
+		connect := func() *Conn {
 			c := &step.Client{Common: &step.Common{GiveUp: time.Minute, Log: zap.NewNop()}, Conn: waiter{}, Ctx: t.Context()}
 			c.SetName("a client")
-			return &Seat{Board: &board, Client: c}
+			return &Conn{Registry: &registry, Client: c}
 		}
 		parts := []wire.ProducePartition{{Index: 0}, {Index: 1}}
 		passed := make(chan string, 4)
-		write := func(name string, s *Seat, to []wire.ProducePartition) {
+		write := func(name string, s *Conn, to []wire.ProducePartition) {
 			go func() {
 				if err := s.Await(to); err != nil {
 					t.Error(err)
@@ -59,10 +59,10 @@ func TestLeadersSwap(t *testing.T) {
 				t.Fatalf("%s: %v go on, want %v", when, got, want)
 			}
 		}
-		a, b := seat(), seat()
+		a, b := connect(), connect()
 		a.Moved(&parts[0])
 		b.Moved(&parts[1])
-		write("new", seat(), parts[1:])
+		write("new", connect(), parts[1:])
 		write("b", b, parts)
 		expect("b still has older batches while it waits")
 		write("a", a, parts)

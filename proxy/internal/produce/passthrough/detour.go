@@ -13,28 +13,28 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// The resolver can't settle a slot whose partition another broker leads, or whose topic the user may not read.
-// Then these are tried in turn:
+// The resolver can't find out what a slot holds if another broker leads its partition, or if the user may not read
+// the topic. Then Oncegate tries two things, in this order:
 //
-//  1. A slot that nobody writes into is empty, and can be closed.
-//  2. The slot's own writer may be about to settle it.
+//  1. It closes the slot. That works if nobody writes into the slot, which is then empty.
+//  2. It waits a little, since the batch that has claimed the slot may be about to get its response.
 //
-// If both fail, the records are stored again, and counted: a duplicate is better than a loss.
+// If both fail, the records are stored again, and counted. A duplicate is better than a loss.
 
 var (
 	slotElsewhere = notices.Notice{
-		What:   "a message is stored again: nobody knows whether its first attempt is stored, and that went to a broker to which this connection of its client has no login",
+		What:   "a retry may be stored twice: its first attempt went to another broker, and Oncegate has no user of its own to look there",
 		Remedy: "let a message always go to the same partition, as a record key does; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
 	}
 	slotUnreadable = notices.Notice{
-		What:   "a message is stored again: nobody knows whether its first attempt is stored, and the client's user may not read the topic",
+		What:   "a retry may be stored twice: the client's user may not read the topic",
 		Remedy: "give the client's user READ on the topic",
 	}
 )
 
-// Detour takes one batch around the slots that its client's login can't reach.
+// Detour handles the slots of one batch that its client's login can't reach.
 type Detour struct {
-	// Stale is set after a turn if the batch's keys have to be looked up again.
+	// Stale is set after a turn if the batch's ids have to be looked up again.
 	Stale bool
 
 	pauses    backoff.Pauses
@@ -42,11 +42,11 @@ type Detour struct {
 	abandoned []keys.Slot
 }
 
-// settlesWithin is how long after its claim a slot's own writer is waited for.
+// settlesWithin is how long after a claim Oncegate waits for the batch that has made it.
 const settlesWithin = time.Second
 
-// Take gets on with the slot of a batch's verdict, into which the batch has not written. Afterwards the batch
-// must be submitted again.
+// Take closes the slot of a batch's verdict, or waits for it, or abandons it. The batch must not have written into
+// the slot. Afterwards the batch needs a new verdict.
 func (d *Detour) Take(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
 	l.store.Withdraw(kb)
 	closed, err := l.close(ctx, kb)
@@ -60,8 +60,8 @@ func (d *Detour) Take(ctx context.Context, l *Login, kb *keyed.Batch, why resolv
 	return ctx.Err()
 }
 
-// CloseUnused closes the slot of a batch's verdict if the batch has claimed it before it set other keys free.
-// Records behind those must not be stored before them.
+// CloseUnused closes the slot of a batch's verdict if the batch had claimed it before it freed other ids. The slot's
+// records come after those with the freed ids, so they must not be stored first.
 func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
 	if !l.IsPassthrough() || !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
 		return false, nil
@@ -69,8 +69,8 @@ func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, 
 	return l.close(ctx, kb)
 }
 
-// wait pauses if a claim is young, and reports whether it did. The first pause does not depend on the
-// claim's time, which may be from another clock.
+// wait pauses if a claim is recent, and reports whether it did. The first pause does not depend on the claim's time,
+// which may come from another machine's clock.
 func (d *Detour) wait(ctx context.Context, claimed time.Time) bool {
 	if d.began.IsZero() {
 		d.began = time.Now()
@@ -86,25 +86,27 @@ func (d *Detour) wait(ctx context.Context, claimed time.Time) bool {
 	return d.pauses.Wait(ctx, until)
 }
 
-// close sets the keys of the verdict's slot free if the shared store knows of nobody who writes there.
+// close closes the verdict's slot and frees its ids, if the shared store knows of no writer there.
 func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
 	if kb.UseSlot(kb.Verdict.Claim.Slot) { // the batch has claimed the slot itself
 		l.store.Refused(kb)
 	}
-	if closed, err = l.store.CloseSlot(ctx, kb); closed && err == nil {
+	closed, err = l.store.CloseSlot(ctx, kb)
+	if closed && err == nil {
 		l.keys.NoteSlotMarks(kb, nil, step.UnknownOffset)
 		kb.SlotUnreadable = true
 	}
 	return closed, err
 }
 
-// Abandon lets the records of a batch's verdict be stored again, and says why.
+// Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
 func (d *Detour) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 	kb.SlotUnreadable = true
 	slot := kb.Verdict.Claim.Slot
-	// A shared store names the slot again if the next claim overtakes the news that its keys are free.
+	// A shared store returns the slot again if the next claim overtakes the update that frees its ids.
 	isCounted := l.store.IsShared() && slices.Contains(d.abandoned, slot)
-	if n := l.store.Abandon(kb); n > 0 && !isCounted {
+	n := l.store.Abandon(kb)
+	if n > 0 && !isCounted {
 		d.abandoned = append(d.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
 		notice := slotUnreadable

@@ -14,7 +14,7 @@ import (
 // backlog is the number of waiting batches at which a client is falling behind.
 const backlog = 16
 
-// joiner stands for the batches of a connection that get the same answer from MayJoin.
+// joiner identifies the batches of a connection for which MayJoin has the same result.
 type joiner struct {
 	topic      uint32 // its handle
 	idempotent bool
@@ -24,16 +24,17 @@ func (l *Login) joinerOf(part *wire.ProducePartition) joiner {
 	return joiner{l.client.Topics.Known(part.Topic, part.TopicID), part.Batch.ProducerID >= 0}
 }
 
-// MayJoin reports whether batch i may be joined from several of the client's, after Admit. waiting is the number
-// of all parts in its group. lends says whether it is written with its client's producer id.
+// MayJoin reports whether batch i may be joined from several of the client's batches. Admit must be called first.
+// waiting is the number of all parts in its group. reusesClientID says whether it is written under the client's
+// producer id.
 //
-// Only the log shows whether a part of a joined batch is stored. So with the client's producer id or login, a user
-// that may not read gets a slot for each batch. There are two exceptions. With acks=0, the client never sends one
-// again. And without a producer id it could fall behind without end; a lost answer then causes duplicates, as with
-// Kafka alone.
-func (l *Login) MayJoin(i, waiting int, lends bool) (may bool, err error) {
+// Only the log shows whether a part of a joined batch is stored. So if Oncegate uses the client's producer id or
+// login, and the user may not read, each batch gets its own slot. There are two exceptions. A client with acks=0
+// never retries. And a client without a producer id could fall behind without end. So its backlog is joined, and a
+// lost response then causes duplicates, as with Kafka alone.
+func (l *Login) MayJoin(i, waiting int, reusesClientID bool) (may bool, err error) {
 	part := &l.view.Partitions[i]
-	if !l.IsPassthrough() && !lends || l.view.Acks == 0 || part.Batch.ProducerID < 0 && waiting >= backlog {
+	if !l.IsPassthrough() && !reusesClientID || l.view.Acks == 0 || part.Batch.ProducerID < 0 && waiting >= backlog {
 		return true, nil
 	}
 	by := l.joinerOf(part)
@@ -41,12 +42,10 @@ func (l *Login) MayJoin(i, waiting int, lends bool) (may bool, err error) {
 	if known {
 		return may, nil
 	}
-	if lends {
+	if reusesClientID {
 		may, known, err = l.mayDescribe(part)
-	} else if may, known = l.ask.ListsRead(i); !known {
-		const behindTheEnd = math.MaxInt64
-		may, err = l.ask.LogOf(i).MayRead(l.client.Ctx, behindTheEnd)
-		known = err == nil
+	} else {
+		may, known, err = l.mayRead(i)
 	}
 	if !known {
 		return false, err
@@ -54,17 +53,29 @@ func (l *Login) MayJoin(i, waiting int, lends bool) (may bool, err error) {
 	if l.joins == nil || len(l.joins) >= ask.MaxConfirmed {
 		l.joins = make(map[joiner]bool)
 	}
-	if l.joins[by] = may; !may {
+	l.joins[by] = may
+	if !may {
 		l.client.NoticeOnce(notices.Notice{
-			What:   "the waiting requests of a client are decided one by one, which is slow, since its user may not read a topic with a rule",
+			What:   "a client is slow: Oncegate can't join its batches, since its user may not read the topic",
 			Remedy: "give the user that the brokers see READ on the topic", Topic: l.client.Topics.NameOf(by.topic),
 		})
 	}
 	return may, nil
 }
 
-// mayDescribe reports whether the broker names a partition's producers, which needs READ. A new process
-// finds the batches of a lent producer id in that way. known is false if the broker can't tell just now.
+// mayRead reports whether the client's user may read the topic of batch i. known is false after an error.
+func (l *Login) mayRead(i int) (may, known bool, err error) {
+	if may, known := l.ask.ListsRead(i); known {
+		return may, true, nil
+	}
+	const afterTheEnd = math.MaxInt64
+	may, err = l.ask.LogOf(i).MayRead(l.client.Ctx, afterTheEnd)
+	return may, err == nil, err
+}
+
+// mayDescribe reports whether the broker answers DescribeProducers for a partition, which needs READ. After a
+// restart, Oncegate uses that request to find the batches under a client's producer id. known is false if the broker
+// can't tell just now.
 func (l *Login) mayDescribe(part *wire.ProducePartition) (may, known bool, err error) {
 	version, err := l.ask.Newest(kmsg.DescribeProducers)
 	if version < 0 || err != nil {
@@ -84,7 +95,7 @@ func (l *Login) mayDescribe(part *wire.ProducePartition) (may, known bool, err e
 	return code == wire.None, produceerr.OfCode(code).Retry == produceerr.Never, nil
 }
 
-// KeepsApart reports whether MayJoin would refuse a batch, however many wait.
+// KeepsApart reports whether MayJoin would refuse a batch, no matter how many batches wait.
 func (l *Login) KeepsApart(part *wire.ProducePartition) bool {
 	if l.joins == nil || part.Batch.ProducerID < 0 {
 		return false

@@ -1,9 +1,9 @@
-// Package passthrough lets keys work for a client that logs in to the broker itself. Oncegate then has no
-// rights of its own. All that it asks, reads or writes for the client goes over the client's connection.
+// Package passthrough lets rules work for a client that logs in to the broker itself. Oncegate then has no user of
+// its own. Every request that it makes for the client goes over the client's connection.
 //
-// That has two consequences. No broker sees a batch whose keys are all known, so the client's right to
-// write is checked before its keys are looked at (this file). And some slots can't be reached, since
-// another broker leads them or the user may not read (detour.go).
+// That has two consequences. First, no broker sees a batch that has only repeats. So Oncegate checks the client's
+// right to write before it looks up any id (this file). Second, some slots can't be reached, because another broker
+// leads their partition or the user may not read (detour.go).
 package passthrough
 
 import (
@@ -19,8 +19,8 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Login is the login of one connection. Unless a method says otherwise, it is for the goroutine that reads
-// the requests.
+// Login knows what the login of one connection can do. Unless a method says otherwise, only the goroutine that reads
+// the requests may call it.
 type Login struct {
 	keys   *keyed.Keys
 	store  keyed.KeyStore
@@ -29,9 +29,9 @@ type Login struct {
 	view   *step.View
 	ask    *ask.Broker
 
-	noTopicIDs bool              // the broker has told none
-	untold     map[[16]byte]bool // the topics of which the broker does not tell this user whether they are compacted
-	joins      map[joiner]bool   // see MayJoin
+	noTopicIDs    bool              // the broker returns no topic ids
+	policyUnknown map[[16]byte]bool // the topics whose cleanup.policy this user may not see
+	joins         map[joiner]bool   // see MayJoin
 }
 
 // Init prepares l for a client, whose requests are read into view. All connections share sent.
@@ -45,11 +45,11 @@ func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.
 // IsPassthrough reports whether the client logs in to the broker itself.
 func (l *Login) IsPassthrough() bool { return l.client.SASLPassthrough.Load() }
 
-// Why Admit does not let a rule be applied.
+// Admit returns these errors if a rule can't be applied.
 var (
-	ErrNoLogin    = errors.New("the client has not logged in, so the broker will end its connection")
-	ErrNoTopicIDs = errors.New("the brokers give topics no ids")
-	ErrUntold     = errors.New("the broker does not tell whether the topic is compacted")
+	ErrNoLogin       = errors.New("the client has not logged in, so the broker will end its connection")
+	ErrNoTopicIDs    = errors.New("the brokers give topics no ids")
+	ErrPolicyUnknown = errors.New("the broker does not tell whether the topic is compacted")
 )
 
 var noRebuild = notices.Notice{
@@ -57,8 +57,8 @@ var noRebuild = notices.Notice{
 	Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, and remove the setting; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
 }
 
-// Admit must succeed before the keys of batch i are looked at. So a client that may not write learns
-// nothing of them, and claims none. Its error is then an ask.Refusal.
+// Admit must succeed before the ids of batch i are looked up. So a client that may not write learns nothing about
+// them, and claims none. The error for such a client is an ask.Refusal.
 func (l *Login) Admit(i int, rule *keyed.Rule) error {
 	if !l.IsPassthrough() {
 		if l.view.Acks == 0 && l.client.Common.Cluster.Guarded() { // with acks, the broker has ended the connection by now
@@ -72,17 +72,19 @@ func (l *Login) Admit(i int, rule *keyed.Rule) error {
 	if l.noTopicIDs {
 		return ErrNoTopicIDs
 	}
-	if err := l.ask.MayWrite(i); errors.Is(err, ask.ErrUnstampable) {
+	err := l.ask.MayWrite(i)
+	if errors.Is(err, ask.ErrUnstampable) {
 		l.noTopicIDs = true
 		return ErrNoTopicIDs
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return l.learnPolicy(i, rule)
 }
 
-// learnPolicy finds out whether batch i's topic is compacted, if that matters to the rule. If the broker does
-// not tell, a rule by content is enforced as the user has asked. Others are not applied.
+// learnPolicy finds out whether batch i's topic is compacted, if that matters to the rule. The broker may refuse to
+// say so. Then a rule by content is enforced as the user has asked, and other rules are not applied.
 func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 	if rule.By == records.ByHeader {
 		return nil
@@ -92,34 +94,35 @@ func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 	if identity := rule.Identity(id); !identity.SkipsCompacted() {
 		return nil
 	}
-	if l.untold[id] {
-		return ErrUntold
+	if l.policyUnknown[id] {
+		return ErrPolicyUnknown
 	}
 	_, err := l.keys.IsCompacted(id, func() (bool, error) {
-		compacted, told, err := l.ask.ViewLog(i).Compacts(l.client.Ctx)
+		compacted, isKnown, err := l.ask.ViewLog(i).Compacts(l.client.Ctx)
 		switch {
-		case told || err != nil && !upstream.IsFinal(err):
+		case isKnown || err != nil && !upstream.IsFinal(err):
 			return compacted, err
 		case rule.By != records.ByContent:
-			return false, ErrUntold
+			return false, ErrPolicyUnknown
 		}
 		l.client.Notice(notices.Notice{
-			What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be left out",
+			What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be skipped",
 			Remedy: "give the clients' users DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule",
 			Topic:  l.client.Topics.Name(part.Topic, part.TopicID),
 		})
 		return false, nil
 	})
-	if err == ErrUntold {
-		if l.untold == nil || len(l.untold) >= ask.MaxConfirmed {
-			l.untold = make(map[[16]byte]bool)
+	if err == ErrPolicyUnknown {
+		if l.policyUnknown == nil || len(l.policyUnknown) >= ask.MaxConfirmed {
+			l.policyUnknown = make(map[[16]byte]bool)
 		}
-		l.untold[id] = true
+		l.policyUnknown[id] = true
 	}
 	return err
 }
 
-// CodeOf returns the broker's own error for a batch on which no decision could be made, or wire.None.
+// CodeOf returns the error code that the broker would give to a batch whose decision has failed with err, or
+// wire.None.
 func (l *Login) CodeOf(err error) int16 {
 	var refusal ask.Refusal
 	switch {

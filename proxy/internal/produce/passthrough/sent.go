@@ -8,57 +8,56 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 )
 
-// A shared store does not say which other keys are pending in a slot. So a retry has to read the log, and
-// many producers may not. But the Oncegate that has claimed the keys knows them all. If a retry brings
-// exactly these, the broker's success proves as much as it would have for the first batch.
+// A shared store does not say which other ids are pending in a slot. So a retry has to read the log, and many
+// producers may not read. But the Oncegate that has claimed the ids knows them all. If a retry has exactly these
+// ids, the broker's acknowledgement proves as much as it would have for the first attempt.
 
-// Sent remembers which keys were sent into new slots, until the broker says that they are stored. The zero
-// value is ready for use.
+// Sent remembers which ids were sent into new slots, until the broker acknowledges them. The zero value is ready for
+// use.
 type Sent struct {
 	mu    sync.Mutex
-	slots map[keys.Slot]keySet
+	slots map[keys.Slot]idSet
 }
 
 // maxSent is how many slots are remembered. Beyond that, all are forgotten.
 const maxSent = 20_000
 
-// keySet stands for some keys, in any order.
-type keySet struct {
+// idSet is a digest of a set of ids. Their order does not matter.
+type idSet struct {
 	count int
 	sum   keys.Key
 }
 
-// writtenKeys returns the keys that are written for a batch's verdict.
-func writtenKeys(kb *keyed.Batch) (set keySet) {
+// writtenIDs returns the ids that are written for a batch's verdict.
+func writtenIDs(kb *keyed.Batch) (set idSet) {
 	for _, i := range kb.Verdict.Write {
 		key := kb.Records[i].Key
-		set = keySet{set.count + 1, keys.Key{set.sum[0] + key[0], set.sum[1] + key[1]}}
+		set = idSet{set.count + 1, keys.Key{set.sum[0] + key[0], set.sum[1] + key[1]}}
 	}
 	return set
 }
 
-// writesOwnClaim reports whether a batch writes all keys that it has claimed for its new slot, and nothing
-// else.
-func writesOwnClaim(kb *keyed.Batch) bool {
+// writesWholeClaim reports whether a batch writes all ids that it has claimed for its new slot, and nothing else.
+func writesWholeClaim(kb *keyed.Batch) bool {
 	v := &kb.Verdict
 	return v.Claim.Slot == kb.NewSlot && len(v.Write) == len(v.Claim.Records())
 }
 
 // Sending is called before the records of a batch's verdict are written.
 func (l *Login) Sending(kb *keyed.Batch) {
-	if !l.IsPassthrough() || !l.store.IsShared() || !writesOwnClaim(kb) {
+	if !l.IsPassthrough() || !l.store.IsShared() || !writesWholeClaim(kb) {
 		return
 	}
-	set := writtenKeys(kb)
+	set := writtenIDs(kb)
 	l.sent.mu.Lock()
 	defer l.sent.mu.Unlock()
 	if l.sent.slots == nil || len(l.sent.slots) >= maxSent {
-		l.sent.slots = make(map[keys.Slot]keySet)
+		l.sent.slots = make(map[keys.Slot]idSet)
 	}
 	l.sent.slots[kb.NewSlot] = set
 }
 
-// Answered is told the broker's answer to these records. Any goroutine may call it.
+// Answered is called with the broker's response to the records of a batch's verdict. Any goroutine may call it.
 func (l *Login) Answered(kb *keyed.Batch, m produceerr.Meaning) {
 	switch {
 	case !l.IsPassthrough():
@@ -71,11 +70,11 @@ func (l *Login) Answered(kb *keyed.Batch, m produceerr.Meaning) {
 	}
 }
 
-// IsWhole reports whether the records of a batch's verdict are all that were claimed for their slot. In
-// memory, the verdict itself says so.
+// IsWhole reports whether the records of a batch's verdict are all those that were claimed for their slot. It is
+// needed only with a shared store. With ids in memory, the verdict itself says so.
 func (l *Login) IsWhole(kb *keyed.Batch) bool {
 	l.Sending(kb)
-	set := writtenKeys(kb)
+	set := writtenIDs(kb)
 	l.sent.mu.Lock()
 	defer l.sent.mu.Unlock()
 	sent, known := l.sent.slots[kb.Verdict.Claim.Slot]

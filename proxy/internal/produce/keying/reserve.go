@@ -16,12 +16,17 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// reserveSlot finds a new slot for a batch. The slot is used once keys are claimed for it.
+// reserveSlot reserves a new slot for a batch, under one of Oncegate's producer ids. The slot is used up once ids
+// are claimed for it.
 func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err error) {
 	part := &s.view.Partitions[kb.Index]
-	for again := true; again; again = s.pids.HandlesAt != s.client.Topics.Version() {
+	for { // until the table of topics has not changed meanwhile
 		s.pids.HandlesAt = s.client.Topics.Version()
-		st.Place.Topic, st.Place.Partition = s.client.Topics.Handle(part.Topic, part.TopicID), part.Index
+		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
+		st.Place.Partition = part.Index
+		if s.pids.HandlesAt == s.client.Topics.Version() {
+			break
+		}
 	}
 	at := topics.Partition{Topic: st.Place.Topic, Index: part.Index}
 	from, err := s.logEndOf(kb.Topic, at)
@@ -29,15 +34,17 @@ func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err
 		err = s.pids.Ensure()
 	}
 	if err == nil {
-		err = s.takeKeyedLane(kb, st, at)
+		err = s.reserveSequence(kb, st, at)
 	}
 	return keys.Slot{Topic: s.client.Topics.ID(part.Topic, part.TopicID), Partition: part.Index, ProducerID: st.Slot.ProducerID, Epoch: st.Slot.Epoch, First: st.Slot.First, From: from}, err
 }
 
-// takeKeyedLane finds a lane for a batch with keys. It prefers a free lane, then a parked one that
-// can go on, then another producer, and then it waits. ReserveSlot would give up the producers of
-// parked lanes.
-func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partition) error {
+// reserveSequence reserves the next sequence numbers of one of the connection's producers. A producer's sequence
+// counter for a partition is parked while nobody knows whether its last slot is filled.
+//
+// It prefers a free counter, then a parked one that can go on, then a new producer. Otherwise it waits. It avoids
+// Producers.ReserveSlot, which would retire the producer ids of parked counters.
+func (s *Step) reserveSequence(kb *keyed.Batch, st *step.Stamp, at topics.Partition) error {
 	for {
 		parked := 0
 		for _, p := range s.pids.All() {
@@ -57,11 +64,12 @@ func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partitio
 		if parked >= producerids.MaxInFlight || s.ask.Unstampable() {
 			return s.pids.ReserveSlot(st, true)
 		}
-		err := s.pids.Ensure() // it gives back those that are spoiled
+		err := s.pids.Ensure() // it gives back the retired producer ids
 		switch {
 		case err != nil:
 		case len(s.pids.All()) < producerids.MaxInFlight:
-			if err = s.pids.Add(); err == ask.ErrUnstampable { // the producers that the session has must do
+			err = s.pids.Add()
+			if err == ask.ErrUnstampable { // the connection's present producers have to be enough
 				return s.pids.ReserveSlot(st, true)
 			}
 		default:
@@ -73,8 +81,8 @@ func (s *Step) takeKeyedLane(kb *keyed.Batch, st *step.Stamp, at topics.Partitio
 	}
 }
 
-// unpark reads the slot at which a lane is parked. If it is not filled, the producer is given up.
-// unpark returns false if the batch has yet to write into all such slots.
+// unpark reads the slot at which one sequence counter is parked. If the slot is not filled, it retires the producer
+// id. It returns false if the batch still has to write into all such slots.
 func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 	for _, p := range s.pids.All() {
 		slot, from, is := p.Parked(at)
@@ -95,8 +103,9 @@ func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 	return false
 }
 
-// noteFilled lets the lane go on that is parked at the slot of a batch from the log. If Kafka has no
-// idempotence, Oncegate checks the sequences itself, and does not see what others have written.
+// noteFilled unparks the sequence counter that waits at the slot of held, which is a batch in the log. It does
+// nothing if Kafka has no idempotence. Oncegate then checks the sequence numbers itself, and does not see what
+// others have written.
 func (s *Step) noteFilled(at topics.Partition, held []byte) {
 	if held == nil || s.cfg.Dialer.Emulates() {
 		return

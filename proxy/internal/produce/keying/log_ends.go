@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// maxRemembered is how many partitions a connection remembers in each of its sets. Beyond that, it forgets all.
+// maxRemembered is how many entries a set holds. When a set is full, it is emptied.
 const maxRemembered = 100_000
 
 // set holds partitions, or the producers in them. The zero value is ready for use.
@@ -26,32 +26,32 @@ func (s *set[K]) add(key K) {
 	(*s)[key] = true
 }
 
-// logEndOf returns an offset that the next batch of a partition can't lie before.
+// logEndOf returns a lower bound for the offset of a partition's next batch.
 func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err error) {
 	from, known := s.cfg.Keys.LogEnd(at)
 	if known {
-		s.noticeEarlier(topic, at, from)
+		s.report.noticeLostIDs(topic, at, from)
 		return from, nil
 	}
 	s.conn.Flush()
-	from, err = s.askEnds(topic, at)
+	from, err = s.listEndOffsets(topic, at)
 	if err != nil && !s.login.IsPassthrough() && s.client.Ctx.Err() == nil { // another broker may lead the partition
 		from, err = s.ask.Log(topic, at.Index).End(s.client.Ctx)
 	}
 	if s.login.IsPassthrough() && errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
-		return 0, ask.Forbidden // who may write may ask this
+		return 0, ask.Forbidden // a user that may write may also list offsets
 	}
 	if err == nil {
-		s.noticeEarlier(topic, at, from)
+		s.report.noticeLostIDs(topic, at, from)
 		s.cfg.Keys.NoteLogEnd(at, from)
 	}
 	return from, err
 }
 
-// askEnds asks the connection's broker for the end of a partition. The same request asks for the topic's other
-// partitions there, since some clients send only one partition in each of their requests.
-func (s *Step) askEnds(topic string, at topics.Partition) (end int64, err error) {
-	indexes := append(s.coldBeside(topic, at), at.Index)
+// listEndOffsets asks the connection's broker for the end offset of a partition. The same request asks for the topic's
+// other partitions on that broker, since some clients send only one partition in each request.
+func (s *Step) listEndOffsets(topic string, at topics.Partition) (end int64, err error) {
+	indexes := append(s.otherUnknownEnds(topic, at), at.Index)
 	resp, err := s.ask.SendIfOffered(s.client.Ctx, kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, kafkalog.Newest, indexes...))
 	if err != nil {
 		return 0, err
@@ -76,9 +76,9 @@ func (s *Step) askEnds(topic string, at topics.Partition) (end int64, err error)
 	return end, err
 }
 
-// coldBeside returns the other partitions whose ends are not known, and which have the same leader as at. It
-// leaves out those that the broker has refused, or each miss would ask for all of them again.
-func (s *Step) coldBeside(topic string, at topics.Partition) (indexes []int32) {
+// otherUnknownEnds returns the other partitions that have the same leader as at, and whose end offsets are not known. It
+// omits those that the broker has refused. Otherwise each miss would ask for all of them again.
+func (s *Step) otherUnknownEnds(topic string, at topics.Partition) (indexes []int32) {
 	ours, ok := s.cfg.Cluster.Leader(topic, at.Index)
 	if !ok || s.endRefused[at] {
 		return nil
