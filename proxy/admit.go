@@ -18,69 +18,75 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/relay"
 )
 
-// accepted takes a connection from a listener.
+// accepted takes over a new connection from a listener. It does not block.
 func (p *Proxy) accepted(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
 	p.writers.Arrives()
-	go p.welcome(conn, e, link)
+	go p.serveConn(conn, e, link)
 }
 
-// welcome serves a client connection. It stays on the connection's stack, so it leaves the details
-// to other functions.
-func (p *Proxy) welcome(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
+// serveConn serves a client connection. Its stack frame lives as long as the connection, so it leaves
+// the details to other functions.
+func (p *Proxy) serveConn(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
 	defer p.writers.Departs()
-	peer.Narrow(conn) // the relay widens it if the connection is fast
+	peer.Narrow(conn) // a small receive buffer; the relay widens it if the connection is fast
 	host, redirected := peer.HostOf(conn), p.listeners.IsRedirected(conn)
 	if redirected {
-		if e = p.listeners.Destination(p.ctx, conn); e == nil {
+		e = p.listeners.Destination(p.ctx, conn)
+		if e == nil {
 			conn.Close()
 			return
 		}
-		host = peer.Loopback // the same client may come by IPv4 and by IPv6
+		host = peer.Loopback // the same client may connect over both IPv4 and IPv6
 	}
-	of, ok := p.joinShare(host)
+	share, ok := p.joinShare(host)
 	if !ok {
 		conn.Close()
 		return
 	}
-	defer p.shares.Leave(host, of)
-	if !p.shakeHands(conn, e) {
+	defer p.shares.Leave(host, share)
+	if !p.handshakeTLS(conn, e) {
 		conn.Close()
 		return
 	}
-	if s := p.admit(relay.Accepted{Socket: conn, Link: link, Endpoint: e, Host: host, Share: of, Redirected: redirected}); s != nil {
-		defer p.leave(s)
-		s.Run()
+	from := relay.Accepted{Socket: conn, Link: link, Endpoint: e, Host: host, Share: share, Redirected: redirected}
+	s := p.admit(from)
+	if s == nil {
+		return
 	}
+	defer p.removeSession(s)
+	s.Run()
 }
 
-// joinShare counts a new connection of a machine, unless it has too many.
+// joinShare counts a new connection from host. It returns false if that machine already has half of
+// MAX_CONNECTIONS. Oncegate's own machine has no share and no such limit.
 func (p *Proxy) joinShare(host string) (*budget.Share, bool) {
 	if host == peer.Loopback {
 		return nil, true
 	}
-	of, ok := p.shares.Join(host, (p.cfg.MaxConnections+1)/2)
+	share, ok := p.shares.Join(host, (p.cfg.MaxConnections+1)/2)
 	if !ok {
 		p.noteRefused(p.log, fmt.Sprintf("%s has half of MAX_CONNECTIONS=%d open", host, p.cfg.MaxConnections))
 	}
-	return of, ok
+	return share, ok
 }
 
-// handshakeFor limits a TLS handshake if FRAME_TIMEOUT sets no limit.
-const handshakeFor = 30 * time.Second
+// handshakeTimeout limits a TLS handshake if FRAME_TIMEOUT sets no limit.
+const handshakeTimeout = 30 * time.Second
 
-// shakeHands does the TLS handshake if the listener uses TLS. It reports whether conn can be served.
-func (p *Proxy) shakeHands(conn net.Conn, e *endpoint.Endpoint) bool {
+// handshakeTLS does the TLS handshake if the listener uses TLS. It reports whether conn can be served.
+func (p *Proxy) handshakeTLS(conn net.Conn, e *endpoint.Endpoint) bool {
 	encrypted, ok := conn.(peer.Handshaker)
 	if !ok {
 		return true
 	}
 	// Connections in their handshake don't count as sessions yet, so they need their own limit.
 	defer p.handshakes.Add(-1)
-	if n := p.handshakes.Add(1); p.cfg.MaxConnections > 0 && n > int64(p.cfg.MaxConnections) {
+	n := p.handshakes.Add(1)
+	if p.cfg.MaxConnections > 0 && n > int64(p.cfg.MaxConnections) {
 		p.noteRefused(p.log, fmt.Sprintf("MAX_CONNECTIONS=%d are open", p.cfg.MaxConnections))
 		return false
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.cfg.FrameTimeout, handshakeFor))
+	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.cfg.FrameTimeout, handshakeTimeout))
 	defer cancel()
 	err := encrypted.HandshakeContext(ctx)
 	if err != nil {
@@ -91,17 +97,18 @@ func (p *Proxy) shakeHands(conn net.Conn, e *endpoint.Endpoint) bool {
 	return err == nil
 }
 
-// admit returns a session, or nil if the connection is refused. The caller must call leave.
+// admit returns a session, or nil if the connection is refused. The caller must call removeSession.
 func (p *Proxy) admit(from relay.Accepted) *relay.Session {
 	s := relay.New(p.ctx, p.relay, from)
-	if !p.enter(s) {
+	if !p.addSession(s) {
 		s.Refuse()
 		return nil
 	}
 	return s
 }
 
-func (p *Proxy) enter(s *relay.Session) bool {
+// addSession registers a session. It returns false during a shutdown, and at MAX_CONNECTIONS.
+func (p *Proxy) addSession(s *relay.Session) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.common.Draining.Load() {
@@ -117,7 +124,7 @@ func (p *Proxy) enter(s *relay.Session) bool {
 	return true
 }
 
-func (p *Proxy) leave(s *relay.Session) {
+func (p *Proxy) removeSession(s *relay.Session) {
 	p.mu.Lock()
 	delete(p.sessions, s)
 	p.mu.Unlock()
@@ -132,7 +139,7 @@ func (p *Proxy) noteRefused(log *zap.Logger, why string) {
 	}
 }
 
-// allSessions returns the sessions, oldest first. So their order does not depend on a map.
+// allSessions returns the sessions, oldest first. Sorting makes the order deterministic.
 func (p *Proxy) allSessions() []*relay.Session {
 	p.mu.Lock()
 	all := slices.Collect(maps.Keys(p.sessions))

@@ -11,16 +11,16 @@ func (p *Proxy) Addr() net.Addr { return p.listeners.Addr() }
 // Bootstrap returns the address that clients use as bootstrap server.
 func (p *Proxy) Bootstrap() string { return p.listeners.Bootstrap() }
 
-// Broker is a broker and how it is, for a person to read.
+// Broker describes a broker and its state, for the status page.
 type Broker struct {
 	ID          int32
-	Address     string // Kafka's
+	Address     string // the address that the broker advertises
 	Port        int    // the port that clients of Oncegate use; 0 if none is left
 	Connections int    // client connections that lead to it now
-	Trouble     string // why clients can't reach it; "" if they can, as far as is known
+	Trouble     string // why clients can't reach it; "" if they can, as far as Oncegate knows
 }
 
-// Brokers returns the brokers by ascending id.
+// Brokers returns the brokers by ascending node id.
 func (p *Proxy) Brokers() []Broker {
 	known := p.listeners.Brokers()
 	all := make([]Broker, len(known))
@@ -46,8 +46,8 @@ func (p *Proxy) Deaf() error {
 	return nil
 }
 
-// Unreachable returns how long no client could be connected to a broker, and the error. It
-// returns zero and nil if the last attempt succeeded, or if there was none.
+// Unreachable returns for how long all attempts to connect a client to a broker have failed, and the
+// last error. It returns zero and nil if the last attempt succeeded, or if there was none.
 func (p *Proxy) Unreachable() (time.Duration, error) { return p.kafka.Unreachable() }
 
 // AuthenticatesClients reports whether clients have to log in to Oncegate.

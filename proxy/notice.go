@@ -4,19 +4,19 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/shortage"
 )
 
 // Notice says that protection is off or weaker than the user has asked for.
 type Notice struct {
-	At           time.Time // when it was first so
+	At           time.Time // when it was logged
 	What, Remedy string
-	// Whom it concerns, and a further name such as a header's. Each may be empty.
+	// Topic and ClientID say whom it concerns. Detail is a further name, such as a header's. Each may be
+	// empty.
 	Topic, ClientID, Detail string
 	More                    bool // it also concerns others, which are not listed
 }
 
-// Notices returns what Oncegate has said since its start, oldest first.
+// Notices returns the notices that Oncegate has logged since its start, oldest first.
 func (p *Proxy) Notices() []Notice {
 	said := p.common.Notices.All()
 	all := make([]Notice, len(said))
@@ -26,19 +26,20 @@ func (p *Proxy) Notices() []Notice {
 	return all
 }
 
-// noticeKernel says so if stamps are weaker on this system. lack is what peer.Probe has returned.
-func (p *Proxy) noticeKernel(lack error) {
-	if lack != nil && p.cfg.Stamp {
+// noticeKernel logs a notice if stamps protect less on this operating system. probeErr is the result of
+// peer.Probe.
+func (p *Proxy) noticeKernel(probeErr error) {
+	if probeErr != nil && p.cfg.Stamp {
 		p.common.Notices.Say(p.log, notices.Notice{
 			What:   "this system does not tell which answers a client has received; if a client without a producer id gives up just before its answer is written, its retry is stored twice",
 			Remedy: "run Oncegate on Linux 4.18 or newer, outside a sandbox such as gVisor, or set enable.idempotence=true in the clients",
-			Detail: lack.Error(),
+			Detail: probeErr.Error(),
 		})
 	}
 }
 
-// noticeLosses says so if Oncegate lacks what it needs to recognise repeats. The packages that
-// find this out know nothing of the status page.
+// noticeLosses logs a notice if Oncegate lacks what it needs to recognise repeats and retries. The
+// packages that find this out only count it, since they don't know the status page.
 func (p *Proxy) noticeLosses() {
 	say := func(lost uint64, n notices.Notice) {
 		if lost > 0 {
@@ -47,20 +48,20 @@ func (p *Proxy) noticeLosses() {
 	}
 	keys := p.keys.Stats()
 	_, _, unwritten := p.JournalStats()
-	shortage.Warn(&p.common.Notices, p.log, p.keys.RuleStats())
+	noticeForgottenIDs(&p.common.Notices, p.log, p.keys.RuleStats())
 	if p.keys != nil && p.keys.Store != nil {
-		keys.StoreLost += p.keys.Store.Stats().Losses // also if none of them were this Oncegate's
+		keys.StoreLost += p.keys.Store.Stats().Losses // counts even if the lost ids came from other Oncegates
 	}
 	say(keys.StoreLost, notices.Notice{
 		What:   "the window of ids is shorter than IDEMPOTENCY_WINDOW, since the shared store has lost some",
 		Remedy: "let the store write its data to disk (appendonly yes in Redis), and run a replica",
 	})
 	say(p.stats.KeysUnchecked.Load(), notices.Notice{
-		What:   "messages were stored although nobody knew whether their ids were stored before",
+		What:   "messages were stored without a check of their ids",
 		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for the check of their ids only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
 	})
 	say(p.receipts.TimesForgotten(), notices.Notice{
-		What:   "Oncegate has lost track of some batches without a producer id, so their retries may be stored twice",
+		What:   "Oncegate has forgotten some unacknowledged batches, so their retries may be stored twice",
 		Remedy: "the log says why: the user lacks READ on the topic, a batch is above 32 MiB before compression, or MEMORY_BUDGET_BYTES is too small",
 	})
 	say(unwritten+keys.Errors, notices.Notice{
@@ -69,7 +70,7 @@ func (p *Proxy) noticeLosses() {
 	})
 	if p.cfg.Dialer.Emulates() {
 		p.common.Notices.Say(p.log, notices.Notice{
-			What:   "Kafka's idempotence is not used, so Oncegate recognises retries alone; in rare cases, one is stored twice",
+			What:   "Kafka has no idempotence, so Oncegate checks sequence numbers itself; in rare cases, a retry is stored twice",
 			Remedy: "use sidecars, or a gateway with one replica; if Kafka has idempotence, remove UPSTREAM_IDEMPOTENCE=none",
 		})
 	}

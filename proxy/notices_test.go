@@ -58,7 +58,7 @@ func TestUnprotectedClientsAreNamed(t *testing.T) {
 		r := NewRig(t, func(c *proxy.Config) {
 			c.Dialer = upstream.NewDialer(upstream.Config{Idempotence: upstream.ByOncegate, Log: c.Log})
 		})
-		r.SaidOnce(t, "recognises retries alone", "one replica")
+		r.SaidOnce(t, "checks sequence numbers itself", "one replica")
 	})
 	t.Run("STAMP=off", func(t *testing.T) {
 		r := NewRig(t, func(c *proxy.Config) { c.Stamp = false })

@@ -1,10 +1,3 @@
-// Package proxy is the client side of Oncegate. It starts and stops, admits clients, and tells how
-// things stand. docs/design.md follows a batch through the packages below it:
-//
-//   - internal/listen has the ports, and internal/relay carries one connection's frames.
-//   - internal/produce takes each batch to its step: keying, stamping or tracking.
-//   - windows, outcome, keyed, lanes, writers and topics are what connections share. They hold the
-//     locks around the pure cores in dedup, and know no connection.
 package proxy
 
 import (
@@ -42,8 +35,7 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Config configures a Proxy. Optional fields name the default that their zero value stands
-// for.
+// Config configures a Proxy. The comment of an optional field says what its zero value means.
 type Config struct {
 	Dialer  *upstream.Dialer
 	Cluster *upstream.Cluster
@@ -57,18 +49,18 @@ type Config struct {
 	Redirected     bool   // the kernel redirects connections to Listen
 
 	MaxFrame       int           // bytes; a client that sends a larger request is disconnected
-	MemoryBudget   int64         // bytes for requests in flight; if they are used up, clients are not read
+	MemoryBudget   int64         // bytes for requests in flight; when they are used up, new requests wait
 	MaxConnections int           // client connections; 0 = no limit
 	FrameTimeout   time.Duration // how long a frame may stay half-sent
 	MaxIdle        time.Duration // how long a client connection may stay idle; 0 = no limit
-	GiveUp         time.Duration // how long Oncegate tries to repair a connection, or waits for an answer that no client waits for
+	GiveUp         time.Duration // how long Oncegate tries to repair a connection, or waits for a response after its client has gone
 
 	// Credentials holds the users that clients may log in as; nil if clients need not log in
 	// to Oncegate.
 	Credentials *credentials.File
 
-	// AdminRequests are further api keys that clients may use if Oncegate logs in to the
-	// brokers. Producing, consuming and asking for metadata is always allowed.
+	// AdminRequests are further api keys that clients may use if Oncegate logs in to the brokers. Clients
+	// may always produce, consume and ask for metadata.
 	AdminRequests []int16
 
 	CacheBytes int64 // memory for idle producers
@@ -76,8 +68,8 @@ type Config struct {
 	Stamp      bool
 	InDoubtTTL time.Duration    // how long a batch is remembered in case its client sends it again
 	Journal    *journal.Journal // keeps stamped batches in case the process is killed; nil for none
-	Keys       keyed.Config     // topics whose records are stored once by their key
-	Idle       time.Duration    // windows that are unused for so long go to the cold tier
+	Keys       keyed.Config     // the rules for topics whose messages have ids
+	Idle       time.Duration    // after this time without use, a producer's window moves to the cache of idle producers
 	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
 
 	// ClientIDs is the number of client ids for which retries and errors are counted
@@ -88,8 +80,8 @@ type Config struct {
 
 	// Network listens on an address; nil for TCP. It is set for TLS and in simulations.
 	Network func(addr string) (net.Listener, error)
-	// Jitter draws a random time from 0 to below its argument; nil for math/rand. It is set in
-	// simulations.
+	// Jitter returns a random duration that is at least 0 and less than its argument; nil for math/rand.
+	// It is set in simulations.
 	Jitter func(time.Duration) time.Duration
 }
 
@@ -109,16 +101,17 @@ type Proxy struct {
 	windows   *windows.Table
 	idle      *cold.Cache
 	receipts  *receipts.Table
-	keys      *keyed.Keys // nil if no topic has keys
+	keys      *keyed.Keys // nil if no topic has a rule
 	producers pidpool.Pool
 	writers   writers.Table
-	ends      *peer.Watch
-	contact   atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
+	ends      *peer.Watch // notices when a peer closes its connection
+	// connGeneration changes when a broker closes one of Oncegate's own connections.
+	connGeneration atomic.Uint64
 
 	ctx        context.Context
 	cancel     context.CancelFunc
 	serving    sync.WaitGroup // sessions
-	ticking    sync.WaitGroup
+	background sync.WaitGroup // tick, and the work that follows a start
 	shares     budget.Shares
 	handshakes atomic.Int64 // TLS handshakes under way
 
@@ -136,31 +129,54 @@ func Start(cfg Config) (*Proxy, error) {
 		cfg.Jitter = rand.N[time.Duration]
 	}
 	p := &Proxy{
-		cfg: cfg, log: cfg.Log, clock: clock.New(), budget: budget.New(cfg.MemoryBudget),
-		kafka:    endpoint.NewKafka(cfg.Dialer, cfg.Cluster, cfg.Bootstrap, cfg.Log),
-		receipts: receipts.New(receipts.Config{TTL: cfg.InDoubtTTL, Memory: cfg.MemoryBudget / 4, GiveUp: cfg.GiveUp, Journal: cfg.Journal, Dialer: cfg.Dialer, Log: cfg.Log}),
+		cfg:    cfg,
+		log:    cfg.Log,
+		clock:  clock.New(),
+		budget: budget.New(cfg.MemoryBudget),
+		kafka:  endpoint.NewKafka(cfg.Dialer, cfg.Cluster, cfg.Bootstrap, cfg.Log),
+		receipts: receipts.New(receipts.Config{
+			TTL:     cfg.InDoubtTTL,
+			Memory:  cfg.MemoryBudget / 4,
+			GiveUp:  cfg.GiveUp,
+			Journal: cfg.Journal,
+			Dialer:  cfg.Dialer,
+			Log:     cfg.Log,
+		}),
 		sessions: make(map[*relay.Session]struct{}),
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
-	p.common = &step.Common{Dialer: cfg.Dialer, Cluster: cfg.Cluster, Kafka: p.kafka, GiveUp: cfg.GiveUp, Clock: p.clock, Log: p.log, Stats: &p.stats}
+	p.common = &step.Common{
+		Dialer:  cfg.Dialer,
+		Cluster: cfg.Cluster,
+		Kafka:   p.kafka,
+		GiveUp:  cfg.GiveUp,
+		Clock:   p.clock,
+		Log:     p.log,
+		Stats:   &p.stats,
+	}
 	p.common.Notices.Unlisted = &counts.Of(&p.stats).Unlisted
-	p.common.DeadLetters = deadletter.NewWriter(deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}, &counts.Of(&p.stats).DeadLetters, p.log)
+	deadLetterKafka := deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}
+	p.common.DeadLetters = deadletter.NewWriter(deadLetterKafka, &counts.Of(&p.stats).DeadLetters, p.log)
 	var err error
-	if p.idle, err = cold.New(cfg.CacheBytes); err != nil {
+	p.idle, err = cold.New(cfg.CacheBytes)
+	if err != nil {
 		return nil, err
 	}
 	p.windows = windows.New(dedup.Options{Recall: p.idle.Recall, Demote: p.idle.Demote}, p.common.Clients.Wake)
-	if p.keys, err = keyed.New(cfg.Keys); err != nil {
+	p.keys, err = keyed.New(cfg.Keys)
+	if err != nil {
 		p.idle.Close()
 		return nil, err
 	}
-	left := p.receipts.Recover(p.kafka.Topics().Restore)
-	if p.ends, err = peer.NewWatch(); err != nil {
+	recovered := p.receipts.Recover(p.kafka.Topics().Restore)
+	p.ends, err = peer.NewWatch()
+	if err != nil {
 		p.keys.Close()
 		p.idle.Close()
 		return nil, err
 	}
-	if p.listeners, err = listen.New(p.listenConfig()); err != nil {
+	p.listeners, err = listen.New(p.listenConfig())
+	if err != nil {
 		p.keys.Close()
 		p.ends.Close()
 		p.idle.Close()
@@ -170,15 +186,20 @@ func Start(cfg Config) (*Proxy, error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	cfg.Cluster.Subscribe(p.listeners.Update)
 	cfg.Cluster.OnTopics(func(name string, id [16]byte) { p.kafka.Topics().Learn(name, id) })
-	// After a broker has closed the connection, producer ids may be given out again: a cluster
-	// that was wiped has the same cluster id.
-	cfg.Cluster.OnConnect(func(conn net.Conn) func() { return p.ends.Add(conn, func() { p.contact.Add(1) }) })
-	cfg.Dialer.Avoid(p.listeners.Own)
-	p.ticking.Go(p.tick)
-	p.ticking.Go(func() {
-		p.keys.RebuildFromTopics(p.ctx, cfg.Cluster, func(topic string) [16]byte { return p.kafka.Topics().ID([]byte(topic), [16]byte{}) }, p.log)
+	// When a broker closes a connection, the cluster may have been wiped. It would then keep its cluster
+	// id, but give out the same producer ids again.
+	cfg.Cluster.OnConnect(func(conn net.Conn) func() {
+		return p.ends.Add(conn, func() { p.connGeneration.Add(1) })
 	})
-	p.ticking.Go(func() { p.receipts.SendAgain(p.ctx, cfg.Cluster, left, func() { p.stats.Rescued.Add(1) }) })
+	cfg.Dialer.Avoid(p.listeners.Own)
+	p.background.Go(p.tick)
+	p.background.Go(func() {
+		topicID := func(topic string) [16]byte { return p.kafka.Topics().ID([]byte(topic), [16]byte{}) }
+		p.keys.RebuildFromTopics(p.ctx, cfg.Cluster, topicID, p.log)
+	})
+	p.background.Go(func() {
+		p.receipts.SendAgain(p.ctx, cfg.Cluster, recovered, func() { p.stats.Rescued.Add(1) })
+	})
 	p.noticeKernel(peer.Probe())
 	p.listeners.Start()
 	return p, nil
@@ -187,21 +208,49 @@ func Start(cfg Config) (*Proxy, error) {
 func (p *Proxy) listenConfig() listen.Config {
 	c := &p.cfg
 	return listen.Config{
-		Listen: c.Listen, AdvertisedHost: c.AdvertisedHost, BrokerBase: c.BrokerBase, BrokerCount: c.BrokerCount, Redirected: c.Redirected,
-		GiveUp: c.GiveUp, Network: c.Network, Kafka: p.kafka, Clock: p.clock, Log: p.log, Serve: p.accepted,
+		Listen:         c.Listen,
+		AdvertisedHost: c.AdvertisedHost,
+		BrokerBase:     c.BrokerBase,
+		BrokerCount:    c.BrokerCount,
+		Redirected:     c.Redirected,
+		GiveUp:         c.GiveUp,
+		Network:        c.Network,
+		Kafka:          p.kafka,
+		Clock:          p.clock,
+		Log:            p.log,
+		Serve:          p.accepted,
 	}
 }
 
 func (p *Proxy) relayConfig() *relay.Config {
 	c := &p.cfg
 	steps := &produce.Config{
-		Common: p.common, Stamp: c.Stamp, RaiseAcks: c.RaiseAcks, MemoryBudget: c.MemoryBudget,
-		Windows: p.windows, Receipts: p.receipts, Keys: p.keys, Journal: c.Journal, Producers: &p.producers, Writers: &p.writers, Ends: p.ends, ConnGeneration: &p.contact,
+		Common:         p.common,
+		Stamp:          c.Stamp,
+		RaiseAcks:      c.RaiseAcks,
+		MemoryBudget:   c.MemoryBudget,
+		Windows:        p.windows,
+		Receipts:       p.receipts,
+		Keys:           p.keys,
+		Journal:        c.Journal,
+		Producers:      &p.producers,
+		Writers:        &p.writers,
+		Ends:           p.ends,
+		ConnGeneration: &p.connGeneration,
 	}
 	r := &relay.Config{
-		Common: p.common, MaxFrame: c.MaxFrame, FrameTimeout: c.FrameTimeout, MaxIdle: c.MaxIdle, Jitter: c.Jitter, Neighbour: peer.Neighbour,
-		Budget: p.budget, Room: relay.NewRoom(c.MemoryBudget), Ends: p.ends, Listeners: p.listeners, Produce: steps.Share(),
-		Login: &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
+		Common:       p.common,
+		MaxFrame:     c.MaxFrame,
+		FrameTimeout: c.FrameTimeout,
+		MaxIdle:      c.MaxIdle,
+		Jitter:       c.Jitter,
+		Neighbour:    peer.Neighbour,
+		Budget:       p.budget,
+		Room:         relay.NewRoom(c.MemoryBudget),
+		Ends:         p.ends,
+		Listeners:    p.listeners,
+		Produce:      steps.Share(),
+		Login:        &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
 	}
 	if c.Journal != nil {
 		r.Journal = c.Journal.Chunk
@@ -209,23 +258,22 @@ func (p *Proxy) relayConfig() *relay.Config {
 	return r
 }
 
-// RememberPorts makes the proxy keep the brokers' ports in a directory, and reads those of the
-// process before. unused says that no process has used the directory yet. RememberPorts must be
-// called before the cluster runs.
+// RememberPorts makes the proxy save the brokers' ports in dir, and reads the ports that the previous
+// process saved there. Set unused if no process has used dir yet. RememberPorts must be called before
+// the cluster runs.
 func (p *Proxy) RememberPorts(dir string, unused bool) { p.listeners.RememberPorts(dir, unused) }
 
-// SetKeyRules replaces keyed.Config.Rules, which must not have been nil. A client with a producer
-// id keeps to the rule under which it began to write to a partition.
+// SetKeyRules replaces the rules in Config.Keys, which must not have been nil. An idempotent producer
+// keeps the rule under which it began to write to a partition.
 func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
 	p.keys.SetRules(rules)
 	p.keepCounts(rules)
 }
 
-// Shutdown accepts no more connections, waits until all requests that have arrived are
-// answered, and stops the proxy. It does not wait for requests that wait for other clients, such as
-// Fetch. If ctx has a deadline, it forwards a client's backlog only while there is time for the answers.
-// If ctx ends first, it closes the remaining connections. Their clients get no answer, and will send
-// again.
+// Shutdown stops accepting connections, waits until all requests that have arrived are answered, and
+// stops the proxy. It does not wait for requests that depend on other clients, such as Fetch. If ctx
+// has a deadline, it forwards a client's backlog only while there is time for the responses. If ctx
+// ends first, it closes the remaining connections. Their clients get no response, and will retry.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	p.common.Draining.Store(true)
@@ -240,7 +288,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	go func() {
 		p.serving.Wait()
 		p.cancel()
-		p.ticking.Wait()
+		p.background.Wait()
 		p.ends.Close()
 		p.relay.Wait()
 		p.idle.Close()

@@ -10,30 +10,30 @@ import (
 // Stats returns the counters of p.
 func (p *Proxy) Stats() *stats.Counters { return &p.stats }
 
-// IdleStats returns the counters of the cold tier.
+// IdleStats returns the counters of the cache of idle producers.
 func (p *Proxy) IdleStats() cold.Stats { return p.idle.Stats() }
 
 // WindowStats returns the counters of the dedup core.
 func (p *Proxy) WindowStats() dedup.Stats { return p.windows.Stats() }
 
-// KeyStats returns zeros if no topic has keys.
+// KeyStats returns the counters for ids. They are zero if no topic has a rule.
 func (p *Proxy) KeyStats() keyed.Stats { return p.keys.Stats() }
 
-// OpenCopies returns how many stamped batches are open: their clients surely have no success
-// for them, and may send them again.
+// OpenCopies returns the number of open copies. An open copy is a stamped batch whose client certainly
+// got no acknowledgement, and may send it again.
 func (p *Proxy) OpenCopies() int { return p.receipts.Open() }
 
 // UnresolvedCopies returns how many of the open copies are not known to be stored.
 func (p *Proxy) UnresolvedCopies() int { return p.receipts.Unresolved() }
 
-// InFlight returns how many Produce requests wait for the broker's answer.
+// InFlight returns how many Produce requests wait for the broker's response.
 func (p *Proxy) InFlight() int {
 	requests, _ := p.inFlight()
 	return requests
 }
 
-// BatchesInFlight returns how many batches in these requests have a producer id, their own or a
-// stamped one.
+// BatchesInFlight returns how many batches in those requests have a producer id: the client's or
+// Oncegate's.
 func (p *Proxy) BatchesInFlight() int {
 	_, batches := p.inFlight()
 	return batches
@@ -44,7 +44,8 @@ func (p *Proxy) inFlight() (requests, batches int) {
 	defer p.mu.Unlock()
 	for s := range p.sessions {
 		r, b := s.Pipeline().InFlight()
-		requests, batches = requests+r, batches+b
+		requests += r
+		batches += b
 	}
 	return requests, batches
 }
@@ -62,6 +63,6 @@ func (p *Proxy) JournalStats() (size, pending int64, errors uint64) {
 // Budget returns how many bytes of the memory for requests in flight are used, and its size.
 func (p *Proxy) Budget() (used, size int64) { return p.budget.Used(), p.cfg.MemoryBudget }
 
-// Evict gives all windows to the cold tier at once, except those with a first batch in flight.
-// It is for tests.
+// Evict moves all windows to the cache of idle producers at once, except those whose first batch is in
+// flight. It is for tests.
 func (p *Proxy) Evict() { p.windows.Sweep(1<<32 - 1) }

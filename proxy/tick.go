@@ -5,11 +5,11 @@ import "time"
 // windowBytes is the memory that a producer's window takes, with its share of the map.
 const windowBytes = 175
 
-// trimEvery is how often the journal gives back the memory that it did not use, in seconds.
+// trimEvery is the number of seconds between two releases of the journal's unused memory.
 const trimEvery = 10
 
-// tick runs once a second. It updates the coarse clock, gives idle windows away, looks after
-// the sessions, and ends old receipts.
+// tick does the periodic work, once a second, until the proxy stops. It updates the coarse clock,
+// evicts idle windows, checks the sessions' limits, and expires old receipts and ids.
 func (p *Proxy) tick() {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -32,9 +32,9 @@ func (p *Proxy) tick() {
 	}
 }
 
-// sweepWindows gives idle windows away. If there are too many windows, each one counts as idle
-// after a second without use. By then, everything has arrived that was sent before the last
-// answer.
+// sweepWindows moves idle windows to the cache of idle producers. If there are too many windows, a
+// window counts as idle after one second without use. By then, every batch that was sent before the
+// last response has arrived.
 func (p *Proxy) sweepWindows(now uint32) {
 	idle := uint32(max(1, p.cfg.Idle/time.Second))
 	switch {
@@ -46,7 +46,9 @@ func (p *Proxy) sweepWindows(now uint32) {
 }
 
 func (p *Proxy) watchSessions() {
-	scarce, crowded, now := p.budget.IsScarce(), p.relay.Room.IsAwaited(), p.clock.Now()
+	scarce := p.budget.IsScarce()
+	crowded := p.relay.Room.IsAwaited()
+	now := p.clock.Now()
 	for _, s := range p.allSessions() {
 		s.Watch(now, scarce, crowded)
 	}

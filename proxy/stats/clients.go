@@ -8,7 +8,7 @@ import (
 // OtherClients is the name under which all client ids beyond the limit are counted.
 const OtherClients = "other"
 
-// Clients counts retries and errors by client id. A client without either takes no memory.
+// Clients counts retries and errors by client id. A client that has had neither takes no memory.
 type Clients struct {
 	Limit int // how many client ids are counted separately; set before the first use
 
@@ -22,7 +22,7 @@ type ClientCounts struct {
 	Errors  map[int16]uint64 // batches by the error code that the client got
 }
 
-// of returns the counts of a client id; mu is held.
+// of returns the counts of a client id. The caller holds mu.
 func (c *Clients) of(clientID string) *ClientCounts {
 	clientID = printable(clientID)
 	counts := c.known[clientID]

@@ -2,11 +2,11 @@ package stats
 
 import "sync"
 
-// maxCounted is how many batches Counted remembers at least.
+// maxCounted is the size of one generation of Counted. At least so many batches are remembered.
 const maxCounted = 4096
 
 // Counted remembers the last stored batches whose records were counted. A broker acknowledges every
-// copy of a batch, and stores only one.
+// copy of a batch but stores only one, so its records must be counted only once.
 type Counted struct {
 	mu           sync.Mutex
 	newer, older map[uint64]int32

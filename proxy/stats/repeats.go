@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Repeat is a record whose id was known. It has neither the id nor any content.
+// Repeat describes a record whose id was known. It holds neither the id nor any content.
 type Repeat struct {
 	At        time.Time
 	Client    string // its client id

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// RuleName names a rule for idempotency keys by its topics and its identity. So a rule keeps its name
+// RuleName names a rule for ids by its topics and its identity. So a rule keeps its name
 // when its mode or its options change.
 type RuleName struct {
 	Topics string
@@ -18,7 +18,7 @@ func (n RuleName) String() string {
 	return printable(n.Topics + " " + n.Kind + n.Rest)
 }
 
-// Tally counts the records of a rule. Each is counted by one of the first five.
+// Tally counts the records of a rule. Each record is counted in exactly one of the first five fields.
 type Tally struct {
 	Stored    uint64 // stored with a new id
 	LeftOut   uint64 // not stored, since their id was known
@@ -53,7 +53,7 @@ func (r *Rules) Of(name RuleName) *Rule {
 	return r.known[name]
 }
 
-// Keep forgets the counts of all other rules.
+// Keep keeps the counts of the named rules, and forgets those of all others.
 func (r *Rules) Keep(names []RuleName) {
 	kept := make(map[RuleName]bool, len(names))
 	for _, name := range names {
@@ -64,7 +64,7 @@ func (r *Rules) Keep(names []RuleName) {
 	maps.DeleteFunc(r.known, func(name RuleName, _ *Rule) bool { return !kept[name] })
 }
 
-// Rule holds the counts of one rule, and what its newest records say about it.
+// Rule holds the counts of one rule, and samples of its newest records.
 type Rule struct {
 	Name string
 
@@ -72,7 +72,7 @@ type Rule struct {
 	tally     Tally
 	lacks     sample // records without an id
 	conflicts sample // among those with an id
-	lack      Lack   // of the last record without an id
+	lack      Lack   // why the last record without an id had none
 	detail    string // see SawIDs
 }
 
@@ -81,18 +81,20 @@ type Lack struct{ Part, Why string }
 
 // Doubts say why a rule is probably wrong.
 type Doubts struct {
-	NoIDs     string // what lacks, if most of its newest records have no id; otherwise ""
+	NoIDs     string // what is missing, if most of its newest records have no id; otherwise ""
 	Conflicts bool   // many of its newest records conflict
 }
 
-// A rule is in doubt if at least fewestOdd of its newest records are odd, and they are a large enough share.
+// A record is suspect if it has no id, or if it is a conflict. A rule is in doubt if at least
+// minSuspect of its newest records are suspect, and they are a large enough share.
 const (
-	fewestOdd     = 10
-	lackShare     = 2   // one in so many
-	conflictShare = 100 // lower, since each conflict may be a lost message
+	minSuspect    = 10
+	lackShare     = 2   // one record in 2
+	conflictShare = 100 // one in 100; a lower share, since each conflict may be a lost message
 )
 
-// Add counts records. It reports whether some of them conflict, and many of the newest do.
+// Add counts records. It reports whether t has conflicts, and many of the rule's newest records are
+// conflicts, too.
 func (r *Rule) Add(t Tally) (manyConflict bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,9 +108,9 @@ func (r *Rule) Add(t Tally) (manyConflict bool) {
 	return t.Conflicts > 0 && r.conflicts.many(conflictShare)
 }
 
-// SawIDs notes how many records of a batch have an id, and how many lack one. If some do, it returns a
-// text of the lack and the rule's name, and reports whether most of the newest records lack an id.
-// It allocates only when the lack changes.
+// SawIDs records how many records of a batch have an id, and how many have none. If some have none,
+// detail says what is missing and names the rule, and most reports whether most of the rule's newest
+// records have no id. SawIDs allocates only when lack changes.
 func (r *Rule) SawIDs(with, without int, lack Lack) (detail string, most bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,12 +119,13 @@ func (r *Rule) SawIDs(with, without int, lack Lack) (detail string, most bool) {
 		return "", false
 	}
 	if lack != r.lack {
-		r.lack, r.detail = lack, lack.Part+" "+lack.Why+" (rule: "+r.Name+")"
+		r.lack = lack
+		r.detail = lack.Part + " " + lack.Why + " (rule: " + r.Name + ")"
 	}
 	return r.detail, r.lacks.many(lackShare)
 }
 
-// Read returns the counts, and the doubts that hold now.
+// Read returns the counts, and the current doubts.
 func (r *Rule) Read() (Tally, Doubts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,21 +136,22 @@ func (r *Rule) Read() (Tally, Doubts) {
 	return r.tally, d
 }
 
-// sampleSize is how many records a sample covers at least, once there are so many.
+// sampleSize is the number of records after which a sample's newer half becomes its older half.
 const sampleSize = 1000
 
-// sample counts how many of the newest records are odd. It covers whole batches, in two halves.
-type sample struct{ older, newer struct{ odd, all uint64 } }
+// sample counts how many of the newest records are suspect. It covers whole batches, in two halves.
+type sample struct{ older, newer struct{ suspect, all uint64 } }
 
-func (s *sample) add(odd, all uint64) {
-	s.newer.odd += odd
-	if s.newer.all += all; s.newer.all >= sampleSize {
+func (s *sample) add(suspect, all uint64) {
+	s.newer.suspect += suspect
+	s.newer.all += all
+	if s.newer.all >= sampleSize {
 		*s = sample{older: s.newer}
 	}
 }
 
-// many reports whether at least one in share is odd.
+// many reports whether at least one record in share is suspect.
 func (s *sample) many(share uint64) bool {
-	odd := s.older.odd + s.newer.odd
-	return odd >= fewestOdd && odd*share >= s.older.all+s.newer.all
+	suspect := s.older.suspect + s.newer.suspect
+	return suspect >= minSuspect && suspect*share >= s.older.all+s.newer.all
 }

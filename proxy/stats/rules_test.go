@@ -8,7 +8,7 @@ import (
 func TestRuleIsDoubtedByItsNewestRecords(t *testing.T) {
 	t.Parallel()
 	lack := Lack{"json:id", "is missing"}
-	type batch struct{ good, odd int }
+	type batch struct{ good, suspect int }
 	for name, c := range map[string]struct {
 		batches          []batch
 		noIDs, conflicts bool
@@ -22,8 +22,8 @@ func TestRuleIsDoubtedByItsNewestRecords(t *testing.T) {
 	} {
 		var r Rule
 		for _, b := range c.batches {
-			r.SawIDs(b.good, b.odd, lack)
-			r.Add(Tally{Stored: uint64(b.good), LeftOut: uint64(b.odd), Conflicts: uint64(b.odd)})
+			r.SawIDs(b.good, b.suspect, lack)
+			r.Add(Tally{Stored: uint64(b.good), LeftOut: uint64(b.suspect), Conflicts: uint64(b.suspect)})
 		}
 		if _, d := r.Read(); (d.NoIDs == "json:id is missing") != c.noIDs || d.Conflicts != c.conflicts {
 			t.Errorf("%s: the doubts are %+v", name, d)

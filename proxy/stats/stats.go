@@ -1,4 +1,4 @@
-// Package stats holds what a proxy counts, for metrics and the status page. It knows no session.
+// Package stats holds what a proxy counts, for metrics and the status page. It does not depend on sessions.
 package stats
 
 import (
@@ -9,7 +9,7 @@ import (
 
 // Counters count what a proxy does. They may be read at any time.
 type Counters struct {
-	// Each batch is counted by exactly one of the first six.
+	// Each batch is counted in exactly one of the first six fields.
 	Forwarded          atomic.Uint64 // batches sent upstream at once and unchanged; sending again is not counted
 	Waited             atomic.Uint64 // batches sent upstream unchanged, after waiting for another one
 	Stamped            atomic.Uint64 // batches sent upstream with a producer id of Oncegate's own
@@ -18,7 +18,7 @@ type Counters struct {
 	Refused            atomic.Uint64 // batches answered by Oncegate with an error
 	RecordsProtected   atomic.Uint64 // records in the batches of Forwarded, Waited and Stamped
 	Waits              atomic.Uint64 // times that a request waited for another batch
-	Reused             atomic.Uint64 // batches with the sequences of a stored one but another CRC
+	Reused             atomic.Uint64 // batches with the sequence numbers of a stored one but another CRC
 	AcksRaised         atomic.Uint64 // requests with a producer id whose acks were raised from 1 to all
 	BytesSaved         atomic.Uint64 // bytes of batches that did not have to go upstream again
 	Reconnects         atomic.Uint64 // upstream connections that broke with unanswered requests
@@ -27,23 +27,23 @@ type Counters struct {
 	BudgetWaits        atomic.Uint64 // times that a client was not read because there was no memory
 	BadFrames          atomic.Uint64 // client connections closed because of what the client sent
 	PartlyLeftOut      atomic.Uint64 // batches without a producer id that were forwarded without their stored records
-	Confirmed          atomic.Uint64 // known retries that were forwarded, and got a success
-	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their answer was lost
-	Doubts             atomic.Uint64 // stamped batches that were sent, and whose client has missed the success
-	RecordsLeftOut     atomic.Uint64 // records without a producer id that were left out because they were stored already
-	KeysLeftOut        atomic.Uint64 // records that were left out because their keys were stored already
+	Confirmed          atomic.Uint64 // known retries that were forwarded and acknowledged
+	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their response was lost
+	Doubts             atomic.Uint64 // stamped batches that were sent, and whose client missed the acknowledgement
+	RecordsLeftOut     atomic.Uint64 // records without a producer id that were skipped because they were stored already
+	KeysLeftOut        atomic.Uint64 // records that were skipped because their ids were stored already
 	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's
 	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
 	OtherValues        atomic.Uint64 // stored records whose record key had another value before
-	Keyless            atomic.Uint64 // records without a key that is used, on topics whose records have keys
-	KeysUnchecked      atomic.Uint64 // records that were stored without looking for their keys, since the shared store was down or their slot could not be read
+	Keyless            atomic.Uint64 // records on topics with a rule that were stored without using an id
+	KeysUnchecked      atomic.Uint64 // records that were stored without a check of their ids, since the shared store was down or their slot could not be read
 	KeysRejected       atomic.Uint64 // records that a rule has refused
 	Connections        atomic.Int64  // client connections open now
 	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit
 	Clients            Clients       // retries and errors by client id
 	Added              Latencies     // the time that Oncegate adds to Produce requests; a sample of them
 	Stopped            Recent        // the last duplicates
-	Rules              Rules         // records by their rule for idempotency keys
+	Rules              Rules         // records by their rule for ids
 	Repeats            Repeats       // the last records whose id was known
 	Counted            Counted       // lets Rules count a stored record once
 

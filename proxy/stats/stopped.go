@@ -12,7 +12,7 @@ type Stopped struct {
 	Client    string // its client id
 	Topic     string // "" if it is not known
 	Partition int32
-	Offset    int64 // of the stored batch; −1 where that isn't known
+	Offset    int64 // of the stored batch; −1 if that isn't known
 	How       How
 }
 

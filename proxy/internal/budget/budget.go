@@ -1,4 +1,4 @@
-// Package budget limits the memory and the connections that clients share. It knows no session.
+// Package budget limits the memory and the connections that clients share. It does not depend on sessions.
 package budget
 
 import (
@@ -9,27 +9,26 @@ import (
 
 // Budget is the memory for requests in flight, in bytes.
 //
-// The memory of a large frame is taken in steps, as its bytes arrive. Several frames that each
-// hold a part could then wait for each other for ever. So one of them at a time is favoured:
-// it may take more than there is. The budget is exceeded by one frame at most, as in Kafka's
-// own pool (SimpleMemoryPool).
+// The memory of a large frame is taken in steps, as its bytes arrive. Several frames that each hold a
+// part could then wait for each other for ever. So one of them at a time is favoured: it may exceed the
+// budget. The budget is exceeded by one frame at most, as in Kafka's SimpleMemoryPool.
 //
-// The last quarter is reserved for machines that use less than half of the budget. If large
-// frames of another machine have taken it, those machines get as much on top.
+// The last quarter is reserved for machines that use less than half of the budget. If another machine's
+// large frames have taken some of that quarter, the budget grows by the same amount.
 type Budget struct {
 	size int64
 
 	mu       sync.Mutex
 	used     int64
-	excess   int64    // the part of used that single machines have beyond three quarters of size
-	waiting  []*claim // the oldest first
-	favoured any      // its frame may take more than there is
+	excess   int64     // the part of used that single machines have beyond three quarters of size
+	waiting  []*waiter // the oldest first
+	favoured any       // the holder whose frame may exceed the budget
 }
 
-// claim is a request for memory that waits.
-type claim struct {
+// waiter is a call of Acquire that waits for memory.
+type waiter struct {
 	need    int64
-	of      *Share
+	share   *Share
 	holder  any // nil if its frame holds no memory yet
 	granted chan struct{}
 }
@@ -62,69 +61,69 @@ func (b *Budget) IsAwaited() bool {
 }
 
 // TryAcquire takes n bytes if they are free and nobody waits.
-func (b *Budget) TryAcquire(n int64, of *Share) bool { return b.TryWithin(n, b.size, of) }
+func (b *Budget) TryAcquire(n int64, share *Share) bool { return b.TryWithin(n, b.size, share) }
 
 // TryWithin takes n bytes if nobody waits and no more than limit bytes are in use afterwards.
-func (b *Budget) TryWithin(n, limit int64, of *Share) bool {
+func (b *Budget) TryWithin(n, limit int64, share *Share) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.waiting) > 0 || b.used-b.excess+n > limit || b.isGreedy(n, of) {
+	if len(b.waiting) > 0 || b.used-b.excess+n > limit || b.isGreedy(n, share) {
 		return false
 	}
-	b.use(n, of)
+	b.use(n, share)
 	return true
 }
 
 // isGreedy reports whether n more bytes for one machine would take memory that is reserved for
-// others. A machine that uses none may take a frame of any size; mu is held.
-func (b *Budget) isGreedy(n int64, of *Share) bool {
-	return of != nil && of.bytes > 0 && of.bytes+n > b.size/2 && b.used+n > b.size/4*3
+// others. A machine that uses no memory may take a frame of any size. The caller holds mu.
+func (b *Budget) isGreedy(n int64, share *Share) bool {
+	return share != nil && share.bytes > 0 && share.bytes+n > b.size/2 && b.used+n > b.size/4*3
 }
 
-// use adds n bytes to what is used; n is negative when they are given back; mu is held.
-func (b *Budget) use(n int64, of *Share) {
+// use adds n bytes to the used memory. n is negative when memory is given back. The caller holds mu.
+func (b *Budget) use(n int64, share *Share) {
 	b.used += n
-	if of != nil {
-		b.excess -= max(0, of.bytes-b.size/4*3)
-		of.bytes += n
-		b.excess += max(0, of.bytes-b.size/4*3)
+	if share != nil {
+		b.excess -= max(0, share.bytes-b.size/4*3)
+		share.bytes += n
+		b.excess += max(0, share.bytes-b.size/4*3)
 	}
 }
 
 // Acquire takes n bytes. It waits until they are free, or ctx ends.
 //
-// holder is nil, or stands for a frame that holds some memory already. Such a frame doesn't wait
-// behind those that hold none. It may also become the favoured one, until Done. Holders are
-// compared with ==, so a nil pointer counts as a holder.
-func (b *Budget) Acquire(ctx context.Context, n int64, of *Share, holder any) error {
-	c := &claim{need: n, of: of, holder: holder, granted: make(chan struct{})}
+// holder is nil, or identifies a frame that already holds some memory. Such a frame does not queue
+// after frames that hold none. It may also become the favoured one, until Done. Holders are compared
+// with ==, so a nil pointer counts as a holder.
+func (b *Budget) Acquire(ctx context.Context, n int64, share *Share, holder any) error {
+	w := &waiter{need: n, share: share, holder: holder, granted: make(chan struct{})}
 	b.mu.Lock()
-	b.waiting = append(b.waiting, c)
+	b.waiting = append(b.waiting, w)
 	b.grant()
 	b.mu.Unlock()
 	select {
-	case <-c.granted:
+	case <-w.granted:
 		return nil
 	case <-ctx.Done():
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if i := slices.Index(b.waiting, c); i >= 0 {
+	if i := slices.Index(b.waiting, w); i >= 0 {
 		b.waiting = slices.Delete(b.waiting, i, i+1)
 	} else {
-		b.use(-n, of) // it was granted meanwhile
+		b.use(-n, share) // it was granted meanwhile
 	}
 	b.grant()
 	return ctx.Err()
 }
 
 // Release gives n bytes back.
-func (b *Budget) Release(n int64, of *Share) {
+func (b *Budget) Release(n int64, share *Share) {
 	if n == 0 {
 		return
 	}
 	b.mu.Lock()
-	b.use(-n, of)
+	b.use(-n, share)
 	b.grant()
 	b.mu.Unlock()
 }
@@ -139,25 +138,25 @@ func (b *Budget) Done(holder any) {
 	b.mu.Unlock()
 }
 
-// grant gives memory to those that wait, in the order in which they came; mu is held.
+// grant gives memory to the waiters, oldest first. The caller holds mu.
 //
-// A claim that can't be met yet holds up the later claims of frames that hold nothing. If it
-// can't be met only because its machine uses too much, it holds up only the claims of that
-// machine.
+// A waiter that can't be served yet blocks the later waiters whose frames hold no memory. If the only
+// reason is that its machine uses too much, it blocks only the waiters of that machine.
 func (b *Budget) grant() {
 	if len(b.waiting) == 0 {
 		return
 	}
-	full, greedy := false, (*Share)(nil)
-	b.waiting = slices.DeleteFunc(b.waiting, func(c *claim) bool {
-		if c.holder == nil && (full || c.of != nil && c.of == greedy) {
+	full := false     // an earlier waiter lacks memory
+	var greedy *Share // the machine of an earlier waiter that uses too much
+	b.waiting = slices.DeleteFunc(b.waiting, func(w *waiter) bool {
+		if w.holder == nil && (full || w.share != nil && w.share == greedy) {
 			return false
 		}
-		served := b.serves(c)
+		served := b.tryServe(w)
 		switch {
-		case served || c.holder != nil:
-		case b.isGreedy(c.need, c.of):
-			greedy = c.of
+		case served || w.holder != nil: // it blocks nobody
+		case b.isGreedy(w.need, w.share):
+			greedy = w.share
 		default:
 			full = true
 		}
@@ -165,15 +164,19 @@ func (b *Budget) grant() {
 	})
 }
 
-// serves meets a claim if it can, and reports whether it did; mu is held.
-func (b *Budget) serves(c *claim) bool {
-	if b.used-b.excess+c.need > b.size || b.isGreedy(c.need, c.of) {
-		if c.holder == nil || b.favoured != c.holder && (b.favoured != nil || b.used > b.size) {
+// tryServe gives a waiter its memory if it can, and reports whether it did. The caller holds mu.
+func (b *Budget) tryServe(w *waiter) bool {
+	if b.used-b.excess+w.need > b.size || b.isGreedy(w.need, w.share) {
+		// Only the favoured frame may exceed the budget.
+		if w.holder == nil {
 			return false
 		}
-		b.favoured = c.holder
+		if b.favoured != w.holder && (b.favoured != nil || b.used > b.size) {
+			return false
+		}
+		b.favoured = w.holder
 	}
-	b.use(c.need, c.of)
-	close(c.granted)
+	b.use(w.need, w.share)
+	close(w.granted)
 	return true
 }

@@ -2,9 +2,9 @@ package budget
 
 import "sync"
 
-// Share is what the clients of one other machine use of the resources that all clients share.
-// No machine can use all of them. Clients on Oncegate's own machine have no share (nil) and no
-// such limit: a sidecar's application is alone there.
+// Share counts the connections and the memory that the clients of one remote machine use. No machine
+// may use all of either. Clients on Oncegate's own machine have a nil share and no such limit: a
+// sidecar serves only one application.
 type Share struct {
 	connections int   // guarded by Shares.mu
 	bytes       int64 // of the budget; guarded by its mu
@@ -21,29 +21,30 @@ type Shares struct {
 func (all *Shares) Join(host string, limit int) (*Share, bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	of := all.byHost[host]
-	if of == nil {
+	share := all.byHost[host]
+	if share == nil {
 		if all.byHost == nil {
 			all.byHost = make(map[string]*Share)
 		}
-		of = new(Share)
-		all.byHost[host] = of
+		share = new(Share)
+		all.byHost[host] = share
 	}
-	if limit > 0 && of.connections >= limit {
+	if limit > 0 && share.connections >= limit {
 		return nil, false
 	}
-	of.connections++
-	return of, true
+	share.connections++
+	return share, true
 }
 
-// Leave records that a connection has ended. of is what Join has returned, or nil.
-func (all *Shares) Leave(host string, of *Share) {
-	if of == nil {
+// Leave records that a connection has ended. share is what Join has returned, or nil.
+func (all *Shares) Leave(host string, share *Share) {
+	if share == nil {
 		return
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if of.connections--; of.connections == 0 {
+	share.connections--
+	if share.connections == 0 {
 		delete(all.byHost, host)
 	}
 }

@@ -1,4 +1,4 @@
-// Package clock has the proxy's own time, which never jumps.
+// Package clock measures the time since the proxy's start. Unlike the wall clock, it never jumps.
 package clock
 
 import (
@@ -29,7 +29,7 @@ func (c *Clock) Tick() uint32 {
 	return now
 }
 
-// At returns the time for a result of Seconds.
+// At converts a result of Seconds to a time.
 func (c *Clock) At(seconds uint32) time.Time {
 	return c.started.Add(time.Duration(seconds) * time.Second)
 }

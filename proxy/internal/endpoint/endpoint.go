@@ -20,18 +20,18 @@ import (
 type Endpoint struct {
 	Node  int32 // −1 for the bootstrap addresses
 	Spare int   // the port, if the listener is a spare one
-	// Pinned is set if the address is a bootstrap address, of which a redirected client has chosen
-	// this IP address.
+	// Pinned is set if a redirected client has connected to a bootstrap address. It holds the IP address
+	// and port that the client chose.
 	Pinned                netip.AddrPort
-	Away                  atomic.Bool // it could not be reached the last time, and the log says so
+	Away                  atomic.Bool // the last attempt to connect failed, and that was logged
 	Versions              atomic.Pointer[Versions]
 	InitProducerIDBreaker Breaker
-	// Asking has room for the sessions that ask for the producers of partitions at the same time.
-	// The answers can be large, and after a start of Oncegate all sessions ask at once.
+	// Asking is a semaphore. It limits how many sessions ask for the producers of partitions at the same
+	// time. The responses can be large, and after Oncegate starts, all sessions ask at once.
 	Asking chan struct{}
 
 	kafka  *Kafka
-	pulse  pulse
+	probe  probe
 	addr   atomic.Pointer[string]
 	leader atomic.Uint32
 	open   atomic.Int32  // sessions that are connected to it
@@ -40,12 +40,13 @@ type Endpoint struct {
 
 // Versions holds the newest version of each request that a broker accepts.
 type Versions struct {
-	Leader uint32 // the endpoint's Leader when it was asked
+	Leader uint32 // the value of Endpoint.Leader when the broker was asked
 	Newest map[kmsg.Key]int16
 	All    []kmsg.ApiVersionsResponseApiKey
 }
 
-// NoteVersions records the broker's answer to ApiVersions, and returns it. leader is as in Versions.
+// NoteVersions records the broker's ApiVersions response, and returns the versions in it. leader is the
+// value of Leader when the request was sent.
 func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *Versions {
 	known := &Versions{Leader: leader, Newest: make(map[kmsg.Key]int16), All: slices.Clone(resp.ApiKeys)}
 	for _, k := range resp.ApiKeys {
@@ -55,7 +56,7 @@ func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *
 	return known
 }
 
-// leaderships counts up for all endpoints, so that no two ever have the same leader.
+// leaderships counts up for all endpoints, so that no two of them ever return the same Leader.
 var leaderships atomic.Uint32
 
 // New returns the endpoint of a broker. For the bootstrap addresses, node is −1.
@@ -74,15 +75,15 @@ func (e *Endpoint) Move(addr string) {
 	e.LeadershipDoubtful()
 }
 
-// Leader is a number for what the broker's log is known to hold. It changes when a connection to
-// the broker breaks, since the broker may come back with another log.
+// Leader returns a generation number for what Oncegate knows of the broker's logs. It changes when a
+// connection to the broker breaks, since the broker may come back with other logs.
 func (e *Endpoint) Leader() uint32 { return e.leader.Load() }
 
-// LeadershipDoubtful changes Leader.
+// LeadershipDoubtful changes Leader, because the broker's logs may have changed.
 func (e *Endpoint) LeadershipDoubtful() { e.leader.Store(leaderships.Add(1)) }
 
-// Connected counts a session's connection, until Disconnected. While there is no connection,
-// nobody notices that a broker restarts, and it may come back with another log.
+// Connected counts a session's connection, until Disconnected. The first connection changes Leader:
+// while there was none, the broker may have restarted unnoticed, with other logs.
 func (e *Endpoint) Connected() {
 	e.Away.Store(false)
 	if e.open.Add(1) == 1 {
@@ -103,19 +104,19 @@ func (e *Endpoint) String() string {
 	return fmt.Sprintf("%d at %s", e.Node, e.Addr())
 }
 
-// Dial connects to the broker. ends is the time when the broker will end the connection's
-// authentication, or zero if it won't.
+// Dial connects to the broker. ends is the time when the connection's SASL session expires, or zero if
+// it never does.
 func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err error) {
 	switch addr := e.Addr(); {
 	case e.Node >= 0:
-		conn, err = e.reach(ctx, addr)
+		conn, err = e.dialAddr(ctx, addr)
 	case e.Pinned.IsValid():
-		conn, err = e.reach(upstream.Pin(ctx, addr, e.Pinned), addr)
+		conn, err = e.dialAddr(upstream.Pin(ctx, addr, e.Pinned), addr)
 	default:
-		conn, err = e.reachAny(ctx, e.kafka.Bootstrap)
+		conn, err = e.dialAny(ctx, e.kafka.Bootstrap)
 	}
 	if ctx.Err() == nil {
-		e.kafka.noteReached(err)
+		e.kafka.noteDial(err)
 	}
 	if err != nil {
 		return nil, ends, err
@@ -126,9 +127,9 @@ func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err
 	return conn, ends, nil
 }
 
-// reach connects to an address and asks which cluster it belongs to. If clients log in to the
-// brokers themselves, Oncegate can't ask.
-func (e *Endpoint) reach(ctx context.Context, addr string) (net.Conn, error) {
+// dialAddr connects to an address and asks for the cluster id. If clients log in to the brokers
+// themselves, Oncegate can't ask.
+func (e *Endpoint) dialAddr(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := e.kafka.Dialer.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -146,10 +147,10 @@ func (e *Endpoint) reach(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// reachAny connects to the first address that answers. It begins with the one that worked last
+// dialAny connects to the first address that answers. It begins with the one that worked last
 // time.
-func (e *Endpoint) reachAny(ctx context.Context, all []string) (net.Conn, error) {
-	conn, n, err := upstream.First(ctx, all, int(e.first.Load()), e.reach)
+func (e *Endpoint) dialAny(ctx context.Context, all []string) (net.Conn, error) {
+	conn, n, err := upstream.First(ctx, all, int(e.first.Load()), e.dialAddr)
 	if err == nil {
 		e.first.Store(uint32(n))
 	}

@@ -9,50 +9,50 @@ import (
 )
 
 const (
-	// hangsAfter is more than it takes to connect, log in and ask.
+	// hangsAfter is longer than a healthy broker needs for a connection, a login and one request.
 	hangsAfter = 1500 * time.Millisecond
-	// staleAfter is how long a missing answer counts while nobody calls Hangs.
+	// staleAfter is how long an unanswered probe still counts if nobody calls Hangs.
 	staleAfter = 3 * time.Second
 )
 
-// pulse tells a broker that hangs from one that waits for its replicas.
-type pulse struct {
-	mu     sync.Mutex
-	asking bool
-	since  time.Time // when the first question without an answer was asked
-	wanted time.Time // when Hangs was last called
+// probe finds out whether a slow broker hangs, or only waits for its replicas.
+type probe struct {
+	mu       sync.Mutex
+	running  bool
+	since    time.Time // when the first unanswered probe began
+	lastCall time.Time // when Hangs was last called
 }
 
-// Hangs reports whether the broker leaves even a question over a new connection unanswered. It does not wait
-// for that question, so the caller has to call it again and again.
+// Hangs reports whether the broker does not even answer a request on a new connection. It sends that
+// request in the background and does not wait, so the caller has to call it repeatedly.
 func (e *Endpoint) Hangs(ctx context.Context) bool {
-	p, now := &e.pulse, time.Now()
+	p, now := &e.probe, time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.asking {
-		if p.since.IsZero() || now.Sub(p.wanted) > staleAfter {
+	if !p.running {
+		if p.since.IsZero() || now.Sub(p.lastCall) > staleAfter {
 			p.since = now
 		}
-		p.asking = true
-		go e.takePulse(ctx, now)
+		p.running = true
+		go e.runProbe(ctx, now)
 	}
-	p.wanted = now
+	p.lastCall = now
 	return now.Sub(p.since) >= hangsAfter
 }
 
-func (e *Endpoint) takePulse(ctx context.Context, began time.Time) {
-	answered := e.answers(ctx)
-	p := &e.pulse
+func (e *Endpoint) runProbe(ctx context.Context, began time.Time) {
+	answered := e.answersApiVersions(ctx)
+	p := &e.probe
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.asking = false
+	p.running = false
 	if answered || time.Since(began) < hangsAfter { // a quick failure is no hang
 		p.since = time.Time{}
 	}
 }
 
-// answers reports whether the broker answers ApiVersions, which needs no login.
-func (e *Endpoint) answers(ctx context.Context) bool {
+// answersApiVersions reports whether the broker answers ApiVersions, which needs no login.
+func (e *Endpoint) answersApiVersions(ctx context.Context) bool {
 	conn, _, err := e.Dial(ctx)
 	if err != nil {
 		return false

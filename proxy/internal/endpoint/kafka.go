@@ -18,9 +18,9 @@ type Kafka struct {
 	Bootstrap []string
 	Log       *zap.Logger
 
-	topics  atomic.Pointer[topics.Table]
-	mu      sync.Mutex
-	reached reached
+	topics   atomic.Pointer[topics.Table]
+	mu       sync.Mutex
+	lastDial dialResult
 }
 
 // NewKafka returns a cluster of which no topic is known yet.
@@ -48,29 +48,29 @@ func (k *Kafka) NoteCluster(id string) {
 	}
 }
 
-// reached is the outcome of the last attempt to connect a client to a broker.
-type reached struct {
+// dialResult is the result of the last attempt to connect a client to a broker.
+type dialResult struct {
 	since time.Time // the first failure after the last success
 	err   error     // nil after a success
 }
 
-// noteReached records the outcome of an attempt to connect a client.
-func (k *Kafka) noteReached(err error) {
+// noteDial records the outcome of an attempt to connect a client.
+func (k *Kafka) noteDial(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if err != nil && k.reached.err == nil {
-		k.reached.since = time.Now()
+	if err != nil && k.lastDial.err == nil {
+		k.lastDial.since = time.Now()
 	}
-	k.reached.err = err
+	k.lastDial.err = err
 }
 
-// Unreachable returns how long no client could be connected to a broker, and the error. It
-// returns zero and nil if the last attempt succeeded, or if there was none.
+// Unreachable returns for how long all attempts to connect a client to a broker have failed, and the
+// last error. It returns zero and nil if the last attempt succeeded, or if there was none.
 func (k *Kafka) Unreachable() (time.Duration, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.reached.err == nil {
+	if k.lastDial.err == nil {
 		return 0, nil
 	}
-	return time.Since(k.reached.since), k.reached.err
+	return time.Since(k.lastDial.since), k.lastDial.err
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 )
 
-// A client's receive buffer is as small as a broker's, so that a backlog doesn't wait there. But that
-// costs a fifth of the throughput with large batches. So the buffer may grow while the broker takes
-// requests so fast that none waits long.
+// The receive buffer of a client's connection is as small as a broker's, so that no backlog builds up
+// there. But with large batches, that costs a fifth of the throughput. So the buffer may grow while the
+// broker accepts requests so fast that none waits long.
 
 // A connection is fast if it carries fastBytes within fastWithin.
 const (
@@ -19,10 +19,10 @@ const (
 	fastWithin = 250 * time.Millisecond
 )
 
-// Pace measures how fast a client's requests are taken.
+// Pace measures how fast a client's requests are read.
 type Pace struct {
 	bytes  int          // used by the request goroutine only
-	since  int64        // the same; when bytes was zero
+	since  int64        // when bytes was last zero; used by the request goroutine only
 	fastAt atomic.Int64 // when the connection was last found to be fast; 0 while its buffer is small
 }
 
@@ -31,18 +31,28 @@ func (in *Pace) Note(conn net.Conn, size int, c *clock.Clock) {
 	if in.bytes == 0 {
 		in.since = c.Now()
 	}
-	if in.bytes += size; in.bytes < fastBytes {
+	in.bytes += size
+	if in.bytes < fastBytes {
 		return
 	}
 	in.bytes = 0
-	if now := c.Now(); now-in.since < int64(fastWithin) && in.fastAt.Swap(now) == 0 {
+	now := c.Now()
+	if now-in.since >= int64(fastWithin) {
+		return
+	}
+	wasSmall := in.fastAt.Swap(now) == 0
+	if wasSmall {
 		peer.Widen(conn)
 	}
 }
 
 // Watch makes the buffer small again if the connection is no longer fast.
 func (in *Pace) Watch(conn net.Conn, now int64) {
-	if at := in.fastAt.Load(); at != 0 && now-at > int64(2*fastWithin) && in.fastAt.CompareAndSwap(at, 0) {
+	at := in.fastAt.Load()
+	if at == 0 || now-at <= int64(2*fastWithin) {
+		return
+	}
+	if in.fastAt.CompareAndSwap(at, 0) {
 		peer.Narrow(conn)
 	}
 }

@@ -1,5 +1,5 @@
-// Package intake limits how much of a client's requests is taken in: by the memory budget, and by the
-// kernel's receive buffer. What is not taken waits at the client, and slows it down.
+// Package intake limits how much Oncegate reads from a client. The limits are the memory budget and the
+// kernel's receive buffer. The rest waits at the client, which slows the client down.
 package intake
 
 import (
@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/budget"
 )
 
-// Reader takes memory for the frames of one client. It is for the goroutine that reads them, except for
-// Release.
+// Reader takes memory from the budget for the frames of one client. Only the goroutine that reads the
+// frames may use it, except for Release.
 type Reader struct {
 	Ctx    context.Context
 	Frames *frame.Reader
@@ -42,12 +42,13 @@ func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
 	if size <= memory.Size()/smallShare && memory.TryWithin(size, memory.Size()/2, r.Share) {
 		return size, nil
 	}
-	for come := int64(frame.MinChunk); cost < size; come = cost {
-		next := come * stepUp
+	for arrived := int64(frame.MinChunk); cost < size; arrived = cost {
+		next := arrived * stepUp
 		if size < 2*next {
-			next = size // which saves a copy
+			next = size // this saves a copy
 		}
-		if err = r.Take(next-cost, cost > 0); err == nil {
+		err = r.Take(next-cost, cost > 0)
+		if err == nil {
 			cost = next
 			err = r.Frames.Need(int(cost))
 		}
@@ -70,7 +71,8 @@ func (r *Reader) Take(n int64, more bool) error {
 	r.Waits.Add(1)
 	var holder any
 	if more {
-		holder, r.taking = r, true
+		holder = r
+		r.taking = true
 	}
 	began := time.Now()
 	err := r.Budget.Acquire(r.Ctx, n, r.Share, holder)
@@ -78,11 +80,12 @@ func (r *Reader) Take(n int64, more bool) error {
 	return err
 }
 
-// TakeIfPlenty takes memory at once if half of the budget stays free.
+// TakeIfPlenty takes n bytes without waiting, if half of the budget stays free. It reports whether it
+// did.
 func (r *Reader) TakeIfPlenty(n int64) bool { return r.Budget.TryWithin(n, r.Budget.Size()/2, r.Share) }
 
-// Done tells the budget that the current frame needs no more memory. Until then it may be the
-// one frame that can take more than there is.
+// Done tells the budget that the current frame needs no more memory. Until then, it may be the one
+// frame that is allowed to exceed the budget.
 func (r *Reader) Done() {
 	if r.taking {
 		r.taking = false

@@ -162,7 +162,7 @@ func TestPortsCollide(t *testing.T) {
 		for port, id := range map[int]int32{9141: 1001, 9142: 1090, 9190: 97} {
 			Expect(t, "the broker at "+strconv.Itoa(port), r.leadsTo(t, port), id)
 		}
-		Expect(t, "warnings", r.Logs.FilterMessageSnippet("the ids of two brokers lead to the same port").Len() >= 2, true)
+		Expect(t, "warnings", r.Logs.FilterMessageSnippet("two brokers' node ids lead to the same port").Len() >= 2, true)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Broker is a broker and how it is; see proxy.Broker.
+// Broker describes a broker and its state; see proxy.Broker.
 type Broker struct {
 	ID          int32
 	Address     string
@@ -17,7 +17,7 @@ type Broker struct {
 	Listens     net.Addr // nil if it has no listener
 }
 
-// Brokers returns the brokers by ascending id.
+// Brokers returns the brokers by ascending node id.
 func (l *Listeners) Brokers() []Broker {
 	failing := l.cfg.Kafka.Cluster.Failing()
 	l.mu.Lock()
@@ -30,7 +30,7 @@ func (l *Listeners) Brokers() []Broker {
 			one.Listens = b.listener.Addr()
 		}
 		switch {
-		case one.Trouble != "":
+		case one.Trouble != "": // Oncegate can't connect to it
 		case !b.gone.IsZero():
 			one.Trouble = "Kafka does not name it any more"
 		case b.port == 0:

@@ -1,5 +1,5 @@
-// Package listen has the ports that clients connect to: one to begin with, and one for each broker.
-// It puts their addresses into the brokers' answers.
+// Package listen opens the ports that clients connect to: the bootstrap port, and one for each broker.
+// It writes their addresses into the brokers' responses.
 package listen
 
 import (
@@ -39,36 +39,36 @@ type Config struct {
 
 // Listeners holds the bootstrap listener and one listener for each broker.
 //
-// A broker's port follows from its id (ports.go). It keeps the port if it restarts or gets another
+// A broker's port follows from its node id (ports.go). The broker keeps the port if it restarts or gets another
 // address.
 type Listeners struct {
 	cfg        Config
-	links      atomic.Uint64 // the newest
+	links      atomic.Uint64 // the number of the newest connection
 	host       string        // the host to listen on
 	advertised string
 	bootstrap  net.Listener
 	ipv6       net.Listener // see listenOnIPv6; may be nil
-	doubts     doubts
+	stale      staleMetadata
 
-	mu      sync.Mutex
-	byNode  map[int32]*brokerListener
-	doors   map[int]*door                         // by port
-	owners  map[int]int32                         // by port: the id of the broker that had it last
-	routes  map[netip.AddrPort]*endpoint.Endpoint // see Route; nil after a change of the brokers
-	sweeper *time.Timer                           // nil if nothing lingers
-	listed  bool                                  // there has been a list of all brokers
-	closed  bool
+	mu        sync.Mutex
+	byNode    map[int32]*brokerListener
+	openPorts map[int]*openPort                     // by port
+	owners    map[int]int32                         // by port: the node id of the broker that had it last
+	routes    map[netip.AddrPort]*endpoint.Endpoint // see Route; nil after a change of the brokers
+	sweeper   *time.Timer                           // nil if nothing lingers
+	listed    bool                                  // a list of all brokers has arrived
+	closed    bool
 	// See RememberPorts.
 	file      string
-	remembers bool // owners has all ports that clients may know from the process before
+	remembers bool // owners has all ports that clients may know from the previous process
 }
 
 type brokerListener struct {
 	endpoint *endpoint.Endpoint
 	port     int          // 0 if it has none
 	listener net.Listener // nil while the port can't be bound
-	gone     time.Time    // since when Kafka does not name it; zero while it does
-	logged   bool         // the log has a problem with this port
+	gone     time.Time    // when it disappeared from Kafka's metadata; zero while it is listed
+	logged   bool         // a problem with this port was logged
 }
 
 // New opens the bootstrap listener. No client is accepted before Start.
@@ -78,13 +78,18 @@ func New(cfg Config) (*Listeners, error) {
 		return nil, fmt.Errorf("LISTEN_ADDRESS=%q is not host:port: %w", cfg.Listen, err)
 	}
 	l := &Listeners{
-		cfg: cfg, host: host, advertised: cfg.AdvertisedHost,
-		byNode: make(map[int32]*brokerListener), doors: make(map[int]*door), owners: make(map[int]int32),
+		cfg:        cfg,
+		host:       host,
+		advertised: cfg.AdvertisedHost,
+		byNode:     make(map[int32]*brokerListener),
+		openPorts:  make(map[int]*openPort),
+		owners:     make(map[int]int32),
 	}
 	if l.advertised == "" {
 		l.advertised = host
 	}
-	if l.bootstrap, err = l.cfg.Network(l.cfg.Listen); err != nil {
+	l.bootstrap, err = l.cfg.Network(l.cfg.Listen)
+	if err != nil {
 		return nil, fmt.Errorf("can't listen on LISTEN_ADDRESS=%s: %w; free the port, or set LISTEN_ADDRESS to another", l.cfg.Listen, err)
 	}
 	if l.cfg.Redirected {
@@ -115,11 +120,12 @@ func (l *Listeners) Bootstrap() string {
 	return net.JoinHostPort(l.advertised, port)
 }
 
-// Update takes a list of all brokers. An empty one means that only clients can ask for them.
-func (l *Listeners) Update(brokers []upstream.Broker) { l.take(brokers) }
+// Update sets the list of all brokers. An empty list means that Oncegate may not fetch metadata, and
+// has to learn the brokers from responses to clients.
+func (l *Listeners) Update(brokers []upstream.Broker) { l.update(brokers) }
 
-// take is Update. It reports whether a broker has come or gone.
-func (l *Listeners) take(brokers []upstream.Broker) (changed bool) {
+// update does the work of Update. It reports whether a broker has come or gone.
+func (l *Listeners) update(brokers []upstream.Broker) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(brokers) == 0 {
@@ -129,16 +135,19 @@ func (l *Listeners) take(brokers []upstream.Broker) (changed bool) {
 	named := make(map[int32]bool, len(brokers))
 	for _, b := range brokers {
 		named[b.ID] = true
-		changed = l.meet(b.ID, b.Addr) || changed
+		if l.recordBroker(b.ID, b.Addr) {
+			changed = true
+		}
 	}
 	for id, b := range l.byNode {
 		if !named[id] && b.gone.IsZero() {
-			b.gone, changed = time.Now(), true
+			b.gone = time.Now()
+			changed = true
 		}
 	}
 	if !l.listed && !l.closed {
 		l.listed = true
-		l.inherit()
+		l.openPreviousPorts()
 		defer l.closeSpares()
 	}
 	if changed {
@@ -147,7 +156,7 @@ func (l *Listeners) take(brokers []upstream.Broker) (changed bool) {
 	return changed
 }
 
-// Advertise returns the host and port that clients are told in place of a broker's own.
+// Advertise returns the host and port that clients get instead of the broker's address.
 func (l *Listeners) Advertise(node int32, host string, port int32) (string, int32) {
 	return l.advertised, int32(l.ensure(node, joinHostPort(host, port)))
 }
@@ -156,11 +165,11 @@ func joinHostPort(host string, port int32) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }
 
-// ensure makes sure that a broker that Kafka names has a listener. It returns the port.
+// ensure gives a broker from Kafka's metadata a listener, if it has none. It returns the port.
 func (l *Listeners) ensure(node int32, addr string) (port int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.meet(node, addr) {
+	if l.recordBroker(node, addr) {
 		l.assign()
 	} else {
 		l.bind(l.byNode[node])
@@ -168,8 +177,9 @@ func (l *Listeners) ensure(node int32, addr string) (port int) {
 	return l.byNode[node].port
 }
 
-// meet records a broker's address; mu is held. It reports whether the broker is new, or was gone.
-func (l *Listeners) meet(node int32, addr string) bool {
+// recordBroker records a broker's address. It reports whether the broker is new, or has come back. The
+// caller holds mu.
+func (l *Listeners) recordBroker(node int32, addr string) bool {
 	b := l.byNode[node]
 	if b == nil {
 		l.byNode[node] = &brokerListener{endpoint: endpoint.New(l.cfg.Kafka, node, addr)}
@@ -186,8 +196,9 @@ func (l *Listeners) meet(node int32, addr string) bool {
 	return back
 }
 
-// Unbound returns an error that names the current brokers without a listener, and whether these are
-// all. It first tries their ports again: no client comes to an Oncegate that is not ready.
+// Unbound returns an error that names the current brokers without a listener. all reports whether no
+// broker has one. Unbound first tries to open their ports again. Otherwise a client's request would
+// cause that, but no client connects to an Oncegate that is not ready.
 func (l *Listeners) Unbound() (all bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -195,7 +206,8 @@ func (l *Listeners) Unbound() (all bool, err error) {
 	current := l.current()
 	for _, node := range current {
 		b := l.byNode[node]
-		if l.bind(b); b.listener == nil {
+		l.bind(b)
+		if b.listener == nil {
 			nodes = append(nodes, node)
 		}
 	}
@@ -205,16 +217,16 @@ func (l *Listeners) Unbound() (all bool, err error) {
 	return len(nodes) == len(current), fmt.Errorf("brokers without a listener: %v; the log says why", nodes)
 }
 
-func (l *Listeners) accept(listener net.Listener, leads func() *endpoint.Endpoint) {
+func (l *Listeners) accept(listener net.Listener, target func() *endpoint.Endpoint) {
 	for {
 		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			l.cfg.Serve(conn, leads(), dedup.Link(l.links.Add(1)))
+			l.cfg.Serve(conn, target(), dedup.Link(l.links.Add(1)))
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
-			// The usual cause is too many open files, which passes.
+			// The usual cause is too many open files, which is temporary.
 			l.cfg.Log.Warn("can't accept a client connection; trying again", zap.Error(err))
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -232,7 +244,7 @@ func (l *Listeners) Own(addr net.Addr) bool {
 	if isAt(l.bootstrap, to) || l.ipv6 != nil && isAt(l.ipv6, to) {
 		return true
 	}
-	d := l.doors[to.Port]
+	d := l.openPorts[to.Port]
 	return d != nil && isAt(d.listener, to)
 }
 
@@ -255,7 +267,7 @@ func isAt(l net.Listener, to *net.TCPAddr) bool {
 	})
 }
 
-// Close closes all listeners. Their connections stay.
+// Close closes all listeners. Their connections stay open.
 func (l *Listeners) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -267,7 +279,7 @@ func (l *Listeners) Close() {
 	if l.ipv6 != nil {
 		l.ipv6.Close()
 	}
-	for _, d := range l.doors {
+	for _, d := range l.openPorts {
 		d.listener.Close()
 	}
 }

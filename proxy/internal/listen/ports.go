@@ -15,26 +15,26 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 )
 
-// The package ports says which port each current broker has. This file opens and closes them.
+// Package ports decides which port each current broker gets. This file opens and closes the ports.
 
 const (
-	// lingerFor is how long a port stays open for a broker that has left it, unless another broker
-	// needs it. The broker may come back, and clients ask for the brokers every five minutes or so.
+	// lingerFor is how long a broker's previous port stays open, unless another broker needs it. The
+	// broker may come back, and clients refresh their metadata only about every five minutes.
 	lingerFor = 10 * time.Minute
-	// fewGone is how many brokers that are gone may linger in a small cluster. In a larger one, as
-	// many may as it has now.
-	fewGone    = 4
-	sweepEvery = 10 * time.Second
+	// minLingering is how many brokers that are gone may keep their ports in a small cluster. In a larger
+	// cluster, the limit is the number of current brokers.
+	minLingering = 4
+	sweepEvery   = 10 * time.Second
 )
 
-// door is an open port of the brokers' range.
-type door struct {
+// openPort is an open port of the brokers' range.
+type openPort struct {
 	listener net.Listener
-	leads    atomic.Pointer[endpoint.Endpoint]
+	target   atomic.Pointer[endpoint.Endpoint]
 	until    time.Time // when it is closed; zero for never
 }
 
-// assign gives the current brokers their ports; mu is held.
+// assign gives the current brokers their ports. The caller holds mu.
 func (l *Listeners) assign() {
 	if l.closed {
 		return
@@ -48,16 +48,18 @@ func (l *Listeners) assign() {
 		}
 		if port != b.port {
 			if b.listener != nil {
-				l.doors[b.port].until = time.Now().Add(lingerFor)
+				l.openPorts[b.port].until = time.Now().Add(lingerFor)
 			}
-			b.port, b.listener, b.logged = port, nil, false
+			b.port = port
+			b.listener = nil
+			b.logged = false
 		}
 	}
 	for _, id := range ids {
 		l.bind(l.byNode[id])
 	}
 	for _, b := range l.byNode {
-		if b.listener != nil && l.doors[b.port].leads.Load() != b.endpoint { // it is gone
+		if b.listener != nil && l.openPorts[b.port].target.Load() != b.endpoint { // it is gone, and another broker has its port
 			b.port, b.listener = 0, nil
 		}
 	}
@@ -65,22 +67,24 @@ func (l *Listeners) assign() {
 		if b := l.byNode[c.ID]; b.port != 0 && !b.logged {
 			b.logged = true
 			home := l.byNode[c.With].port
-			l.cfg.Log.Warn("the ids of two brokers lead to the same port, so one of them uses another port while both are there: set BROKER_LISTEN_COUNT to another number, best above the highest id",
+			l.cfg.Log.Warn("two brokers' node ids lead to the same port, so one of them gets another port: set BROKER_LISTEN_COUNT to another number, best above the highest node id",
 				zap.Int32("broker", c.ID), zap.Int("port", b.port), zap.Int32("other_broker", c.With), zap.Int("other_port", home))
-			l.doubts.add(home, l.cfg.Clock.Now()) // an Oncegate that knew only one of them has told otherwise
+			// An Oncegate that knew only one of the two may have advertised this port for the other broker.
+			l.stale.add(home, l.cfg.Clock.Now())
 		}
 	}
 	l.sweep(time.Now())
 	l.save()
 }
 
-// current returns the ids of the brokers that are not gone, in order; mu is held.
+// current returns the sorted node ids of the brokers that are not gone. The caller holds mu.
 func (l *Listeners) current() []int32 {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.byNode)), func(id int32) bool { return !l.byNode[id].gone.IsZero() })
+	isGone := func(id int32) bool { return !l.byNode[id].gone.IsZero() }
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.byNode)), isGone)
 }
 
-// bind makes a current broker's port lead to it; mu is held. It logs a problem only once, though
-// clients ask again and again.
+// bind opens a current broker's port, and makes it lead to that broker. It logs a problem only once,
+// although each Metadata response causes another attempt. The caller holds mu.
 func (l *Listeners) bind(b *brokerListener) {
 	node, log := b.endpoint.Node, l.cfg.Log
 	switch {
@@ -105,18 +109,18 @@ func (l *Listeners) bind(b *brokerListener) {
 	log.Info("listening for a broker", zap.Int32("broker", node), zap.String("address", addr), zap.String("upstream", b.endpoint.Addr()))
 	b.listener = d.listener
 	if before, ok := l.owners[b.port]; ok && before != node {
-		l.doubts.add(b.port, l.cfg.Clock.Now())
+		l.stale.add(b.port, l.cfg.Clock.Now())
 	}
 	l.owners[b.port] = node
 }
 
 func (l *Listeners) address(port int) string { return net.JoinHostPort(l.host, strconv.Itoa(port)) }
 
-// open makes a port lead to e until some time, zero for ever; mu is held. A port that is open
-// already refuses no client meanwhile.
-func (l *Listeners) open(port int, e *endpoint.Endpoint, until time.Time) (*door, error) {
-	if d := l.doors[port]; d != nil {
-		d.leads.Store(e)
+// open makes a port lead to e until a given time; zero means for ever. A port that is already open
+// stays open, so no client is refused. The caller holds mu.
+func (l *Listeners) open(port int, e *endpoint.Endpoint, until time.Time) (*openPort, error) {
+	if d := l.openPorts[port]; d != nil {
+		d.target.Store(e)
 		d.until = until
 		return d, nil
 	}
@@ -124,25 +128,25 @@ func (l *Listeners) open(port int, e *endpoint.Endpoint, until time.Time) (*door
 	if err != nil {
 		return nil, err
 	}
-	d := &door{listener: listener, until: until}
-	d.leads.Store(e)
-	l.doors[port] = d
-	go l.accept(listener, d.leads.Load)
+	d := &openPort{listener: listener, until: until}
+	d.target.Store(e)
+	l.openPorts[port] = d
+	go l.accept(listener, d.target.Load)
 	return d, nil
 }
 
-// shut closes a port; mu is held. Its connections stay.
-func (l *Listeners) shut(port int) {
-	d := l.doors[port]
+// closePort closes a port. Its connections stay open. The caller holds mu.
+func (l *Listeners) closePort(port int) {
+	d := l.openPorts[port]
 	d.listener.Close()
-	delete(l.doors, port)
-	if b := l.byNode[d.leads.Load().Node]; b != nil && b.listener == d.listener {
+	delete(l.openPorts, port)
+	if b := l.byNode[d.target.Load().Node]; b != nil && b.listener == d.listener {
 		b.port, b.listener = 0, nil
 	}
 }
 
-// sweep forgets the brokers and closes the ports whose time is over; mu is held. It runs again as
-// long as any are left that linger.
+// sweep forgets the brokers and closes the ports that have lingered long enough. If any still linger,
+// it schedules itself again. The caller holds mu.
 func (l *Listeners) sweep(now time.Time) {
 	var gone []*brokerListener
 	for _, b := range l.byNode {
@@ -153,25 +157,25 @@ func (l *Listeners) sweep(now time.Time) {
 	slices.SortFunc(gone, func(a, b *brokerListener) int {
 		return cmp.Or(b.gone.Compare(a.gone), cmp.Compare(a.endpoint.Node, b.endpoint.Node))
 	})
-	most := max(fewGone, len(l.byNode)-len(gone))
-	for i, b := range gone { // the last to go comes first
-		if i < most && now.Sub(b.gone) < lingerFor {
+	limit := max(minLingering, len(l.byNode)-len(gone))
+	for i, b := range gone { // the most recently gone comes first
+		if i < limit && now.Sub(b.gone) < lingerFor {
 			continue
 		}
 		if b.listener != nil {
-			l.shut(b.port)
+			l.closePort(b.port)
 		}
 		delete(l.byNode, b.endpoint.Node)
 		l.routes = nil
 	}
 	again := len(gone) > 0
-	for port, d := range l.doors {
+	for port, d := range l.openPorts {
 		switch {
-		case d.until.IsZero():
+		case d.until.IsZero(): // it stays open
 		case now.Before(d.until):
 			again = true
 		default:
-			l.shut(port)
+			l.closePort(port)
 		}
 	}
 	if again && l.sweeper == nil {
@@ -179,8 +183,8 @@ func (l *Listeners) sweep(now time.Time) {
 	}
 }
 
-// sweepAgain first takes Oncegate's own list of brokers: the last one may have been an old one, from
-// an answer to a client.
+// sweepAgain first applies the list of brokers that Oncegate has fetched itself. The last list may have
+// come from a response to a client, and may have been stale.
 func (l *Listeners) sweepAgain() {
 	cluster := l.cfg.Kafka.Cluster
 	if brokers := cluster.Brokers(); len(brokers) > 0 && cluster.Err() == nil {
@@ -192,7 +196,7 @@ func (l *Listeners) sweepAgain() {
 	l.Sweep(time.Now())
 }
 
-// Sweep forgets the brokers and closes the ports whose time is over at now.
+// Sweep forgets the brokers and closes the ports that have lingered long enough at now.
 func (l *Listeners) Sweep(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

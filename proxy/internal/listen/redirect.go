@@ -17,9 +17,9 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// A redirected client connects to a broker's own address, and the kernel hands the connection to
-// the bootstrap listener. The client chooses that address. So it only selects one of the addresses
-// that Oncegate has from its settings or from Kafka, and nobody else gets Oncegate's credentials.
+// A redirected client connects to the broker's real address, and the kernel hands the connection to the
+// bootstrap listener. The client can choose any address. So Oncegate connects only to addresses that it
+// has from its settings or from Kafka, and nobody else gets its credentials.
 
 var (
 	ErrNoBroker      = errors.New("no known broker has this address, and it is not in UPSTREAM_BROKERS")
@@ -62,8 +62,8 @@ func (l *Listeners) Destination(running context.Context, conn net.Conn) (e *endp
 	return e
 }
 
-// Route returns the endpoint for an IP address and port. It remembers the result, so that most
-// connections resolve one name and not those of all brokers.
+// Route returns the endpoint for an IP address and port. It caches the result, so that most connections
+// need one DNS lookup instead of one for each broker.
 func (l *Listeners) Route(ctx context.Context, to netip.AddrPort) (*endpoint.Endpoint, error) {
 	select {
 	case <-l.cfg.Kafka.Cluster.Ready():
@@ -96,7 +96,8 @@ func (l *Listeners) search(ctx context.Context, to netip.AddrPort) (*endpoint.En
 		brokers = append(brokers, b.endpoint)
 	}
 	l.mu.Unlock()
-	if brokers = leadingTo(ctx, brokers, to); len(brokers) > 1 {
+	brokers = leadingTo(ctx, brokers, to)
+	if len(brokers) > 1 {
 		// A broker that is gone may have left its address to a new one.
 		current := l.cfg.Kafka.Cluster.Brokers()
 		brokers = slices.DeleteFunc(brokers, func(e *endpoint.Endpoint) bool {
@@ -109,19 +110,21 @@ func (l *Listeners) search(ctx context.Context, to netip.AddrPort) (*endpoint.En
 	if len(brokers) == 1 {
 		return brokers[0], nil
 	}
-	// The client may mean a broker that Oncegate doesn't know yet, so no other one will do.
+	// The client may mean a broker that Oncegate doesn't know yet. So the endpoint is pinned to exactly
+	// the address that the client chose.
 	for _, addr := range l.cfg.Kafka.Bootstrap {
 		e := endpoint.New(l.cfg.Kafka, -1, addr)
 		e.Pinned = to
 		seeds = append(seeds, e)
 	}
-	if seeds = leadingTo(ctx, seeds, to); len(seeds) == 0 {
+	seeds = leadingTo(ctx, seeds, to)
+	if len(seeds) == 0 {
 		return nil, ErrNoBroker
 	}
 	return seeds[0], nil
 }
 
-// leadingTo removes the endpoints whose address doesn't resolve to to.
+// leadingTo returns the endpoints whose address resolves to the given one. It overwrites all.
 func leadingTo(ctx context.Context, all []*endpoint.Endpoint, to netip.AddrPort) []*endpoint.Endpoint {
 	var resolving sync.WaitGroup
 	for i, e := range all {

@@ -7,22 +7,24 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 )
 
-// If clients log in to Kafka themselves, a new Oncegate knows no broker until a client asks for
-// them. But many clients use the bootstrap address only once, and then only the brokers' ports. So
-// until the brokers are known, spare listeners on these ports lead to the bootstrap addresses. A
-// client that reaches the wrong broker is refused by it, and asks for the brokers.
+// If clients log in to Kafka themselves, a new Oncegate knows no broker until a client fetches
+// metadata. But many clients use the bootstrap address only once, and after that only the brokers'
+// ports. So until the brokers are known, spare listeners on these ports lead to the bootstrap
+// addresses. If a client reaches the wrong broker, that broker refuses its request, and the client
+// fetches metadata.
 //
 // A gateway opens the whole range. A sidecar's application may need some of these ports, so a sidecar
-// opens those that STATE_DIR names. If it can't know them, it opens the others for a short time.
+// opens a few, and those that STATE_DIR names. If it has no record of the previous ports, it also opens
+// the rest for a short time.
 
 const (
-	// fewSpares is how many of the first ports a sidecar always opens, besides the last one.
-	fewSpares = 4
-	// allSparesFor is how long the others are open. A client that has lost its connections tries
+	// minSpares is how many of the first ports a sidecar always opens, besides the last one.
+	minSpares = 4
+	// allSparesFor is how long the rest stay open. A client that has lost its connections tries
 	// again within seconds.
 	allSparesFor = time.Minute
-	// metricsPort lies in the usual range, and many programs serve their metrics there. One open
-	// port is enough for a client.
+	// metricsPort is skipped: it lies in the usual range, and many programs serve their metrics there. One
+	// open port is enough for a client.
 	metricsPort = 9100
 )
 
@@ -30,16 +32,18 @@ func (l *Listeners) isSidecar() bool {
 	return l.host == "localhost" || net.ParseIP(l.host).IsLoopback()
 }
 
-// openSpares opens the spare listeners, unless a broker is known; mu is held.
+// openSpares opens the spare listeners, unless a broker is known. The caller holds mu.
 func (l *Listeners) openSpares() {
-	if l.closed || len(l.byNode) > 0 || len(l.doors) > 0 {
+	if l.closed || len(l.byNode) > 0 || len(l.openPorts) > 0 {
 		return
 	}
 	cfg, sidecar, now := &l.cfg, l.isSidecar(), time.Now()
 	for i := range cfg.BrokerCount {
 		port := cfg.BrokerBase + i
 		var until time.Time
-		if _, used := l.owners[port]; sidecar && !used && i >= fewSpares && i < cfg.BrokerCount-1 {
+		_, used := l.owners[port]
+		always := i < minSpares || i == cfg.BrokerCount-1
+		if sidecar && !used && !always {
 			if l.remembers || port == metricsPort {
 				continue
 			}
@@ -52,11 +56,11 @@ func (l *Listeners) openSpares() {
 	l.sweep(now)
 }
 
-// closeSpares closes the spare listeners; mu is held.
+// closeSpares closes the spare listeners. The caller holds mu.
 func (l *Listeners) closeSpares() {
-	for port, d := range l.doors {
-		if d.leads.Load().Spare != 0 {
-			l.shut(port)
+	for port, d := range l.openPorts {
+		if d.target.Load().Spare != 0 {
+			l.closePort(port)
 		}
 	}
 }
@@ -65,6 +69,6 @@ func (l *Listeners) closeSpares() {
 func (l *Listeners) HasClosed(spare *endpoint.Endpoint) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.doors[spare.Spare]
-	return d == nil || d.leads.Load() != spare
+	d := l.openPorts[spare.Spare]
+	return d == nil || d.target.Load() != spare
 }

@@ -10,16 +10,18 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// allows reports whether clients may send a request. If Oncegate logs in to the brokers, every
-// client acts with Oncegate's rights. So clients may then only produce, consume, ask for
+// allows reports whether clients may send requests with this api key. If Oncegate logs in to the
+// brokers, every client acts with Oncegate's rights. Clients may then only produce, consume, ask for
 // metadata, and send what Config.AdminRequests names.
 func (c *Config) allows(key int16) bool {
 	return wire.ForClients(key) || !c.Dialer.Identifies() || c.Cluster.Guarded() || slices.Contains(c.AdminRequests, key)
 }
 
-// Offer changes the body of a broker's ApiVersions answer into what clients may use.
+// Offer rewrites the body of a broker's ApiVersions response, so that it lists only what clients may
+// use.
 func (c *Config) Offer(version int16, body []byte) (_ []byte, err error) {
-	if body, err = wire.IntersectApiVersions(version, body); err == nil && c.Dialer.Identifies() {
+	body, err = wire.IntersectApiVersions(version, body)
+	if err == nil && c.Dialer.Identifies() {
 		body, err = wire.OfferOnly(version, body, c.allows)
 	}
 	if err == nil && c.Credentials != nil {
@@ -28,8 +30,8 @@ func (c *Config) Offer(version int16, body []byte) (_ []byte, err error) {
 	return body, err
 }
 
-// forbid refuses a request that the client may not send. If there is no simple answer to it,
-// forbid ends the connection.
+// forbid refuses a request that the client may not send. If there is no simple error response for it,
+// forbid returns an error, which ends the connection.
 func (l *Login) forbid(h *wire.RequestHeader, request []byte) (kmsg.Response, error) {
 	if !wire.KnownKey(h.Key) {
 		return nil, &frame.Error{Reason: fmt.Sprintf("Oncegate refuses a request with the unknown api key %d: it would run with Oncegate's own rights", h.Key)}

@@ -12,8 +12,8 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// local is the login of a client whose user has to be in LISTEN_SASL_FILE. Until it is done,
-// the client may only ask for api versions.
+// local is the state of a client's login to Oncegate, with a user from LISTEN_SASL_FILE. Until the
+// login is complete, the client may send no other request than ApiVersions.
 type local struct {
 	users     *credentials.Users
 	mechanism string
@@ -33,7 +33,7 @@ func (l *Login) logIn(h *wire.RequestHeader, request []byte) (kmsg.Response, err
 	case kmsg.SASLAuthenticate:
 		return l.logInAuthenticate(h, request)
 	}
-	// A broker also closes the connection without an answer.
+	// A broker also closes the connection without a response.
 	return nil, &frame.Error{Reason: fmt.Sprintf("%s came before authentication (ILLEGAL_SASL_STATE): LISTEN_SASL_FILE is set, so clients need security.protocol=SASL_PLAINTEXT or SASL_SSL", kmsg.NameForKey(h.Key))}
 }
 
@@ -42,17 +42,18 @@ func (l *Login) logInHandshake(h *wire.RequestHeader, request []byte) (kmsg.Resp
 	if err != nil {
 		return nil, err
 	}
-	of := l.local
-	if of.exchange != nil {
+	state := l.local
+	if state.exchange != nil {
 		return l.refuse(h, wire.IllegalSASLState, "a second SaslHandshake")
 	}
 	r := kmsg.NewPtrSASLHandshakeResponse()
-	r.Version, r.SupportedMechanisms = h.Version, of.users.Mechanisms()
-	if of.exchange = of.users.Start(mechanism, l.host); of.exchange == nil {
+	r.Version, r.SupportedMechanisms = h.Version, state.users.Mechanisms()
+	state.exchange = state.users.Start(mechanism, l.host)
+	if state.exchange == nil {
 		r.ErrorCode = wire.UnsupportedSASLMechanism
 		return r, &frame.Error{Reason: fmt.Sprintf("the client asks for SASL mechanism %q, but the users of LISTEN_SASL_FILE can only use %v", mechanism, r.SupportedMechanisms)}
 	}
-	of.mechanism = mechanism
+	state.mechanism = mechanism
 	if h.Version == 0 {
 		if err := l.expectTokens(mechanism); err != nil {
 			return nil, err
@@ -69,19 +70,20 @@ func (l *Login) logInAuthenticate(h *wire.RequestHeader, request []byte) (kmsg.R
 	if l.local.exchange == nil {
 		return l.refuse(h, wire.IllegalSASLState, "SaslAuthenticate without a SaslHandshake")
 	}
-	answer, err := l.step(token)
+	resp, err := l.step(token)
 	if err != nil {
 		return l.refuse(h, wire.SASLAuthenticationFailed, err.Error())
 	}
 	r := kmsg.NewPtrSASLAuthenticateResponse()
 	// A lifetime of 0 means that the authentication does not end.
-	r.Version, r.SASLAuthBytes = h.Version, answer
+	r.Version, r.SASLAuthBytes = h.Version, resp
 	return r, nil
 }
 
-// step handles a token. The login is done once the last token is right.
-func (l *Login) step(token []byte) (answer []byte, err error) {
-	answer, done, err := l.local.exchange.Step(token)
+// step handles one SASL token, and returns the token for the client. After the last correct token, the
+// client is logged in.
+func (l *Login) step(token []byte) (resp []byte, err error) {
+	resp, done, err := l.local.exchange.Step(token)
 	if done {
 		user := l.local.exchange.User()
 		l.End()
@@ -89,12 +91,12 @@ func (l *Login) step(token []byte) (answer []byte, err error) {
 		l.client.SetUser(user)
 		l.client.Log().Debug("a client has logged in", zap.String("user", user))
 	}
-	return answer, err
+	return resp, err
 }
 
 // refuse refuses a client that may not log in, and ends its session. If h is not nil, the
-// client gets an answer first.
-func (l *Login) refuse(h *wire.RequestHeader, code int16, why string) (answer kmsg.Response, err error) {
+// client gets a response first.
+func (l *Login) refuse(h *wire.RequestHeader, code int16, why string) (resp kmsg.Response, err error) {
 	user := ""
 	if e := l.local.exchange; e != nil {
 		user = e.User()
@@ -108,7 +110,7 @@ func (l *Login) refuse(h *wire.RequestHeader, code int16, why string) (answer km
 		return nil, l.ctx.Err()
 	}
 	if h != nil {
-		answer = refusal(h, code, "refused by Oncegate, not by the broker: "+why)
+		resp = refusal(h, code, "refused by Oncegate, not by the broker: "+why)
 	}
-	return answer, ErrRefused
+	return resp, ErrRefused
 }

@@ -3,7 +3,7 @@
 //
 //   - If LISTEN_SASL_FILE is set, the client logs in to Oncegate (local.go).
 //   - Else, if Oncegate itself logs in to the brokers, the client's login is refused.
-//   - Else it is passed on, and the client logs in to the broker (passed.go).
+//   - Else it is passed on, and the client logs in to the broker (passthrough.go).
 package login
 
 import (
@@ -30,10 +30,10 @@ type Config struct {
 	Cluster       *upstream.Cluster
 	Jitter        func(time.Duration) time.Duration
 
-	needless notices.Once
+	unexpected notices.Once // see refuseUnexpected
 }
 
-// Client is the connection whose login it is.
+// Client is the connection that logs in.
 type Client interface {
 	Log() *zap.Logger
 	// SetUser records which user the client is.
@@ -57,14 +57,14 @@ type Login struct {
 	identified bool   // see identify
 }
 
-// loginFor is how long a client may take to log in.
-const loginFor = 30 * time.Second
+// loginTimeout is how long a client may take to log in.
+const loginTimeout = 30 * time.Second
 
-// Init prepares l for a connection from a host, which lasts as long as ctx. The caller must call End.
+// Init prepares l for a connection from host. ctx ends with the connection. The caller must call End.
 func (l *Login) Init(ctx context.Context, cfg *Config, client Client, host string) {
 	*l = Login{cfg: cfg, ctx: ctx, client: client, host: host}
 	if cfg.Credentials != nil {
-		l.local = &local{users: cfg.Credentials.Users(), limit: time.AfterFunc(loginFor, client.Kill)}
+		l.local = &local{users: cfg.Credentials.Users(), limit: time.AfterFunc(loginTimeout, client.Kill)}
 	}
 }
 
@@ -78,36 +78,36 @@ func (l *Login) End() {
 // ErrRefused ends the connection of a client whose login has failed. The log says why.
 var ErrRefused = errors.New("the client could not log in")
 
-// Handle decides whether a request goes on to the broker. If not, the client gets the answer, unless
-// that is nil. After an error, the connection has to end.
-func (l *Login) Handle(h *wire.RequestHeader, request []byte) (forward bool, answer kmsg.Response, err error) {
+// Handle decides whether a request is forwarded to the broker. If it is not, the caller sends resp to
+// the client, unless resp is nil. After an error, the caller must close the connection.
+func (l *Login) Handle(h *wire.RequestHeader, request []byte) (forward bool, resp kmsg.Response, err error) {
 	switch {
 	case l.local != nil && h.Key != int16(kmsg.ApiVersions):
-		answer, err = l.logIn(h, request)
+		resp, err = l.logIn(h, request)
 	case !l.cfg.allows(h.Key):
-		answer, err = l.forbid(h, request)
+		resp, err = l.forbid(h, request)
 	case !isSASL(h.Key):
 		forward = true
 	case l.cfg.Credentials != nil || l.cfg.Dialer.Authenticates():
-		answer = l.refuseNeedless(h)
+		resp = l.refuseUnexpected(h)
 	default:
 		err = l.passOn(h, request)
 		forward = err == nil
 	}
-	return forward, answer, err
+	return forward, resp, err
 }
 
-// largestBeforeLogin is the size of the largest frame that a client may send before it has
-// logged in, in bytes. PLAIN and SCRAM take some hundred.
-const largestBeforeLogin = frame.MinChunk
+// maxFrameBeforeLogin is the size of the largest frame that a client may send before it has
+// logged in, in bytes. PLAIN and SCRAM need a few hundred.
+const maxFrameBeforeLogin = frame.MinChunk
 
-// CheckSize refuses a frame that is too long for the state of the login.
+// CheckSize refuses a frame that is too large for the current state of the login.
 func (l *Login) CheckSize(size int, token bool) error {
 	switch {
-	case l.local != nil && size > largestBeforeLogin:
+	case l.local != nil && size > maxFrameBeforeLogin:
 		return &frame.Error{Reason: fmt.Sprintf("a frame of %d bytes came before authentication: LISTEN_SASL_FILE is set, so clients need security.protocol=SASL_PLAINTEXT or SASL_SSL", size)}
-	case token && size > largestToken:
-		return &frame.Error{Reason: fmt.Sprintf("a SASL token of %d bytes is larger than %d", size, largestToken)}
+	case token && size > maxTokenSize:
+		return &frame.Error{Reason: fmt.Sprintf("a SASL token of %d bytes is larger than %d", size, maxTokenSize)}
 	}
 	return nil
 }

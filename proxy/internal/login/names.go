@@ -7,18 +7,18 @@ import (
 	"net"
 )
 
-// longestName is the length up to which a name that a client chooses is kept as it is, in bytes.
-// The protocol allows 32 KiB.
-const longestName = 256
+// maxNameLength is the length in bytes up to which a client id or a user name is kept unchanged. The
+// protocol allows 32 KiB.
+const maxNameLength = 256
 
-// Shorten returns what stands for a client id or a user. For a long one, that is its beginning and
-// a digest.
+// Shorten limits the length of a client id or a user name. It replaces the end of a long name with a
+// digest.
 func Shorten(name []byte) []byte {
-	if len(name) <= longestName {
+	if len(name) <= maxNameLength {
 		return name
 	}
 	digest := sha256.Sum256(name)
-	return fmt.Appendf(nil, "%s…%x", name[:longestName-len("…")-2*len(digest)], digest)
+	return fmt.Appendf(nil, "%s…%x", name[:maxNameLength-len("…")-2*len(digest)], digest)
 }
 
 // Certified returns the subject of a client's certificate, "" if it has none.

@@ -33,7 +33,7 @@ func handshakeMechanism(h *wire.RequestHeader, request []byte) (string, error) {
 	return req.Mechanism, nil
 }
 
-// refusal returns the answer to a SASL request with an error code.
+// refusal returns an error response to a SASL request.
 func refusal(h *wire.RequestHeader, code int16, why string) kmsg.Response {
 	if h.Key == int16(kmsg.SASLHandshake) {
 		r := kmsg.NewPtrSASLHandshakeResponse()

@@ -20,27 +20,29 @@ func (l *Login) expectTokens(mechanism string) error {
 // IsToken reports whether the next frame is a token. size is −1 if it is not known yet.
 func (l *Login) IsToken(size int) bool { return l.tokens != nil && l.tokens.Due(size) }
 
-// largestToken is the size of the largest token that brokers accept
+// maxTokenSize is the size of the largest token that brokers accept
 // (sasl.server.max.receive.size), in bytes.
-const largestToken = 512 << 10
+const maxTokenSize = 512 << 10
 
-// Way is what becomes of a token.
+// Way says who answers a token.
 type Way uint8
 
 const (
 	Answered   Way = iota // Oncegate answers it
 	Awaited               // it goes to the broker, which answers it
-	Unanswered            // it goes to the broker, which doesn't
+	Unanswered            // it goes to the broker, which sends nothing back
 )
 
-// Token handles a token. There is no error answer for those: Oncegate closes the connection instead.
-func (l *Login) Token(token []byte) (way Way, answer []byte, err error) {
+// Token handles a token that came without a Kafka header. The protocol has no error response for such a
+// token, so Oncegate closes the connection instead.
+func (l *Login) Token(token []byte) (way Way, resp []byte, err error) {
 	awaited := l.tokens.Take(token)
 	if l.local != nil {
-		if answer, err = l.step(token); err != nil {
+		resp, err = l.step(token)
+		if err != nil {
 			_, err = l.refuse(nil, wire.SASLAuthenticationFailed, err.Error())
 		}
-		return Answered, answer, err
+		return Answered, resp, err
 	}
 	l.identify(token)
 	if awaited {

@@ -1,5 +1,5 @@
-// Package notices says once that protection is off or weaker than the user has asked for. It
-// writes to the log, and keeps what it has said for the status page.
+// Package notices reports that protection is off, or weaker than the user has asked for. It logs each
+// notice once, and keeps it for the status page.
 package notices
 
 import (
@@ -13,15 +13,15 @@ import (
 	"github.com/oncegate/oncegate/internal/counts"
 )
 
-// Notice is one thing that a user should know. Equal notices are said once.
+// Notice is one thing that a user should know. Equal notices are logged once.
 type Notice struct {
 	// What is the log message: what is not protected, and why. Use a constant.
 	What string
 	// Remedy tells the user what to do.
 	Remedy string
-	// Topic and Client say whom it concerns. If one is set, the notice is said once for each value.
+	// Topic and Client say whom it concerns. If one is set, the notice is logged once for each value.
 	Topic, Client string
-	// Detail is a further name, such as a header's. The notice is said once for each value, too.
+	// Detail is a further name, such as a header's. The notice is logged once for each value, too.
 	Detail string
 	// Severe logs an error instead of a warning. It is for a setting that has no effect.
 	Severe bool
@@ -37,17 +37,17 @@ type Said struct {
 	More bool
 }
 
-// Limits of a board's memory. Clients choose names, so each kind has a share of its own. One kind
-// can't silence another.
+// These limit a board's memory. Clients choose the names in notices, so each kind of notice has a
+// separate limit. One kind can't crowd out another.
 const (
-	maxKinds    = 100 // different values of What
-	maxPerKind  = 100
-	longestName = 256 // bytes; longer than the name of any topic
+	maxKinds      = 100 // different values of What
+	maxPerKind    = 100
+	maxNameLength = 256 // bytes; longer than the name of any topic
 )
 
-// Board remembers what was said. The zero value is ready for use.
+// Board remembers the notices that were logged. The zero value is ready for use.
 type Board struct {
-	// Unlisted learns whom the notices concern for which there is no room. It may be nil.
+	// Unlisted records the clients and topics of notices that the board has no room for. It may be nil.
 	Unlisted *counts.Unlisted
 
 	mu    sync.RWMutex
@@ -61,11 +61,12 @@ type kind struct {
 	last  int // index in said
 }
 
-// Say logs a notice, unless it was said before. Then it allocates nothing.
+// Say logs a notice, unless it was logged before. In that case it allocates nothing.
 func (b *Board) Say(log *zap.Logger, n Notice) {
 	n.Topic, n.Client, n.Detail = cut(n.Topic), cut(n.Client), cut(n.Detail)
 	b.mu.RLock()
-	skip, noRoom := b.skips(&n), b.kinds[n.What].count == maxPerKind
+	skip := b.skips(&n)
+	noRoom := b.kinds[n.What].count == maxPerKind
 	b.mu.RUnlock()
 	if noRoom && b.Unlisted != nil {
 		b.Unlisted.Add(counts.Concern{What: n.What, Client: n.Client, Topic: n.Topic})
@@ -74,15 +75,24 @@ func (b *Board) Say(log *zap.Logger, n Notice) {
 		return
 	}
 	// From here on only copies are used, so that the caller's strings may stay on its stack.
-	own := Notice{strings.Clone(n.What), strings.Clone(n.Remedy), strings.Clone(n.Topic), strings.Clone(n.Client), strings.Clone(n.Detail), n.Severe, n.Mild}
-	if added, full := b.add(own); added || full {
-		write(log, own, full)
+	clone := Notice{
+		What:   strings.Clone(n.What),
+		Remedy: strings.Clone(n.Remedy),
+		Topic:  strings.Clone(n.Topic),
+		Client: strings.Clone(n.Client),
+		Detail: strings.Clone(n.Detail),
+		Severe: n.Severe,
+		Mild:   n.Mild,
+	}
+	added, full := b.add(clone)
+	if added || full {
+		write(log, clone, full)
 	}
 }
 
-func cut(name string) string { return name[:min(len(name), longestName)] }
+func cut(name string) string { return name[:min(len(name), maxNameLength)] }
 
-// skips reports whether nothing is to be said about n; mu is held.
+// skips reports whether n must not be logged: it is known, or the board is full. The caller holds mu.
 func (b *Board) skips(n *Notice) bool {
 	if _, known := b.known[*n]; known {
 		return true
@@ -114,7 +124,8 @@ func (b *Board) add(n Notice) (added, full bool) {
 	return true, false
 }
 
-// write logs n. The log of a session names its client already.
+// write logs n. It omits the client, since a session's logger already names it. last marks the last
+// notice of its kind that is logged.
 func write(log *zap.Logger, n Notice, last bool) {
 	var fields []zap.Field
 	if n.Topic != "" {
@@ -136,7 +147,7 @@ func write(log *zap.Logger, n Notice, last bool) {
 	log.Log(level, n.What, fields...)
 }
 
-// All returns what was said, oldest first.
+// All returns the notices that were logged, oldest first.
 func (b *Board) All() []Said {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -34,7 +34,7 @@ func TestManyNamesNeitherFillMemoryNorSilenceOtherKinds(t *testing.T) {
 	}
 	b.Say(log, Notice{What: "weak"})
 	all := b.All()
-	if len(all) != maxPerKind+1 || !all[maxPerKind-1].More || all[maxPerKind].What != "weak" || len(all[0].Client) != longestName {
+	if len(all) != maxPerKind+1 || !all[maxPerKind-1].More || all[maxPerKind].What != "weak" || len(all[0].Client) != maxNameLength {
 		t.Fatalf("kept %d notices", len(all))
 	}
 	if n := logs.FilterFieldKey("further_ones_not_logged").Len(); n != 1 || logs.Len() != maxPerKind+2 {

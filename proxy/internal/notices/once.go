@@ -13,7 +13,8 @@ type Once struct {
 	seen map[int64]struct{}
 }
 
-// maxSeen limits the memory. Beyond it, each may be logged once more.
+// maxSeen limits the memory. At the limit, Once forgets everything, so each message may be logged
+// again.
 const maxSeen = 1 << 12
 
 // For reports whether this is the first call for an id.
@@ -43,7 +44,7 @@ func (o *Once) Any() bool {
 	return o.seen != nil
 }
 
-// Firsts is like Once, but forgets nothing. So its ids must not be a client's free choice.
+// Firsts is like Once, but forgets nothing. So clients must not be able to choose its ids.
 type Firsts struct {
 	mu   sync.Mutex
 	seen map[int64]struct{}

@@ -24,18 +24,18 @@ import (
 // Parts are the unexported parts of a proxy. Tests wait for their states, and move their time on.
 // Reflection finds them, so that the binary needs no code for tests.
 type Parts struct {
-	Config     *proxy.Config
-	Kafka      *endpoint.Kafka
-	Common     *step.Common
-	Relay      *relay.Config
-	Listeners  *listen.Listeners
-	Memory     *budget.Budget
-	Receipts   *receipts.Table
-	Keys       *keyed.Keys
-	Producers  *pidpool.Pool
-	Ends       *peer.Watch
-	Contact    *atomic.Uint64
-	Handshakes *atomic.Int64
+	Config         *proxy.Config
+	Kafka          *endpoint.Kafka
+	Common         *step.Common
+	Relay          *relay.Config
+	Listeners      *listen.Listeners
+	Memory         *budget.Budget
+	Receipts       *receipts.Table
+	Keys           *keyed.Keys
+	Producers      *pidpool.Pool
+	Ends           *peer.Watch
+	ConnGeneration *atomic.Uint64
+	Handshakes     *atomic.Int64
 
 	Mu       *sync.Mutex // guards Sessions
 	Sessions map[*relay.Session]struct{}
@@ -44,20 +44,20 @@ type Parts struct {
 // PartsOf returns the parts of a proxy.
 func PartsOf(p *proxy.Proxy) Parts {
 	return Parts{
-		Config:     field[proxy.Config](p, "cfg"),
-		Kafka:      *field[*endpoint.Kafka](p, "kafka"),
-		Common:     *field[*step.Common](p, "common"),
-		Relay:      *field[*relay.Config](p, "relay"),
-		Listeners:  *field[*listen.Listeners](p, "listeners"),
-		Memory:     *field[*budget.Budget](p, "budget"),
-		Receipts:   *field[*receipts.Table](p, "receipts"),
-		Keys:       *field[*keyed.Keys](p, "keys"),
-		Producers:  field[pidpool.Pool](p, "producers"),
-		Ends:       *field[*peer.Watch](p, "ends"),
-		Contact:    field[atomic.Uint64](p, "contact"),
-		Handshakes: field[atomic.Int64](p, "handshakes"),
-		Mu:         field[sync.Mutex](p, "mu"),
-		Sessions:   *field[map[*relay.Session]struct{}](p, "sessions"),
+		Config:         field[proxy.Config](p, "cfg"),
+		Kafka:          *field[*endpoint.Kafka](p, "kafka"),
+		Common:         *field[*step.Common](p, "common"),
+		Relay:          *field[*relay.Config](p, "relay"),
+		Listeners:      *field[*listen.Listeners](p, "listeners"),
+		Memory:         *field[*budget.Budget](p, "budget"),
+		Receipts:       *field[*receipts.Table](p, "receipts"),
+		Keys:           *field[*keyed.Keys](p, "keys"),
+		Producers:      field[pidpool.Pool](p, "producers"),
+		Ends:           *field[*peer.Watch](p, "ends"),
+		ConnGeneration: field[atomic.Uint64](p, "connGeneration"),
+		Handshakes:     field[atomic.Int64](p, "handshakes"),
+		Mu:             field[sync.Mutex](p, "mu"),
+		Sessions:       *field[map[*relay.Session]struct{}](p, "sessions"),
 	}
 }
 

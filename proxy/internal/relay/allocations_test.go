@@ -10,10 +10,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/frame"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/tier"

@@ -1,4 +1,4 @@
-// Package roster says who writes to which partitions, and how. The status page shows that.
+// Package roster records which clients write to which partitions, and how. The status page shows that.
 package roster
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 )
 
-// How is the way in which a client's batches pass.
+// How says how Oncegate handles a client's batches.
 type How uint32
 
 const (
@@ -17,35 +17,35 @@ const (
 	ByProducerID      // with the client's own producer id
 	ByBroker          // the same, but only the broker answers retries
 	ByStamp           // with a producer id of Oncegate's
-	ByKey             // by their idempotency keys
+	ByKey             // by the ids of their messages
 	InTransaction     // the broker protects them
 	NotAnswered       // unprotected: acks=0
 	StampIsOff        // unprotected: they have no producer id, and none is added
-	NoneIsGiven       // the same, since the brokers give none to Oncegate
+	NoneIsGiven       // unprotected: they have no producer id, and the brokers give none to Oncegate
 	OldProtocol       // unprotected: Produce v0 to v2
 )
 
 // Owner is a client as the status page names it.
 type Owner struct{ Name, Host string }
 
-// Line is what the status page tells apart where there is no window.
+// Line identifies a row of the status page, for a client that has no window in package dedup.
 type Line struct {
 	Owner
-	Topic     uint32 // handle; 0 where nobody knows what the client writes
-	Partition int32  // −1 there
+	Topic     uint32 // the topic's handle; 0 if Oncegate only forwards the client's batches
+	Partition int32  // −1 in that case
 	How       How
 }
 
-// Anywhere returns the line of a client whose batches Oncegate does not follow.
+// Anywhere returns the line of a client whose batches Oncegate only forwards.
 func Anywhere(by Owner, how How) Line { return Line{by, 0, -1, how} }
 
 // Entry is what is known of a line.
 type Entry struct {
 	Stored, InFlight int       // the newest batches
-	Used             time.Time // when the last one came; zero if it is not known
+	Used             time.Time // when the last batch arrived; zero if it is not known
 }
 
-// MaxLines limits how many lines there are, and how many clients that have gone are known.
+// MaxLines limits the number of lines, and the number of disconnected clients that are remembered.
 const MaxLines = 10_000
 
 // Lines holds at most MaxLines entries.
@@ -65,17 +65,17 @@ func (all Lines) Add(at Line, w Entry) {
 	all[at] = w
 }
 
-// View is who writes at one moment. Each connection adds itself.
+// View is a snapshot of the clients that write. Each connection adds itself.
 type View struct {
 	Lines     Lines
 	Owners    map[int64]Owner // of the clients' own producer ids
 	Connected map[Owner]bool
 	InUse     map[int64]bool    // the producer ids of clients that are connected
-	InFlight  map[dedup.Key]int // batches without an answer, by their windows
+	InFlight  map[dedup.Key]int // batches without a response, by window
 }
 
-// Departed remembers how clients wrote that have gone: somebody who has tried a producer wants
-// to see it afterwards. The zero value is ready for use.
+// Departed remembers how disconnected clients wrote. A user who has tried a producer wants to see it on
+// the status page afterwards. The zero value is ready for use.
 type Departed struct {
 	mu     sync.Mutex
 	lines  Lines
@@ -93,7 +93,7 @@ func (d *Departed) Note(at Line, w Entry) {
 	d.lines.Add(at, w)
 }
 
-// NoteProducer remembers whose producer id it was.
+// NoteProducer remembers which client had a producer id.
 func (d *Departed) NoteProducer(id int64, of Owner) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,9 +103,15 @@ func (d *Departed) NoteProducer(id int64, of Owner) {
 	d.owners[id] = of
 }
 
-// Since returns a view of what is remembered. It forgets the lines that were last used before a time.
+// Since returns a view of what is remembered. It forgets the lines that were last used before then.
 func (d *Departed) Since(then time.Time) *View {
-	v := &View{make(Lines), make(map[int64]Owner), make(map[Owner]bool), make(map[int64]bool), make(map[dedup.Key]int)}
+	v := &View{
+		Lines:     make(Lines),
+		Owners:    make(map[int64]Owner),
+		Connected: make(map[Owner]bool),
+		InUse:     make(map[int64]bool),
+		InFlight:  make(map[dedup.Key]int),
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.lines, func(_ Line, w Entry) bool { return w.Used.Before(then) })

@@ -11,17 +11,18 @@ const (
 	Brokers            // LogAppendTime
 )
 
-// Log is what brokers have told of a partition's log. Oncegate repeats it in answers of its own.
+// Log holds what brokers have reported about a partition's log. Oncegate uses it in the responses that
+// it builds itself.
 type Log struct {
 	Start   int64  // the offset of its first record; −1 if unknown
-	StartAt uint32 // when that was told, on the caller's clock
+	StartAt uint32 // when Start was reported, on the caller's clock
 	Clock   Clock
-	Hidden  bool // the log may not be read
+	Hidden  bool // reading the log is not allowed
 
-	appends *appends // nil until a broker tells a time
+	appends *appends // nil until a broker reports an append time
 }
 
-// appends holds when the last batches were appended. Older ones have to be read from the log.
+// appends holds the append times of the last batches. Older times have to be read from the log.
 type appends struct {
 	last [64]struct{ offset, time int64 }
 	next int
@@ -50,27 +51,28 @@ func (l *Log) TimeOf(offset int64) int64 {
 	return -1
 }
 
-// logs is one share of a table's logs. Each answer to a batch takes a lock, so there are several.
-type logs struct {
+// logShard is one shard of a table's logs. Each response to a batch takes its lock, so there are
+// several.
+type logShard struct {
 	mu sync.Mutex
 	of map[Partition]*Log
 }
 
-// maxLogs limits the size of a share. What is forgotten has to be asked again.
+// maxLogs limits the size of a shard. A full shard is emptied, and the brokers have to be asked again.
 const maxLogs = 2048
 
-// WithLog calls f with a partition's log. f must not wait, or keep the log.
+// WithLog calls f with a partition's log. f must not block, and must not keep the pointer.
 func (t *Table) WithLog(at Partition, f func(*Log)) {
-	share := &t.logs[(at.Topic+uint32(at.Index))%uint32(len(t.logs))]
-	share.mu.Lock()
-	defer share.mu.Unlock()
-	l := share.of[at]
+	shard := &t.logs[(at.Topic+uint32(at.Index))%uint32(len(t.logs))]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	l := shard.of[at]
 	if l == nil {
-		if share.of == nil || len(share.of) >= maxLogs {
-			share.of = make(map[Partition]*Log)
+		if shard.of == nil || len(shard.of) >= maxLogs {
+			shard.of = make(map[Partition]*Log)
 		}
 		l = &Log{Start: -1}
-		share.of[at] = l
+		shard.of[at] = l
 	}
 	f(l)
 }

@@ -1,5 +1,5 @@
-// Package topics tells the topics of a cluster apart, also if one was deleted and created again.
-// It knows no session.
+// Package topics identifies the topics of a cluster. A topic that was deleted and created again counts
+// as another topic. The package does not depend on sessions.
 package topics
 
 import (
@@ -14,15 +14,15 @@ import (
 
 // Table gives every incarnation of a topic a handle. Produce requests name a topic by name up
 // to version 12, and by id from version 13 on (KIP-516). Both lead to the same handle once a
-// Metadata response has told that they belong together. A topic that was deleted and created
+// Metadata response has shown that they belong together. A topic that was deleted and created
 // again has another id, and so another handle: it must not inherit windows.
 //
 // All of these topics belong to one cluster. Sessions that are still connected to a previous
 // cluster keep its topics.
 type Table struct {
 	cluster atomic.Pointer[string] // the cluster's id; nil while unknown
-	// restored holds the clusters of the topics without an id that an earlier process has left, as
-	// digests. It does not change once clients are served.
+	// restored holds digests of cluster ids. They come from the topics without a topic id that the
+	// previous process left in its journal. It does not change once clients are served.
 	restored []uint64
 
 	mu     sync.RWMutex
@@ -32,12 +32,12 @@ type Table struct {
 	// changes counts how often a handle was taken away from a name or an id.
 	// Between two changes a name has one handle, and so has an id. It is read without mu.
 	changes atomic.Uint64
-	held    int // bytes that all of them take
+	held    int // the memory of all topics, in bytes
 
-	logs [16]logs // see WithLog
+	logs [16]logShard // see WithLog
 
-	plainOnly    sync.Map // see RefuseStamps; by handle
-	hasPlainOnly atomic.Bool
+	refusesStamps    sync.Map // see RefuseStamps; by handle
+	anyRefusesStamps atomic.Bool
 }
 
 // Partition is a partition of one incarnation of a topic.
@@ -56,11 +56,11 @@ type topicID struct {
 	name   string // "" while unknown
 }
 
-// Clients can name topics that don't exist. When all topics together take more than
-// topicsBytes, everything is forgotten. The brokers are then asked again.
+// Clients can name topics that don't exist. When all topics together take more than maxTableBytes, the
+// table forgets them all. The brokers are then asked again.
 const (
-	topicsBytes = 64 << 20
-	topicBytes  = 128 // a topic's share of the maps, without its name
+	maxTableBytes = 64 << 20
+	topicBytes    = 128 // a topic's share of the maps, without its name
 )
 
 // handles numbers the topics of all clusters, so that no two topics ever share a handle.
@@ -74,7 +74,7 @@ func New() *Table {
 // BelongTo reports whether these topics belong to the cluster with this id. If their cluster
 // isn't known yet, it is this one. Clusters before Kafka 0.10.1 have no id.
 func (t *Table) BelongTo(id string) bool {
-	if id != "" && slices.ContainsFunc(t.restored, func(sum uint64) bool { return sum != clusterSum(id) }) {
+	if id != "" && slices.ContainsFunc(t.restored, func(sum uint64) bool { return sum != clusterDigest(id) }) {
 		return false
 	}
 	if id == "" || t.cluster.CompareAndSwap(nil, &id) {
@@ -83,8 +83,8 @@ func (t *Table) BelongTo(id string) bool {
 	return *t.cluster.Load() == id
 }
 
-// clusterSum returns a digest of a cluster's id, 0 if that is unknown.
-func clusterSum(id string) uint64 {
+// clusterDigest returns a digest of a cluster's id, 0 if that is unknown.
+func clusterDigest(id string) uint64 {
 	if id == "" {
 		return 0
 	}
@@ -109,9 +109,9 @@ func (t *Table) Known(name []byte, id [16]byte) uint32 {
 	return t.find(name, id)
 }
 
-// Handle returns the handle of a topic like Known, and gives it one if it has none. The caller
-// must have asked for a name's id before. Otherwise, batches for this topic could not be told
-// from batches for a later topic of the same name.
+// Handle returns the handle of a topic like Known, and creates one if the topic has none. The caller
+// must first have asked Kafka for the topic id of name. Otherwise, batches for this topic would look
+// like batches for a later topic of the same name.
 func (t *Table) Handle(name []byte, id [16]byte) uint32 {
 	if h := t.Known(name, id); h != 0 {
 		return h
@@ -125,7 +125,8 @@ func (t *Table) Handle(name []byte, id [16]byte) uint32 {
 	if len(name) > 0 {
 		text := string(name)
 		h = t.newHandle(len(text))
-		t.byName[text], t.live[h] = topic{handle: h}, text
+		t.byName[text] = topic{handle: h}
+		t.live[h] = text
 	} else {
 		h = t.newHandle(0)
 		t.byID[id] = topicID{handle: h}
@@ -133,7 +134,7 @@ func (t *Table) Handle(name []byte, id [16]byte) uint32 {
 	return h
 }
 
-// find is Known with mu held.
+// find does the work of Known. The caller holds mu.
 func (t *Table) find(name []byte, id [16]byte) uint32 {
 	if len(name) > 0 {
 		return t.byName[string(name)].handle
@@ -157,14 +158,14 @@ func (t *Table) Learn(name string, id [16]byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if was := t.byID[id].name; was != "" && was != name { // topics can't be renamed, but answers may be wrong
+	if was := t.byID[id].name; was != "" && was != name { // topics can't be renamed, but responses may be wrong
 		delete(t.byName, was)
 		t.changes.Add(1)
 	}
 	old := t.byName[name]
 	h := t.byID[id].handle
 	switch {
-	case h != 0:
+	case h != 0: // the topic id has a handle already
 	case old.handle != 0 && old.id == [16]byte{}:
 		h = old.handle
 	default:
@@ -195,26 +196,26 @@ func (t *Table) Missing(name []byte) {
 	t.drop(known.handle, len(name))
 }
 
-// drop takes a handle out of use; mu is held.
-func (t *Table) drop(handle uint32, name int) {
+// drop takes a handle out of use. The caller holds mu.
+func (t *Table) drop(handle uint32, nameLen int) {
 	delete(t.live, handle)
-	t.plainOnly.Delete(handle)
+	t.refusesStamps.Delete(handle)
 	t.changes.Add(1)
-	t.held -= topicBytes + name
+	t.held -= topicBytes + nameLen
 }
 
-// RefuseStamps records that a topic takes no batches with a producer id.
+// RefuseStamps records that a topic refuses batches with a producer id.
 func (t *Table) RefuseStamps(handle uint32) {
-	t.plainOnly.Store(handle, true)
-	t.hasPlainOnly.Store(true)
+	t.refusesStamps.Store(handle, true)
+	t.anyRefusesStamps.Store(true)
 }
 
 // RefusesStamps reports whether RefuseStamps was called for a partition's topic.
 func (t *Table) RefusesStamps(part *wire.ProducePartition) bool {
-	if !t.hasPlainOnly.Load() {
+	if !t.anyRefusesStamps.Load() {
 		return false
 	}
-	_, is := t.plainOnly.Load(t.Known(part.Topic, part.TopicID))
+	_, is := t.refusesStamps.Load(t.Known(part.Topic, part.TopicID))
 	return is
 }
 
@@ -226,14 +227,14 @@ func (t *Table) InUse(handle uint32) bool {
 	return ok
 }
 
-// NameOf returns the name of the topic with a handle, "" where it is gone or not known.
+// NameOf returns the name of the topic with a handle, or "" if it is gone or not known.
 func (t *Table) NameOf(handle uint32) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.live[handle]
 }
 
-// Name returns a topic's name, "" where only its id is known.
+// Name returns a topic's name, or "" if only its id is known.
 func (t *Table) Name(name []byte, id [16]byte) string {
 	if len(name) > 0 {
 		return string(name)
@@ -266,12 +267,12 @@ func (t *Table) Describe(name []byte, id [16]byte) receipts.Topic {
 		topic.Name = string(name)
 	}
 	if topic.ID == [16]byte{} {
-		topic.Cluster = clusterSum(t.ClusterID())
+		topic.Cluster = clusterDigest(t.ClusterID())
 	}
 	return topic
 }
 
-// Restore returns the handle of a topic that an earlier process has described.
+// Restore returns the handle of a topic that the previous process has described in its journal.
 func (t *Table) Restore(topic receipts.Topic) uint32 {
 	if topic.Cluster != 0 && !slices.Contains(t.restored, topic.Cluster) {
 		t.restored = append(t.restored, topic.Cluster)
@@ -280,13 +281,14 @@ func (t *Table) Restore(topic receipts.Topic) uint32 {
 	return t.Handle([]byte(topic.Name), topic.ID)
 }
 
-// newHandle makes room for a topic whose name has so many bytes; mu is held.
-func (t *Table) newHandle(name int) uint32 {
-	if t.held += topicBytes + name; t.held > topicsBytes {
+// newHandle returns a new handle, and counts the topic's memory. The caller holds mu.
+func (t *Table) newHandle(nameLen int) uint32 {
+	t.held += topicBytes + nameLen
+	if t.held > maxTableBytes {
 		clear(t.byName)
 		clear(t.byID)
 		clear(t.live)
-		t.held = topicBytes + name
+		t.held = topicBytes + nameLen
 		t.changes.Add(1)
 	}
 	h := handles.Add(1)

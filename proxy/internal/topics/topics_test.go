@@ -54,7 +54,7 @@ func TestInventedTopics(t *testing.T) {
 	if took := time.Since(started); took > 20*time.Second { // copying the maps for each took minutes
 		t.Errorf("65,536 topics took %v", took)
 	}
-	if table.held > topicsBytes || len(table.byName) > topicsBytes/2000 || len(table.live) != len(table.byName) {
+	if table.held > maxTableBytes || len(table.byName) > maxTableBytes/2000 || len(table.live) != len(table.byName) {
 		t.Errorf("%d topics of %d bytes are held, %d handles", len(table.byName), table.held, len(table.live))
 	}
 }

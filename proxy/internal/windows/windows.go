@@ -1,5 +1,5 @@
 // Package windows connects the pure core dedup with the proxy: it holds the locks, and wakes the
-// connections that wait. It knows no session.
+// connections that wait. It does not depend on sessions.
 package windows
 
 import (
@@ -19,7 +19,7 @@ type Table struct {
 	wake   func(dedup.Link)
 }
 
-// Batch is a batch with its client's own sequences.
+// Batch is a batch that has its client's producer id and sequence numbers.
 type Batch struct {
 	dedup.Batch
 	shard *shard // where its window is; set by Submit
@@ -57,20 +57,20 @@ func (w *Table) Submit(b *Batch, now uint32) dedup.Verdict {
 
 // Stored records that the broker has stored a batch.
 func (w *Table) Stored(b *Batch, offset int64, now uint32) {
-	w.tell(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Stored(&b.Batch, offset, now, wake) })
+	w.report(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Stored(&b.Batch, offset, now, wake) })
 }
 
 // Failed records that the broker has answered a batch with an error.
 func (w *Table) Failed(b *Batch, code int16, now uint32) {
-	w.tell(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Failed(&b.Batch, code, now, wake) })
+	w.report(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Failed(&b.Batch, code, now, wake) })
 }
 
-// Lost records that a batch will get no answer.
+// Lost records that a batch will get no response.
 func (w *Table) Lost(b *Batch) {
-	w.tell(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Lost(&b.Batch, wake) })
+	w.report(b, func(t *dedup.Table, wake []dedup.Link) []dedup.Link { return t.Lost(&b.Batch, wake) })
 }
 
-// MayBeStored is dedup.Table.MayBeStored under the lock.
+// MayBeStored calls dedup.Table.MayBeStored under the shard's lock.
 func (w *Table) MayBeStored(b *Batch) (from int64, ok bool) {
 	s := w.shard(&b.Key)
 	s.mu.Lock()
@@ -78,7 +78,7 @@ func (w *Table) MayBeStored(b *Batch) (from int64, ok bool) {
 	return s.table.MayBeStored(&b.Batch)
 }
 
-// IsFirst is dedup.Table.IsFirst under the lock.
+// IsFirst calls dedup.Table.IsFirst under the shard's lock.
 func (w *Table) IsFirst(b *Batch) bool {
 	s := w.shard(&b.Key)
 	s.mu.Lock()
@@ -86,9 +86,9 @@ func (w *Table) IsFirst(b *Batch) bool {
 	return s.table.IsFirst(&b.Batch)
 }
 
-// tell reports an event to the core, and wakes the connections that may go on. It does so under
-// the lock, since waking never blocks.
-func (w *Table) tell(b *Batch, event func(*dedup.Table, []dedup.Link) []dedup.Link) {
+// report passes an event to the core, and wakes the connections that may continue. It wakes them under
+// the lock, which is safe because waking never blocks.
+func (w *Table) report(b *Batch, event func(*dedup.Table, []dedup.Link) []dedup.Link) {
 	s := b.shard
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +98,7 @@ func (w *Table) tell(b *Batch, event func(*dedup.Table, []dedup.Link) []dedup.Li
 	}
 }
 
-// Knows reports whether a producer has written to a partition with its own sequences.
+// Knows reports whether a producer has written to a partition with the client's sequence numbers.
 func (w *Table) Knows(k *dedup.Key) bool {
 	s := w.shard(k)
 	s.mu.Lock()
@@ -106,7 +106,7 @@ func (w *Table) Knows(k *dedup.Key) bool {
 	return s.table.Knows(*k)
 }
 
-// Sweep gives idle windows to the cold tier. It looks at a limited number of windows in each
+// Sweep moves idle windows to the cache. It looks at a limited number of windows in each
 // shard, so that no request waits long for the lock.
 func (w *Table) Sweep(before uint32) {
 	const limit = 4096
@@ -137,16 +137,16 @@ func (w *Table) Stats() (sum dedup.Stats) {
 	return sum
 }
 
-// maxOfShard is how many windows of each shard Look looks at.
-const maxOfShard = 1024
+// maxViewsPerShard is how many windows Look returns from each shard.
+const maxViewsPerShard = 1024
 
-// Look returns what all shards know, and whether it has left some out.
+// Look returns a view of each window. more reports whether it has omitted some.
 func (w *Table) Look() (all []dedup.View, more bool) {
 	for i := range w.shards {
-		all = slices.Grow(all, maxOfShard) // not under the lock
+		all = slices.Grow(all, maxViewsPerShard) // not under the lock
 		s := &w.shards[i]
 		s.mu.Lock()
-		if s.table.Look(maxOfShard, func(v dedup.View) { all = append(all, v) }) {
+		if s.table.Look(maxViewsPerShard, func(v dedup.View) { all = append(all, v) }) {
 			more = true
 		}
 		s.mu.Unlock()

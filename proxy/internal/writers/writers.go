@@ -1,5 +1,5 @@
-// Package writers knows over which connections a client without a producer id writes to a
-// partition. It knows no session.
+// Package writers tracks the connections over which a client without a producer id writes to a
+// partition. It does not depend on sessions.
 package writers
 
 import (
@@ -11,7 +11,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// Writer is a client as receipts know it: all connections of one user, client id and host.
+// Writer is one client: all connections with the same user, client id and host. Receipts identify
+// clients in the same way.
 type Writer struct {
 	connections int // guarded by Table.mu
 	plain       atomic.Bool
@@ -24,7 +25,7 @@ type Writer struct {
 // Plain reports whether the client has written without a producer id.
 func (w *Writer) Plain() bool { return w.plain.Load() }
 
-// Joined returns how often a connection began to write to a partition beside another one.
+// Joined returns how often a connection began to write to a partition that another connection wrote to.
 func (w *Writer) Joined() uint64 { return w.joined.Load() }
 
 // writing holds the connections over which a client writes to a partition without a producer
@@ -32,17 +33,17 @@ func (w *Writer) Joined() uint64 { return w.joined.Load() }
 type writing struct {
 	newest dedup.Link
 	others []dedup.Link // older ones; some may be closed
-	broker any          // that was written to last; known only while there are others
+	broker any          // the broker of the last write; known only while others is not empty
 	listed int64        // when Beside has last returned the connections
 }
 
-// Table holds the clients that have a connection, and those that may have one. A connection
-// that has sent no request yet is a stranger: it may belong to a client whose other
-// connections are all closed.
+// Table holds the clients that have a connection, and those that may have one. A connection is
+// anonymous until its first request. It may then turn out to belong to a client whose other connections
+// are all closed.
 type Table struct {
 	mu        sync.Mutex
 	all       map[string]*Writer
-	strangers int
+	anonymous int
 	idle      int // writers without a connection
 }
 
@@ -53,21 +54,21 @@ const maxIdle = 10_000
 // partitions that don't exist.
 const MaxPartitions = 10_000
 
-// Arrives counts a new connection. It is a stranger until Joins.
+// Arrives counts a new connection. It is anonymous until Joins.
 func (ws *Table) Arrives() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.strangers++
+	ws.anonymous++
 }
 
-// Departs forgets a stranger's connection.
+// Departs forgets an anonymous connection.
 func (ws *Table) Departs() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.removeStranger()
+	ws.removeAnonymous()
 }
 
-// Joins records which client a stranger's connection belongs to, and returns that client.
+// Joins records which client an anonymous connection belongs to, and returns that client.
 func (ws *Table) Joins(client string) *Writer {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -83,25 +84,26 @@ func (ws *Table) Joins(client string) *Writer {
 		ws.idle--
 	}
 	w.connections++
-	ws.removeStranger()
+	ws.removeAnonymous()
 	return w
 }
 
-// Leaves makes a client's connection a stranger's again.
+// Leaves makes a client's connection anonymous again.
 func (ws *Table) Leaves(w *Writer) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.strangers++
-	if w.connections--; w.connections == 0 {
+	ws.anonymous++
+	w.connections--
+	if w.connections == 0 {
 		ws.idle++
 	}
 }
 
-// removeStranger removes a stranger. When the last one is removed, all clients without a
-// connection are forgotten; mu is held.
-func (ws *Table) removeStranger() {
-	ws.strangers--
-	if ws.idle == 0 || ws.strangers > 0 && ws.idle <= maxIdle {
+// removeAnonymous removes an anonymous connection. It forgets all clients without a connection if this
+// was the last anonymous one, or if there are more than maxIdle of them. The caller holds mu.
+func (ws *Table) removeAnonymous() {
+	ws.anonymous--
+	if ws.idle == 0 || (ws.anonymous > 0 && ws.idle <= maxIdle) {
 		return
 	}
 	for client, w := range ws.all {
@@ -112,8 +114,8 @@ func (ws *Table) removeStranger() {
 	ws.idle = 0
 }
 
-// Begins records that a connection writes to a partition. newest is false if a newer
-// connection has written to it. alone is false if another one has that may still be open.
+// Begins records that a connection writes to a partition. newest is false if a newer connection has
+// written to it. alone is false if another connection has written to it and may still be open.
 func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Link) bool) (newest, alone bool) {
 	w.plain.Store(true)
 	w.mu.Lock()
@@ -143,8 +145,8 @@ func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 	return at.newest == link, len(at.others) == 0
 }
 
-// Moves records at which broker the client writes to a partition. If that may be another one than
-// before, it returns the partition's connections. Brokers are compared with ==.
+// Moves records the broker through which the client writes to a partition. If the broker may have
+// changed, it returns the partition's connections. Brokers are compared with ==.
 func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -157,8 +159,8 @@ func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 	return append(slices.Clone(at.others), at.newest)
 }
 
-// Beside returns the connections that write to a partition, if there are several. Unless always is
-// set, it returns them only if pause has passed since the last time.
+// Beside returns the connections that write to a partition, if there are several. Unless always is set,
+// it returns nil until pause has passed since it last returned them.
 func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()

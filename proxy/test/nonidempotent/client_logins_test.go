@@ -221,7 +221,7 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 		r.Broker.KeepControl()
 		return nil, errors.New("the broker closes the connection"), true
 	})
-	for range endpoint.MuteAfter {
+	for range endpoint.BreakerThreshold {
 		c := r.Dial(t).As("alice", "apple")
 		c.Send(ProduceRequest(9, 1, Plain(0, "a", 1)))
 		c.MustBeClosed()

@@ -26,7 +26,7 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 		return nil, nil, false
 	})
 	s := r.TheSession(t)
-	r.Contact.Add(1) // the producer id can't be used any more
+	r.ConnGeneration.Add(1) // the producer id can't be used any more
 	c.Send(ProduceRequest(9, 1, Plain(1, "b", 7)))
 	Eventually(t, "it has no producer", func() bool { return r.Sum(func(s *Session) int { return len(s.Pipeline().ProducerIDs().All()) }) == 0 })
 	s.OutboxMu.Lock() // it takes a while to learn what has arrived

@@ -441,7 +441,7 @@ func TestLogThatCannotBeRead(t *testing.T) {
 	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 2}})
 	Expect(t, "something else", c.Produce(ProduceRequest(9, 1, Plain(0, "c", 2))), []Answer{{0, 0, 3}})
 	r.Logged(t, "needs READ on the topic")
-	r.SaidOnce(t, "lost track of some batches", "READ")
+	r.SaidOnce(t, "forgotten some unacknowledged batches", "READ")
 }
 
 // The log can't be read for a moment, for example while its leader starts. The client gets a

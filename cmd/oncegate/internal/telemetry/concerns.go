@@ -10,14 +10,15 @@ import (
 // writer is a client that writes to a topic. An empty name stands for all.
 type writer struct{ clientID, topic string }
 
-// concerns finds the notices about a writer, also where a notice has no room to list it.
+// concerns finds the notices about a writer, even if a notice had no room to list that writer.
 type concerns struct {
 	listed   map[writer]string
 	full     []string // the notices that concern more than they list
 	unlisted *counts.Unlisted
 }
 
-// concernsOf returns the concerns of the notices for whose text matters returns true.
+// concernsOf indexes the proxy's notices. It includes a notice only if matters returns true for its
+// text.
 func concernsOf(p *proxy.Proxy, matters func(what string) bool) concerns {
 	c := concerns{listed: make(map[writer]string), unlisted: &counts.Of(p.Stats()).Unlisted}
 	for _, n := range p.Notices() {
@@ -45,13 +46,14 @@ func (c concerns) about(w writer) string {
 	return c.listed[w]
 }
 
-// withdrawPromises takes the promise from the producers whose retries were seen to be stored twice.
-func withdrawPromises(all []proxy.ProducerState, of *proxy.Proxy) {
+// withdrawPromises marks a producer as unprotected if Oncegate has seen that its retries were stored
+// twice.
+func withdrawPromises(all []proxy.ProducerState, source *proxy.Proxy) {
 	reasons := make(map[string]string)
 	for _, words := range counts.Exceptions {
 		reasons[words.What] = words.Unprotected
 	}
-	c := concernsOf(of, func(what string) bool { return reasons[what] != "" })
+	c := concernsOf(source, func(what string) bool { return reasons[what] != "" })
 	for i := range all {
 		p := &all[i]
 		if why := reasons[c.about(writer{p.ClientID, p.Topic})]; why != "" && p.Promise == proxy.RetryOnce {
@@ -60,10 +62,10 @@ func withdrawPromises(all []proxy.ProducerState, of *proxy.Proxy) {
 	}
 }
 
-// pointToNotices gives each producer that has a promise the newest notice about it or its topic. A message
-// without an offset is stored once, so that notice weakens no promise.
-func pointToNotices(all []Producer, of *proxy.Proxy) {
-	c := concernsOf(of, func(what string) bool { return what != counts.Exceptions[counts.UnknownOffset].What })
+// pointToNotices sets the Notice of each protected producer to the newest notice about it or its topic.
+// It ignores the notice about unknown offsets: such a message is still stored once.
+func pointToNotices(all []Producer, source *proxy.Proxy) {
+	c := concernsOf(source, func(what string) bool { return what != counts.Exceptions[counts.UnknownOffset].What })
 	for i := range all {
 		p := &all[i]
 		if p.Promise != promises[proxy.Nothing] {

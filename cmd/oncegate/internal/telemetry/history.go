@@ -16,11 +16,11 @@ const (
 // sample is what the counters showed at one moment.
 type sample struct {
 	stopped, protected uint64
-	timed              uint64                           // Produce requests whose latency was taken
+	timed              uint64                           // Produce requests whose latency was measured
 	upTo               [len(stats.LatencyBounds)]uint64 // of these, how many were within each bound
 }
 
-func take(s *stats.Counters) (now sample) {
+func takeSample(s *stats.Counters) (now sample) {
 	now.stopped = counts.Of(s).Stopped()
 	now.protected = s.RecordsProtected.Load()
 	now.timed, _, now.upTo = s.Added.Read()
@@ -46,22 +46,27 @@ func (h *history) add(s sample) {
 func (h *history) read(now sample) (History, *Latency) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	told := History{StepSeconds: int(sampleEach / time.Second), DuplicatesStopped: []uint64{}, RecordsProtected: []uint64{}, Latency: []*float64{}}
+	steps := History{
+		StepSeconds:       int(sampleEach / time.Second),
+		DuplicatesStopped: []uint64{},
+		RecordsProtected:  []uint64{},
+		Latency:           []*float64{},
+	}
 	for i := 1; i < len(h.samples); i++ {
 		before, after := &h.samples[i-1], &h.samples[i]
-		told.DuplicatesStopped = append(told.DuplicatesStopped, after.stopped-before.stopped)
-		told.RecordsProtected = append(told.RecordsProtected, after.protected-before.protected)
+		steps.DuplicatesStopped = append(steps.DuplicatesStopped, after.stopped-before.stopped)
+		steps.RecordsProtected = append(steps.RecordsProtected, after.protected-before.protected)
 		var median *float64
 		if after.timed > before.timed {
 			m := quantile(0.5, before, after)
 			median = &m
 		}
-		told.Latency = append(told.Latency, median)
+		steps.Latency = append(steps.Latency, median)
 	}
 	if len(h.samples) == 0 || now.timed == h.samples[0].timed {
-		return told, nil
+		return steps, nil
 	}
-	return told, &Latency{quantile(0.5, &h.samples[0], &now), quantile(0.99, &h.samples[0], &now)}
+	return steps, &Latency{Median: quantile(0.5, &h.samples[0], &now), P99: quantile(0.99, &h.samples[0], &now)}
 }
 
 // quantile returns the q-quantile of the latency between two samples, in seconds. It computes

@@ -24,7 +24,7 @@ func Serve(l net.Listener, setting string, h http.Handler, log *zap.Logger) (sto
 		}
 	}()
 	return func() {
-		// The caller of /quitquitquit still gets its answer.
+		// The caller of /quitquitquit still gets its response.
 		within, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		server.Shutdown(within)
@@ -36,8 +36,10 @@ func Serve(l net.Listener, setting string, h http.Handler, log *zap.Logger) (sto
 // httpServer returns a server with limits, because strangers may reach it.
 func httpServer(h http.Handler) *http.Server {
 	return &http.Server{
-		Handler:     h,
-		ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler:        h,
+		ReadTimeout:    5 * time.Second,
+		WriteTimeout:   10 * time.Second,
+		IdleTimeout:    2 * time.Minute,
 		MaxHeaderBytes: 8 << 10,
 		ConnState:      limit.Connections(32),
 	}
@@ -66,9 +68,9 @@ func notFromThePod(r *http.Request) string {
 	return notLocal(r)
 }
 
-// fromOtherSite returns why a web page of another site may not load this, or "" if none tries
-// to. Such a page could not read the answer, but it could use up the event streams. Links from
-// other sites are allowed.
+// fromOtherSite returns the reason for refusing a request from a web page of another site, or "" for
+// any other request. Such a page could not read the response, but it could use up the event streams.
+// Links from other sites are allowed.
 func fromOtherSite(r *http.Request) string {
 	switch r.Header.Get("Sec-Fetch-Site") {
 	case "", "none", "same-origin":
@@ -84,7 +86,9 @@ func fromOtherSite(r *http.Request) string {
 func notLocal(r *http.Request) string {
 	// Istio's Envoy passes on connections of other pods from 127.0.0.6.
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	if ip := from.Addr().Unmap(); err != nil || ip != netip.AddrFrom4([4]byte{127, 0, 0, 1}) && ip != netip.IPv6Loopback() {
+	caller := from.Addr().Unmap()
+	isLocal := caller == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || caller == netip.IPv6Loopback()
+	if err != nil || !isLocal {
 		return "the caller is not at 127.0.0.1 or ::1"
 	}
 	// A web page's own host name can lead to 127.0.0.1.

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// onlyHTTP returns l for an HTTP server. It closes connections that begin with
-// something else, and logs at most five of them a minute. An HTTP server alone would
-// leave a Kafka client waiting for an answer. setting names the address in the log.
+// onlyHTTP wraps l for an HTTP server. It closes connections that begin with another protocol, and logs
+// at most five of them a minute. Without this, a Kafka client would wait in vain for a response.
+// setting names the address in the log.
 func onlyHTTP(l net.Listener, setting string, log *zap.Logger) net.Listener {
 	// A client may try again 20 times a second.
 	few := zap.WrapCore(func(c zapcore.Core) zapcore.Core { return zapcore.NewSamplerWithOptions(c, time.Minute, 5, 0) })

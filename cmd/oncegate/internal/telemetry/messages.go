@@ -10,26 +10,26 @@ var messageMetrics = []metric{
 	{
 		name: "duplicates_stopped_total", kind: counter, labels: []string{"how"},
 		help: "Messages that Kafka alone would have stored twice. id: the id was stored already; retry: a client with idempotence off sent them again; sent_again: Oncegate sent them again for such a client, because Kafka's answer was lost.",
-		values: func(r *reading, say say) {
-			say(float64(r.messages.ByID), "id")
-			say(float64(r.messages.Retried), "retry")
-			say(float64(r.messages.SentAgain), "sent_again")
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(r.messages.ByID), "id")
+			emit(float64(r.messages.Retried), "retry")
+			emit(float64(r.messages.SentAgain), "sent_again")
 		},
 	},
 	{
 		name: "harmless_retries_total", kind: counter, labels: []string{"why"},
 		help: "Other messages that were sent twice and stored once. idempotent: Kafka alone would have stored them once, too; unsure: their first attempt was probably not stored.",
-		values: func(r *reading, say say) {
-			say(float64(r.messages.Idempotent), "idempotent")
-			say(float64(r.messages.Unsure), "unsure")
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(r.messages.Idempotent), "idempotent")
+			emit(float64(r.messages.Unsure), "unsure")
 		},
 	},
 	{
 		name: "exceptions_total", kind: counter, labels: []string{"why"},
 		help: "Messages that an exception to the guarantees has hit. Probably stored twice: other_partition, other_client, too_late, newer_value, unreadable. Not stored again: deleted. Got an error: too_few_replicas. Stored once, without an offset: unknown_offset.",
-		values: func(r *reading, say say) {
+		values: func(r *reading, emit emitFunc) {
 			for name, n := range r.messages.Exceptions {
-				say(float64(n), name)
+				emit(float64(n), name)
 			}
 		},
 	},
@@ -42,24 +42,28 @@ type Messages struct {
 	SentAgain  uint64            `json:"sent_again"`
 	Idempotent uint64            `json:"idempotent"`
 	Unsure     uint64            `json:"unsure"`
-	Conflicts  uint64            `json:"conflicts"`   // left out with other content; the rules' metrics count them
+	Conflicts  uint64            `json:"conflicts"`   // skipped, with other content; the rules' metrics count them
 	NotStopped uint64            `json:"not_stopped"` // the exceptions after which a message is probably stored twice
 	Exceptions map[string]uint64 `json:"exceptions"`
 }
 
 func messagesOf(p *proxy.Proxy) Messages {
 	m := counts.Of(p.Stats())
-	told := Messages{
-		ByID: m.ByID.Load(), Retried: m.Retried.Load(), SentAgain: m.SentAgain.Load(),
-		Idempotent: m.Idempotent.Load(), Unsure: m.Unsure.Load(), Conflicts: m.Conflicts.Load(),
+	totals := Messages{
+		ByID:       m.ByID.Load(),
+		Retried:    m.Retried.Load(),
+		SentAgain:  m.SentAgain.Load(),
+		Idempotent: m.Idempotent.Load(),
+		Unsure:     m.Unsure.Load(),
+		Conflicts:  m.Conflicts.Load(),
 		Exceptions: make(map[string]uint64),
 	}
 	for e, words := range counts.Exceptions {
 		n := m.Hit[e].Load()
-		told.Exceptions[words.Name] = n
+		totals.Exceptions[words.Name] = n
 		if counts.Exception(e).IsDuplicate() {
-			told.NotStopped += n
+			totals.NotStopped += n
 		}
 	}
-	return told
+	return totals
 }

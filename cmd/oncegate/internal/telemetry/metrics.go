@@ -22,7 +22,7 @@ type metric struct {
 	labels []string
 	help   string
 
-	values       func(*reading, say)                                                    // counter, gauge
+	values       func(*reading, emitFunc)                                               // counter, gauge
 	distribution func(*reading) (count uint64, sum float64, buckets map[float64]uint64) // histogram
 }
 
@@ -34,8 +34,8 @@ const (
 	histogram kind = "histogram"
 )
 
-// say reports one value, with the values of its labels in order.
-type say func(v float64, labels ...string)
+// emitFunc reports one value, with the values of its labels in order.
+type emitFunc func(v float64, labels ...string)
 
 // reading is what one scrape reads.
 type reading struct {
@@ -61,9 +61,9 @@ func (m *metric) desc() *prometheus.Desc {
 	return prometheus.NewDesc("oncegate_"+m.name, m.help, m.labels, nil)
 }
 
-// one is a metric without labels.
-func one[N int | int64 | uint64 | float64](read func(*reading) N) func(*reading, say) {
-	return func(r *reading, say say) { say(float64(read(r))) }
+// single returns the values function of a metric without labels.
+func single[N int | int64 | uint64 | float64](read func(*reading) N) func(*reading, emitFunc) {
+	return func(r *reading, emit emitFunc) { emit(float64(read(r))) }
 }
 
 var metrics = slices.Concat(messageMetrics, proxyMetrics, ruleMetrics)
@@ -72,37 +72,37 @@ var proxyMetrics = []metric{
 	{
 		name: "batches_total", kind: counter, labels: []string{"result"},
 		help: "Batches by result. forwarded: sent to Kafka unchanged; waited: held back until their producer's first batch was stored; stamped: given a producer id by Oncegate; unprotected: sent without protection, as with acks=0; duplicate: a retry that Oncegate answered; refused: the client was told to try again.",
-		values: func(r *reading, say say) {
-			say(float64(r.stats.Forwarded.Load()), "forwarded")
-			say(float64(r.stats.Waited.Load()), "waited")
-			say(float64(r.stats.Stamped.Load()), "stamped")
-			say(float64(r.stats.Unprotected.Load()), "unprotected")
-			say(float64(r.stats.Duplicates.Load()), "duplicate")
-			say(float64(r.stats.Refused.Load()), "refused")
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(r.stats.Forwarded.Load()), "forwarded")
+			emit(float64(r.stats.Waited.Load()), "waited")
+			emit(float64(r.stats.Stamped.Load()), "stamped")
+			emit(float64(r.stats.Unprotected.Load()), "unprotected")
+			emit(float64(r.stats.Duplicates.Load()), "duplicate")
+			emit(float64(r.stats.Refused.Load()), "refused")
 		},
 	},
 	{
 		name: "rescues_total", kind: counter, labels: []string{"how"},
 		help: "Batches that were sent twice and stored once, even if Kafka alone would have done the same. retry: the client sent the batch again, and Oncegate knew it; sent_again: Oncegate sent it again, and the broker stored it once.",
-		values: func(r *reading, say say) {
-			say(float64(retriesAnswered(r.stats)), "retry")
-			say(float64(r.stats.Rescued.Load()), "sent_again")
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(retriesAnswered(r.stats)), "retry")
+			emit(float64(r.stats.Rescued.Load()), "sent_again")
 		},
 	},
 	{
 		name: "retries_total", kind: counter, labels: []string{"client_id"},
 		help: "Batches that Oncegate or the broker recognised as retries, whole or in part.",
-		values: func(r *reading, say say) {
-			r.stats.Clients.Each(func(id string, c stats.ClientCounts) { say(float64(c.Retries), id) })
+		values: func(r *reading, emit emitFunc) {
+			r.stats.Clients.Each(func(id string, c stats.ClientCounts) { emit(float64(c.Retries), id) })
 		},
 	},
 	{
 		name: "errors_total", kind: counter, labels: []string{"client_id", "code"},
 		help: "Batches whose client got an error, from the broker or from Oncegate, by the error's name in the Kafka protocol.",
-		values: func(r *reading, say say) {
+		values: func(r *reading, emit emitFunc) {
 			r.stats.Clients.Each(func(id string, c stats.ClientCounts) {
 				for name, n := range byName(c.Errors) {
-					say(float64(n), id, name)
+					emit(float64(n), id, name)
 				}
 			})
 		},
@@ -110,12 +110,12 @@ var proxyMetrics = []metric{
 	{
 		name: "in_flight_requests", kind: gauge,
 		help:   "Produce requests that Kafka has not answered yet.",
-		values: one(func(r *reading) int { return r.inFlight }),
+		values: single(func(r *reading) int { return r.inFlight }),
 	},
 	{
 		name: "in_flight_batches", kind: gauge,
 		help:   "Protected batches that Kafka has not answered yet.",
-		values: one(func(r *reading) int { return r.batchesInFlight }),
+		values: single(func(r *reading) int { return r.batchesInFlight }),
 	},
 	{
 		name: "window_occupancy", kind: histogram,
@@ -132,8 +132,8 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "windows_verified_total", kind: counter,
-		help:   "Times that an idempotent producer went on with a new leader, or after a broken connection. Rises with leader changes; harmless.",
-		values: one(func(r *reading) uint64 { return r.windows.Verified }),
+		help:   "Times that Oncegate checked with Kafka what an idempotent producer has stored, after a leader change or a broken connection. Harmless.",
+		values: single(func(r *reading) uint64 { return r.windows.Verified }),
 	},
 	{
 		name: "added_latency_seconds", kind: histogram,
@@ -150,88 +150,88 @@ var proxyMetrics = []metric{
 	{
 		name: "bytes_saved_total", kind: counter,
 		help:   "Bytes of retries that did not have to go to Kafka again.",
-		values: one(func(r *reading) uint64 { return r.stats.BytesSaved.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.BytesSaved.Load() }),
 	},
 	{
 		name: "waits_total", kind: counter,
 		help:   "Times that a request was held back until its producer's first batch was stored.",
-		values: one(func(r *reading) uint64 { return r.stats.Waits.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Waits.Load() }),
 	},
 	{
 		name: "open_batches", kind: gauge,
 		help:   "Batches whose client has idempotence off and got no acknowledgement. Oncegate remembers them to recognise their retries. Rises with errors and disconnects; harmless.",
-		values: one(func(r *reading) int { return r.openCopies }),
+		values: single(func(r *reading) int { return r.openCopies }),
 	},
 	{
 		name: "doubts_total", kind: counter,
 		help:   "Batches that have been counted in oncegate_open_batches since the start.",
-		values: one(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
 	},
 	{
 		name: "doubts_unresolved", kind: gauge,
 		help:   "Batches in oncegate_open_batches for which Oncegate does not know yet whether they are stored.",
-		values: one(func(r *reading) int { return r.unresolved }),
+		values: single(func(r *reading) int { return r.unresolved }),
 	},
 	{
 		name: "records_protected_total", kind: counter,
 		help:   "Messages that were sent to Kafka with protection.",
-		values: one(func(r *reading) uint64 { return r.stats.RecordsProtected.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.RecordsProtected.Load() }),
 	},
 	{
 		name: "records_left_out_total", kind: counter,
 		help:   "Messages that were skipped as retries of a client with idempotence off.",
-		values: one(func(r *reading) uint64 { return r.stats.RecordsLeftOut.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.RecordsLeftOut.Load() }),
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Messages on topics with a rule, except those stored with a new id. left_out: skipped; repeated: a repeat that was only observed; other_value: stored under the identity key, with a known record key but a new value; no_key: stored without using an id; unchecked: perhaps stored twice; rejected: refused by the rule.",
-		values: func(r *reading, say say) {
-			say(float64(r.stats.KeysLeftOut.Load()), "left_out")
-			say(float64(r.stats.KeysRepeated.Load()), "repeated")
-			say(float64(r.stats.OtherValues.Load()), "other_value")
-			say(float64(r.stats.Keyless.Load()), "no_key")
-			say(float64(r.stats.KeysUnchecked.Load()), "unchecked")
-			say(float64(r.stats.KeysRejected.Load()), "rejected")
+		help: "Messages on topics with a rule, except those stored with a new id. left_out: skipped; repeated: a repeat that was only observed; other_value: the rule has `key`, and a known record key came with a new value, which was stored; no_key: stored without using an id; unchecked: perhaps stored twice; rejected: refused by the rule.",
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(r.stats.KeysLeftOut.Load()), "left_out")
+			emit(float64(r.stats.KeysRepeated.Load()), "repeated")
+			emit(float64(r.stats.OtherValues.Load()), "other_value")
+			emit(float64(r.stats.Keyless.Load()), "no_key")
+			emit(float64(r.stats.KeysUnchecked.Load()), "unchecked")
+			emit(float64(r.stats.KeysRejected.Load()), "rejected")
 		},
 	},
 	{
 		name: "keys_reused_total", kind: counter,
 		help:   "Conflicts that were skipped: their id was known, but with another record key or value. Points to a wrong rule, or a fault in the client.",
-		values: one(func(r *reading) uint64 { return r.stats.KeysChanged.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.KeysChanged.Load() }),
 	},
 	{
 		name: "dead_letters_total", kind: counter, labels: []string{"result"},
 		help: "Messages for the topic that a rule names with dead-letter=. written: Kafka has stored them there; failed: it has not, so their client got a retriable error.",
-		values: func(r *reading, say say) {
+		values: func(r *reading, emit emitFunc) {
 			letters := &counts.Of(r.stats).DeadLetters
-			say(float64(letters.Written.Load()), "written")
-			say(float64(letters.Failed.Load()), "failed")
+			emit(float64(letters.Written.Load()), "written")
+			emit(float64(letters.Failed.Load()), "failed")
 		},
 	},
 	{
 		name: "keys_rules", kind: gauge,
 		help:   "A checksum of the rules and IDEMPOTENCY_WINDOW, for comparing Oncegates; 0 without rules.",
-		values: one(func(r *reading) int { return int(r.keys.Rules) }),
+		values: single(func(r *reading) int { return int(r.keys.Rules) }),
 	},
 	{
 		name: "keys", kind: gauge,
 		help:   "Ids in this Oncegate's memory. With a shared store, these are only the newest.",
-		values: one(func(r *reading) int { return r.keys.Stored }),
+		values: single(func(r *reading) int { return r.keys.Stored }),
 	},
 	{
 		name: "keys_pending", kind: gauge,
 		help:   "Ids of messages that were sent to Kafka and may not be stored. Rises with errors; harmless.",
-		values: one(func(r *reading) int { return r.keys.Pending }),
+		values: single(func(r *reading) int { return r.keys.Pending }),
 	},
 	{
 		name: "keys_dropped_total", kind: counter,
 		help:   "Ids that were forgotten before IDEMPOTENCY_WINDOW had passed, because IDEMPOTENCY_BYTES was used up.",
-		values: one(func(r *reading) uint64 { return r.keys.Dropped }),
+		values: single(func(r *reading) uint64 { return r.keys.Dropped }),
 	},
 	{
 		name: "keys_window_seconds", kind: gauge,
 		help:   "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. A repeat of an older message may be stored twice.",
-		values: one(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
+		values: single(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
 	},
 	{
 		name: "keys_rebuilding", kind: gauge,
@@ -241,22 +241,22 @@ var proxyMetrics = []metric{
 	{
 		name: "keys_store_errors_total", kind: counter,
 		help:   "Times that IDEMPOTENCY_STORE did not answer in time, or with an error.",
-		values: one(func(r *reading) uint64 { return r.keys.StoreErrors }),
+		values: single(func(r *reading) uint64 { return r.keys.StoreErrors }),
 	},
 	{
 		name: "keys_store_lost_total", kind: counter,
 		help:   "Ids that the shared store had lost, and that this Oncegate has put back.",
-		values: one(func(r *reading) uint64 { return r.keys.StoreLost }),
+		values: single(func(r *reading) uint64 { return r.keys.StoreLost }),
 	},
 	{
 		name: "sequence_reused_total", kind: counter,
 		help:   "Batches with the sequence number of a stored batch, but other content. Points to a fault in the client library.",
-		values: one(func(r *reading) uint64 { return r.stats.Reused.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Reused.Load() }),
 	},
 	{
 		name: "acks_raised_total", kind: counter,
 		help:   "Requests whose acks=1 was changed to acks=all.",
-		values: one(func(r *reading) uint64 { return r.stats.AcksRaised.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.AcksRaised.Load() }),
 	},
 	{
 		name: "upstream_up", kind: gauge,
@@ -266,105 +266,105 @@ var proxyMetrics = []metric{
 	{
 		name: "upstream_reconnects_total", kind: counter,
 		help:   "Connections to brokers that broke with requests unanswered.",
-		values: one(func(r *reading) uint64 { return r.stats.Reconnects.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Reconnects.Load() }),
 	},
 	{
 		name: "upstream_resends_total", kind: counter,
 		help:   "Requests sent again after a connection to a broker broke.",
-		values: one(func(r *reading) uint64 { return r.stats.Resent.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Resent.Load() }),
 	},
 	{
 		name: "upstream_gave_up_total", kind: counter,
 		help:   "Times that Oncegate gave up sending again, and closed the client's connection.",
-		values: one(func(r *reading) uint64 { return r.stats.GaveUp.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.GaveUp.Load() }),
 	},
 	{
 		name: "connections", kind: gauge,
 		help:   "Open client connections.",
-		values: one(func(r *reading) int64 { return r.stats.Connections.Load() }),
+		values: single(func(r *reading) int64 { return r.stats.Connections.Load() }),
 	},
 	{
 		name: "connections_refused_total", kind: counter,
 		help:   "Client connections refused because of MAX_CONNECTIONS.",
-		values: one(func(r *reading) uint64 { return r.stats.ConnectionsRefused.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.ConnectionsRefused.Load() }),
 	},
 	{
 		name: "bad_frames_total", kind: counter,
 		help:   "Client connections closed because of what they sent.",
-		values: one(func(r *reading) uint64 { return r.stats.BadFrames.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.BadFrames.Load() }),
 	},
 	{
 		name: "budget_bytes", kind: gauge,
 		help:   "MEMORY_BUDGET_BYTES: memory for requests in flight.",
-		values: one(func(r *reading) int64 { return r.budget }),
+		values: single(func(r *reading) int64 { return r.budget }),
 	},
 	{
 		name: "budget_used_bytes", kind: gauge,
 		help:   "Memory that requests in flight use.",
-		values: one(func(r *reading) int64 { return r.budgetUsed }),
+		values: single(func(r *reading) int64 { return r.budgetUsed }),
 	},
 	{
 		name: "budget_waits_total", kind: counter,
 		help:   "Times that a client had to wait because MEMORY_BUDGET_BYTES was used up.",
-		values: one(func(r *reading) uint64 { return r.stats.BudgetWaits.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.BudgetWaits.Load() }),
 	},
 	{
 		name: "producers_tracked", kind: gauge,
 		help:   "Active producers, counted once for each partition.",
-		values: one(func(r *reading) int { return r.windows.Windows }),
+		values: single(func(r *reading) int { return r.windows.Windows }),
 	},
 	{
 		name: "cache_hits_total", kind: counter, labels: []string{"tier"},
 		help: "Batches whose producer was known: it was active (live), or in the cache of idle producers (cold).",
-		values: func(r *reading, say say) {
-			say(float64(r.windows.Hits), "live")
-			say(float64(r.windows.Recalls), "cold")
+		values: func(r *reading, emit emitFunc) {
+			emit(float64(r.windows.Hits), "live")
+			emit(float64(r.windows.Recalls), "cold")
 		},
 	},
 	{
 		name: "cache_misses_total", kind: counter,
 		help:   "Batches of an idempotent producer that Oncegate did not know: it was new, or forgotten.",
-		values: one(func(r *reading) uint64 { return r.windows.Misses }),
+		values: single(func(r *reading) uint64 { return r.windows.Misses }),
 	},
 	{
 		name: "cache_entries", kind: gauge,
 		help:   "Idle producers in the cache, counted once for each partition.",
-		values: one(func(r *reading) float64 { return float64(r.idle.Entries) }),
+		values: single(func(r *reading) float64 { return float64(r.idle.Entries) }),
 	},
 	{
 		name: "cache_bytes", kind: gauge,
 		help:   "Memory that the cache of idle producers uses.",
-		values: one(func(r *reading) float64 { return float64(r.idle.Bytes) }),
+		values: single(func(r *reading) float64 { return float64(r.idle.Bytes) }),
 	},
 	{
 		name: "cache_evictions_total", kind: counter,
 		help:   "Idle producers that had to make room for others. They are treated as new when they come back.",
-		values: one(func(r *reading) uint64 { return r.idle.Evicted }),
+		values: single(func(r *reading) uint64 { return r.idle.Evicted }),
 	},
 	{
 		name: "cache_rejected_total", kind: counter,
-		help:   "Times that the cache had no room for a group of idle producers. The effect is that of an eviction: they are treated as new when they come back.",
-		values: one(func(r *reading) uint64 { return r.idle.Rejected }),
+		help:   "Times that idle producers did not fit into DEDUP_CACHE_BYTES. They are treated as new when they come back.",
+		values: single(func(r *reading) uint64 { return r.idle.Rejected }),
 	},
 	{
 		name: "journal_bytes", kind: gauge,
 		help:   "Size of the journal files in STATE_DIR; 0 without STATE_DIR.",
-		values: one(func(r *reading) int64 { return r.journalBytes }),
+		values: single(func(r *reading) int64 { return r.journalBytes }),
 	},
 	{
 		name: "journal_pending", kind: gauge,
 		help:   "Batches that STATE_DIR keeps because their client has idempotence off and has no acknowledgement yet.",
-		values: one(func(r *reading) int64 { return r.journalPending }),
+		values: single(func(r *reading) int64 { return r.journalPending }),
 	},
 	{
 		name: "journal_errors_total", kind: counter,
 		help:   "Times that STATE_DIR could not be written.",
-		values: one(func(r *reading) uint64 { return r.journalErrors }),
+		values: single(func(r *reading) uint64 { return r.journalErrors }),
 	},
 	{
 		name: "build_info", kind: gauge, labels: []string{"version"},
 		help:   "Always 1; the version that runs is its label.",
-		values: func(r *reading, say say) { say(1, r.version) },
+		values: func(r *reading, emit emitFunc) { emit(1, r.version) },
 	},
 }
 
@@ -386,7 +386,7 @@ func byName(codes map[int16]uint64) map[string]uint64 {
 	return names
 }
 
-// yesOrNo is like one, for a value that is 1 or 0.
-func yesOrNo(is func(*reading) bool) func(*reading, say) {
-	return one(func(r *reading) float64 { return oneIf(is(r)) })
+// yesOrNo is like single, for a value that is 1 or 0.
+func yesOrNo(is func(*reading) bool) func(*reading, emitFunc) {
+	return single(func(r *reading) float64 { return oneIf(is(r)) })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// PrintableLines returns a writer for log entries and JSON, of which each Write is one line. It
+// PrintableLines returns a writer for log entries and JSON. Each Write must be one line. The writer
 // escapes the characters with which a client's name could control a terminal or forge a line. JSON
 // keeps its meaning.
 func PrintableLines(w io.Writer) io.Writer { return printableLines{w} }
@@ -23,7 +23,7 @@ func (p printableLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// escaped replaces unprintable characters as JSON does. Tabs and a last new line stay.
+// escaped replaces unprintable characters as JSON does. Tabs and a final newline stay.
 func escaped(line []byte) []byte {
 	unsafe := func(c rune) bool { return c != '\t' && stats.Unprintable(c) }
 	text := bytes.TrimSuffix(line, []byte("\n"))

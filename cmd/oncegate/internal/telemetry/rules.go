@@ -12,65 +12,65 @@ var ruleMetrics = []metric{
 	{
 		name: "rule_info", kind: gauge, labels: []string{"rule", "mode", "conflict", "missing"},
 		help: "Always 1; the labels have a rule's mode and options.",
-		values: eachRule(func(r *proxy.RuleState, say say) {
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {
 			mode, conflict, missing := wordsOf(r)
-			say(1, r.Name, mode, conflict, missing)
+			emit(1, r.Name, mode, conflict, missing)
 		}),
 	},
 	{
 		name: "rule_records_total", kind: counter, labels: []string{"rule", "result"},
 		help: "Messages by rule and result. stored: a new id; left_out: skipped; repeated: a repeat that was only observed; no_id: stored without an id; rejected: refused by the rule.",
-		values: eachRule(func(r *proxy.RuleState, say say) {
-			say(float64(r.Stored), r.Name, "stored")
-			say(float64(r.LeftOut), r.Name, "left_out")
-			say(float64(r.Repeated), r.Name, "repeated")
-			say(float64(r.NoID), r.Name, "no_id")
-			say(float64(r.Rejected), r.Name, "rejected")
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {
+			emit(float64(r.Stored), r.Name, "stored")
+			emit(float64(r.LeftOut), r.Name, "left_out")
+			emit(float64(r.Repeated), r.Name, "repeated")
+			emit(float64(r.NoID), r.Name, "no_id")
+			emit(float64(r.Rejected), r.Name, "rejected")
 		}),
 	},
 	{
 		name: "rule_conflicts_total", kind: counter, labels: []string{"rule"},
 		help:   "Messages whose id was known with another record key or value. They also count as left_out, repeated or rejected.",
-		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Conflicts), r.Name) }),
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(float64(r.Conflicts), r.Name) }),
 	},
 	{
 		name: "rule_suspect", kind: gauge, labels: []string{"rule", "why"},
 		help: "1 while a rule is probably wrong, else 0. no_ids: most of its newest messages have no id; conflicts: many of them conflict.",
-		values: eachRule(func(r *proxy.RuleState, say say) {
-			say(oneIf(r.Doubts.NoIDs != ""), r.Name, "no_ids")
-			say(oneIf(r.Doubts.Conflicts), r.Name, "conflicts")
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {
+			emit(oneIf(r.Doubts.NoIDs != ""), r.Name, "no_ids")
+			emit(oneIf(r.Doubts.Conflicts), r.Name, "conflicts")
 		}),
 	},
 	{
 		name: "rule_keys", kind: gauge, labels: []string{"rule"},
 		help: "Ids of a rule in memory. Absent if they are in IDEMPOTENCY_STORE.",
-		values: eachRule(func(r *proxy.RuleState, say say) {
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {
 			if r.Keys >= 0 {
-				say(float64(r.Keys), r.Name)
+				emit(float64(r.Keys), r.Name)
 			}
 		}),
 	},
 	{
 		name: "rule_keys_dropped_total", kind: counter, labels: []string{"rule"},
 		help:   "Ids of a rule that were forgotten before its window had passed, because IDEMPOTENCY_BYTES was used up.",
-		values: eachRule(func(r *proxy.RuleState, say say) { say(float64(r.Dropped), r.Name) }),
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(float64(r.Dropped), r.Name) }),
 	},
 	{
 		name: "rule_window_seconds", kind: gauge, labels: []string{"rule"},
 		help:   "A rule's real window: how far back all its ids are known. A message that comes again later than this may be stored twice.",
-		values: eachRule(func(r *proxy.RuleState, say say) { say(r.Whole.Seconds(), r.Name) }),
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(r.Whole.Seconds(), r.Name) }),
 	},
 	{
 		name: "rule_configured_window_seconds", kind: gauge, labels: []string{"rule"},
 		help:   "A rule's option window, or else IDEMPOTENCY_WINDOW.",
-		values: eachRule(func(r *proxy.RuleState, say say) { say(r.Window.Seconds(), r.Name) }),
+		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(r.Window.Seconds(), r.Name) }),
 	},
 }
 
-func eachRule(values func(*proxy.RuleState, say)) func(*reading, say) {
-	return func(r *reading, say say) {
+func eachRule(values func(*proxy.RuleState, emitFunc)) func(*reading, emitFunc) {
+	return func(r *reading, emit emitFunc) {
 		for i := range r.rules {
-			values(&r.rules[i], say)
+			values(&r.rules[i], emit)
 		}
 	}
 }
@@ -116,7 +116,7 @@ type Rule struct {
 	WindowSeconds           float64 `json:"window_seconds"`
 	ConfiguredWindowSeconds float64 `json:"configured_window_seconds"`
 
-	Lacks        string `json:"lacks"`         // what lacks, if most of its newest records have no id; otherwise ""
+	Lacks        string `json:"lacks"`         // what is missing, if most of its newest records have no id; otherwise ""
 	ManyConflict bool   `json:"many_conflict"` // many of its newest records conflict
 }
 
@@ -125,9 +125,18 @@ func rulesOf(all []proxy.RuleState) []Rule {
 	for i := range all {
 		r := &all[i]
 		one := Rule{
-			Rule: r.Name, Stored: r.Stored, LeftOut: r.LeftOut, Repeated: r.Repeated, NoID: r.NoID, Rejected: r.Rejected, Conflicts: r.Conflicts,
-			KeysDropped: r.Dropped, WindowSeconds: r.Whole.Seconds(), ConfiguredWindowSeconds: r.Window.Seconds(),
-			Lacks: r.Doubts.NoIDs, ManyConflict: r.Doubts.Conflicts,
+			Rule:                    r.Name,
+			Stored:                  r.Stored,
+			LeftOut:                 r.LeftOut,
+			Repeated:                r.Repeated,
+			NoID:                    r.NoID,
+			Rejected:                r.Rejected,
+			Conflicts:               r.Conflicts,
+			KeysDropped:             r.Dropped,
+			WindowSeconds:           r.Whole.Seconds(),
+			ConfiguredWindowSeconds: r.Window.Seconds(),
+			Lacks:                   r.Doubts.NoIDs,
+			ManyConflict:            r.Doubts.Conflicts,
 		}
 		one.Mode, one.Conflict, one.Missing = wordsOf(r)
 		if r.Keys >= 0 {
@@ -138,7 +147,7 @@ func rulesOf(all []proxy.RuleState) []Rule {
 	return list
 }
 
-// LeftOut is a record that a rule has left out, or would have.
+// LeftOut is a message that a rule has skipped, or would have skipped with enforce.
 type LeftOut struct {
 	At       time.Time `json:"at"`
 	ClientID string    `json:"client_id"`
@@ -158,7 +167,15 @@ type Original struct {
 func leftOutOf(all []stats.Repeat) []LeftOut {
 	list := []LeftOut{}
 	for _, r := range all {
-		list = append(list, LeftOut{r.At, r.Client, r.Topic, r.Rule, r.Observed, r.Conflicts, Original{r.Partition, r.Offset}})
+		list = append(list, LeftOut{
+			At:       r.At,
+			ClientID: r.Client,
+			Topic:    r.Topic,
+			Rule:     r.Rule,
+			Observed: r.Observed,
+			Conflict: r.Conflicts,
+			Original: Original{Partition: r.Partition, Offset: r.Offset},
+		})
 	}
 	return list
 }

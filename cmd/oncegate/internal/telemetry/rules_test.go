@@ -139,12 +139,12 @@ func TestRuleCountsSurviveAReload(t *testing.T) {
 // timeOutOnce lets the broker answer the next batch with REQUEST_TIMED_OUT.
 func (r *rig) timeOutOnce() {
 	r.broker.ControlKey(kmsg.Produce.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		asked, told := req.(*kmsg.ProduceRequest), req.ResponseKind().(*kmsg.ProduceResponse)
-		told.Topics = []kmsg.ProduceResponseTopic{{
-			Topic: topic, TopicID: asked.Topics[0].TopicID,
+		produceReq, resp := req.(*kmsg.ProduceRequest), req.ResponseKind().(*kmsg.ProduceResponse)
+		resp.Topics = []kmsg.ProduceResponseTopic{{
+			Topic: topic, TopicID: produceReq.Topics[0].TopicID,
 			Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: wire.RequestTimedOut, BaseOffset: -1}},
 		}}
-		return told, nil, true
+		return resp, nil, true
 	})
 }
 

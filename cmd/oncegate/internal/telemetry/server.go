@@ -16,22 +16,22 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// goneForLong is how long Kafka may be silent, after it has once answered, until /readyz fails.
-// Requests in flight wait for Kafka during that time, and would break if Oncegate were taken out
-// of service.
-const goneForLong = 30 * time.Second
+// maxSilence is how long Kafka may be silent before /readyz fails, if it has answered at least once.
+// Requests in flight wait for Kafka during that time, and would break if Oncegate were taken out of
+// service.
+const maxSilence = 30 * time.Second
 
 // Server answers on the admin address. Other pods can reach it, so nothing can be changed there.
 type Server struct {
 	// Warnings are shown on the status page, beside the proxy's notices.
 	Warnings Warnings
 
-	mux         *http.ServeMux
-	proxy       *proxy.Proxy
-	cluster     *upstream.Cluster
-	goneForLong time.Duration
-	draining    atomic.Bool
-	version     string
+	mux        *http.ServeMux
+	proxy      *proxy.Proxy
+	cluster    *upstream.Cluster
+	maxSilence time.Duration
+	draining   atomic.Bool
+	version    string
 }
 
 // NewServer returns a server for p. It reports version as a metric.
@@ -39,7 +39,7 @@ func NewServer(p *proxy.Proxy, cluster *upstream.Cluster, version string) *Serve
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		&collector{proxy: p, cluster: cluster, version: version})
-	s := &Server{mux: http.NewServeMux(), proxy: p, cluster: cluster, goneForLong: goneForLong, version: version}
+	s := &Server{mux: http.NewServeMux(), proxy: p, cluster: cluster, maxSilence: maxSilence, version: version}
 	s.mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	s.mux.HandleFunc("GET /readyz", s.ready)
 	// Compression takes a megabyte while it runs.
@@ -68,11 +68,12 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintln(w, "ready")
 }
 
-// notReady returns why Oncegate can't serve clients, or "" if it can. It can if Kafka has named
-// its brokers, any of them has a listener, and no shutdown has begun. A broker that lacks a port
-// lacks it in all replicas, and they must not all leave their Service.
+// notReady returns why Oncegate can't serve clients, or "" if it can. It can if Kafka has named its
+// brokers, at least one of them has a listener, and no shutdown has begun. One listener is enough
+// because a broker that lacks a port lacks it in all replicas, and they must not all leave their
+// Service.
 //
-// If only clients can log in to the brokers, Oncegate can't ask for their names. Then it is enough
+// If only clients can log in to the brokers, Oncegate can't fetch their metadata. Then it is enough
 // that a broker can be reached, and that clients' connections reach their brokers.
 func (s *Server) notReady() string {
 	if s.draining.Load() {
@@ -84,18 +85,19 @@ func (s *Server) notReady() string {
 		everAnswered = true
 	default:
 	}
-	switch silent, err := s.cluster.Silent(); {
+	silent, err := s.cluster.Silent()
+	switch {
 	case err == nil:
 	case !everAnswered:
 		return err.Error()
-	case silent > s.goneForLong:
+	case silent > s.maxSilence:
 		return fmt.Sprintf("Kafka has not answered for %v: %v", silent.Round(time.Second), err)
 	}
 	if s.cluster.Guarded() {
 		if s.proxy.AuthenticatesClients() {
 			return "the brokers ask for SASL. With LISTEN_SASL_FILE, clients log in to Oncegate, so Oncegate has to log in to the brokers: set UPSTREAM_SASL_MECHANISM"
 		}
-		if silent, err := s.proxy.Unreachable(); silent > s.goneForLong {
+		if silent, err := s.proxy.Unreachable(); silent > s.maxSilence {
 			return fmt.Sprintf("no client has reached its broker for %v: %v", silent.Round(time.Second), err)
 		}
 	}

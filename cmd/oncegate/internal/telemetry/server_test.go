@@ -31,7 +31,7 @@ func TestReady(t *testing.T) {
 	if code, body := r.get("/readyz"); code != http.StatusOK {
 		t.Errorf("/readyz right after the upstream went: %d %s", code, body)
 	}
-	r.server.goneForLong = 100 * time.Millisecond
+	r.server.maxSilence = 100 * time.Millisecond
 	r.eventually("/readyz says no once it is gone for long", func() bool {
 		code, body := r.get("/readyz")
 		return code == http.StatusServiceUnavailable && strings.HasPrefix(body, "not ready: Kafka has not answered for ") && strings.Contains(body, "connection refused")
@@ -96,7 +96,7 @@ func TestReadyBeforeGuardedBrokers(t *testing.T) {
 
 	// Nothing listens at the address that clients are sent to.
 	r = before(func(c *proxy.Config) { c.Bootstrap = []string{"127.0.0.1:1"} })
-	r.server.goneForLong = 100 * time.Millisecond
+	r.server.maxSilence = 100 * time.Millisecond
 	r.eventually("it is ready before any client comes", func() bool { code, _ := r.get("/readyz"); return code == http.StatusOK })
 	r.eventually("it is not once clients fail", func() bool {
 		if c, err := raw.Dial(r.proxy.Addr().String(), time.Second); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// State is the answer to GET /api/state, and the content of each event of GET /api/events.
+// State is the response to GET /api/state, and the content of each event of GET /api/events.
 // docs/monitoring.md explains the fields. The totals are those of /metrics.
 type State struct {
 	Version  string    `json:"version"`
@@ -25,7 +25,7 @@ type State struct {
 	Totals  Totals  `json:"totals"`
 	History History `json:"history"`
 
-	Producers []Producer `json:"producers"` // those asked for
+	Producers []Producer `json:"producers"` // those that the query selects
 	Matching  int        `json:"matching"`  // how many match the search
 	Known     int        `json:"known"`     // how many there are
 	Partial   bool       `json:"partial"`   // there are more than Oncegate searches (about 60,000)
@@ -34,12 +34,12 @@ type State struct {
 	Brokers []Broker  `json:"brokers"`
 	Keys    *Keys     `json:"keys"`     // null if no topic has a rule
 	Rules   []Rule    `json:"rules"`    // in their order
-	LeftOut []LeftOut `json:"left_out"` // the last records, the newest first
+	LeftOut []LeftOut `json:"left_out"` // the last skipped messages, the newest first
 	// Notices say where protection is off or weaker than asked for, the oldest first.
 	Notices []Notice `json:"notices"`
 }
 
-// Notice is something that the log has said once, with all whom it concerns.
+// Notice is a message that was logged once, with all the clients and topics that it concerns.
 type Notice struct {
 	What   string    `json:"what"`
 	Remedy string    `json:"remedy"`
@@ -48,20 +48,21 @@ type Notice struct {
 	More   bool      `json:"more"` // it also concerns others
 }
 
-// Subject is whom a notice concerns. Each field may be empty.
+// Subject is a client or topic that a notice concerns. Each field may be empty.
 type Subject struct {
 	ClientID string `json:"client_id"`
 	Topic    string `json:"topic"`
 	Detail   string `json:"detail"` // such as the name of a header
 }
 
-// grouped makes one notice of those with equal texts.
+// grouped joins the notices that have the same text and remedy.
 func grouped(all []proxy.Notice) []Notice {
 	list := []Notice{}
 	for _, n := range all {
 		i := slices.IndexFunc(list, func(l Notice) bool { return l.What == n.What && l.Remedy == n.Remedy })
 		if i < 0 {
-			i, list = len(list), append(list, Notice{What: n.What, Remedy: n.Remedy, Since: n.At, For: []Subject{}})
+			i = len(list)
+			list = append(list, Notice{What: n.What, Remedy: n.Remedy, Since: n.At, For: []Subject{}})
 		}
 		if who := (Subject{n.ClientID, n.Topic, n.Detail}); who != (Subject{}) {
 			list[i].For = append(list[i].For, who)
@@ -114,7 +115,7 @@ type Producer struct {
 	Host      string `json:"host"`      // "loopback" for this machine
 	Connected bool   `json:"connected"`
 	Topic     string `json:"topic"`     // "" if Oncegate only forwards what the client writes
-	Partition int32  `json:"partition"` // −1 then
+	Partition int32  `json:"partition"` // −1 in that case
 	// The newest batches of the window, 5 of each kind at most.
 	Stored   int        `json:"stored"`
 	InFlight int        `json:"in_flight"`
@@ -149,8 +150,8 @@ var (
 	hows     = map[stats.How]string{stats.Answered: "answered", stats.LeftOut: "left_out", stats.SentAgain: "sent_again"}
 )
 
-// question says which producers are wanted, and in which order.
-type question struct {
+// producerQuery says which producers are wanted, and in which order.
+type producerQuery struct {
 	words      []string // each has to be in the client id, host, topic or reason
 	by         func(a, b *proxy.ProducerState) int
 	descending bool
@@ -158,9 +159,9 @@ type question struct {
 }
 
 const (
-	fewProducers = 50  // returned by default
-	maxProducers = 500 // returned at most
-	maxWords     = 10  // of a search, since each one takes time
+	defaultProducers = 50  // returned by default
+	maxProducers     = 500 // returned at most
+	maxWords         = 10  // of a search, since each one takes time
 )
 
 // orders are what producers can be sorted by.
@@ -178,8 +179,8 @@ func byTopic(a, b *proxy.ProducerState) int {
 	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// ask reads the question from a request. Values that can't be read are ignored.
-func ask(q url.Values) question {
+// parseQuery reads a producerQuery from a URL's parameters. It ignores invalid values.
+func parseQuery(q url.Values) producerQuery {
 	order, descending := strings.CutPrefix(q.Get("sort"), "-")
 	by := orders[order]
 	if by == nil {
@@ -187,14 +188,19 @@ func ask(q url.Values) question {
 	}
 	limit, err := strconv.Atoi(q.Get("limit"))
 	if err != nil || limit < 0 {
-		limit = fewProducers
+		limit = defaultProducers
 	}
 	words := strings.Fields(strings.ToLower(q.Get("q")))
-	return question{words[:min(len(words), maxWords)], by, descending, min(limit, maxProducers)}
+	return producerQuery{
+		words:      words[:min(len(words), maxWords)],
+		by:         by,
+		descending: descending,
+		limit:      min(limit, maxProducers),
+	}
 }
 
-// compare orders producers that are otherwise equal, so that they keep their places.
-func (q *question) compare(a, b *proxy.ProducerState) int {
+// compare orders two producers as the query asks. It breaks ties, so that rows keep their places.
+func (q *producerQuery) compare(a, b *proxy.ProducerState) int {
 	first := q.by(a, b)
 	if q.descending {
 		first = -first
@@ -202,7 +208,7 @@ func (q *question) compare(a, b *proxy.ProducerState) int {
 	return cmp.Or(first, strings.Compare(a.ClientID, b.ClientID), byTopic(a, b), strings.Compare(a.Host, b.Host), cmp.Compare(a.Promise, b.Promise), b.Used.Compare(a.Used))
 }
 
-func (q *question) matches(p *proxy.ProducerState) bool {
+func (q *producerQuery) matches(p *proxy.ProducerState) bool {
 	for _, word := range q.words {
 		if !contains(p.ClientID, word) && !contains(p.Topic, word) && !contains(p.Host, word) && !contains(p.Why, word) {
 			return false
@@ -213,8 +219,8 @@ func (q *question) matches(p *proxy.ProducerState) bool {
 
 func contains(text, lower string) bool { return strings.Contains(strings.ToLower(text), lower) }
 
-// answer returns the producers asked for, and how many match.
-func (q *question) answer(all []proxy.ProducerState) (list []Producer, matching int) {
+// run returns the producers that the query selects, and how many match its search.
+func (q *producerQuery) run(all []proxy.ProducerState) (list []Producer, matching int) {
 	found := make([]*proxy.ProducerState, 0, len(all))
 	for i := range all {
 		if q.matches(&all[i]) {
@@ -225,8 +231,16 @@ func (q *question) answer(all []proxy.ProducerState) (list []Producer, matching 
 	list = []Producer{}
 	for _, p := range found[:min(len(found), q.limit)] {
 		one := Producer{
-			ClientID: p.ClientID, Host: p.Host, Connected: p.Connected, Topic: p.Topic, Partition: p.Partition,
-			Stored: p.Stored, InFlight: p.InFlight, Waiting: p.Waiting, Promise: promises[p.Promise], Why: p.Why,
+			ClientID:  p.ClientID,
+			Host:      p.Host,
+			Connected: p.Connected,
+			Topic:     p.Topic,
+			Partition: p.Partition,
+			Stored:    p.Stored,
+			InFlight:  p.InFlight,
+			Waiting:   p.Waiting,
+			Promise:   promises[p.Promise],
+			Why:       p.Why,
 		}
 		if !p.Used.IsZero() {
 			one.Last = &p.Used

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,13 +17,13 @@ var page embed.FS
 
 // Limits of the status page.
 const (
-	maxStreams   = 8               // of events at a time
-	eventEach    = 2 * time.Second // on each stream
-	readWithin   = 5 * time.Second // otherwise a stream ends
-	snapshotFor  = time.Second     // how long a list of the producers is used for all callers
-	pagePolicy   = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-	seeFromAfar  = "the status page is shown on this machine only: "
-	howToSeeThat = "; in Kubernetes use kubectl port-forward, or set STATUS_PAGE=all to show it to everyone who reaches ADMIN_ADDRESS"
+	maxStreams      = 8               // event streams that are open at the same time
+	eventEach       = 2 * time.Second // on each stream
+	readWithin      = 5 * time.Second // a stream ends if its client does not read an event in this time
+	snapshotFor     = time.Second     // how long a list of the producers is used for all callers
+	pagePolicy      = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	localOnlyText   = "the status page is shown on this machine only: "
+	localOnlyAdvice = "; in Kubernetes use kubectl port-forward, or set STATUS_PAGE=all to show it to everyone who reaches ADMIN_ADDRESS"
 )
 
 // status is the status page, and what it shows as JSON.
@@ -30,13 +31,13 @@ type status struct {
 	*Server
 	started time.Time
 	history history
-	streams chan struct{} // one for each
+	streams chan struct{} // a semaphore, with one element for each open stream
 	end     chan struct{} // closed when the page ends
 
-	mu        sync.Mutex // guards what follows
-	looked    time.Time
-	producers []proxy.ProducerState
-	more      bool
+	mu         sync.Mutex // guards what follows
+	snapshotAt time.Time
+	producers  []proxy.ProducerState
+	more       bool
 }
 
 // ShowStatus serves the status page until stop is called. With local, only callers on this
@@ -47,12 +48,12 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 		"/{$}":        func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.html") },
 		"/status.css": func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.css") },
 		"/status.js":  func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.js") },
-		"/api/state":  p.tell,
+		"/api/state":  p.serveState,
 		"/api/events": p.stream,
 	} {
 		s.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			if why := cmp.Or(notLocal(r), fromOtherSite(r)); local && why != "" {
-				http.Error(w, seeFromAfar+why+howToSeeThat, http.StatusForbidden)
+				http.Error(w, localOnlyText+why+localOnlyAdvice, http.StatusForbidden)
 				return
 			}
 			head := w.Header()
@@ -63,7 +64,7 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 			h(w, r)
 		})
 	}
-	p.history.add(take(s.proxy.Stats())) // the goroutine may start after the first requests
+	p.history.add(takeSample(s.proxy.Stats())) // the goroutine may start after the first requests
 	var sampling sync.WaitGroup
 	sampling.Go(p.sample)
 	return func() {
@@ -79,45 +80,73 @@ func (s *status) sample() {
 	for {
 		select {
 		case <-ticker.C:
-			s.history.add(take(s.proxy.Stats()))
+			s.history.add(takeSample(s.proxy.Stats()))
 		case <-s.end:
 			return
 		}
 	}
 }
 
-// look returns all producers. The caller must not change them.
-func (s *status) look() (all []proxy.ProducerState, more bool) {
+// allProducers returns a recent snapshot of all producers. The caller must not change it.
+func (s *status) allProducers() (all []proxy.ProducerState, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.looked) > snapshotFor {
+	if time.Since(s.snapshotAt) > snapshotFor {
 		s.producers, s.more = s.proxy.ProducerStates()
 		withdrawPromises(s.producers, s.proxy)
-		s.looked = time.Now()
+		s.snapshotAt = time.Now()
 	}
 	return s.producers, s.more
 }
 
-func (s *status) state(q question) *State {
-	counters, now := s.proxy.Stats(), take(s.proxy.Stats())
-	all, more := s.look()
+func (s *status) state(q producerQuery) *State {
+	counters, now := s.proxy.Stats(), takeSample(s.proxy.Stats())
+	all, more := s.allProducers()
 	t := &State{
-		Version: s.version, Started: s.started, Now: time.Now(), NotReady: s.notReady(), Bootstrap: s.proxy.Bootstrap(), Known: len(all), Partial: more,
+		Version:   s.version,
+		Started:   s.started,
+		Now:       time.Now(),
+		NotReady:  s.notReady(),
+		Bootstrap: s.proxy.Bootstrap(),
+		Known:     len(all),
+		Partial:   more,
 		Totals: Totals{
-			DuplicatesStopped: now.stopped, Messages: messagesOf(s.proxy), RetriesAnswered: retriesAnswered(counters), SentAgain: counters.Rescued.Load(),
-			RecordsProtected: now.protected, BatchesUnprotected: counters.Unprotected.Load(),
+			DuplicatesStopped:  now.stopped,
+			Messages:           messagesOf(s.proxy),
+			RetriesAnswered:    retriesAnswered(counters),
+			SentAgain:          counters.Rescued.Load(),
+			RecordsProtected:   now.protected,
+			BatchesUnprotected: counters.Unprotected.Load(),
 		},
-		Stopped: []Stopped{}, Brokers: []Broker{}, Notices: s.Warnings.With(grouped(s.proxy.Notices())),
-		Rules: rulesOf(s.proxy.RuleStates()), LeftOut: leftOutOf(counters.Repeats.Last()),
+		Stopped: []Stopped{},
+		Brokers: []Broker{},
+		Notices: s.Warnings.With(grouped(s.proxy.Notices())),
+		Rules:   rulesOf(s.proxy.RuleStates()),
+		LeftOut: leftOutOf(counters.Repeats.Last()),
 	}
 	t.History, t.Totals.Latency = s.history.read(now)
-	t.Producers, t.Matching = q.answer(all)
+	t.Producers, t.Matching = q.run(all)
 	pointToNotices(t.Producers, s.proxy)
 	for _, one := range s.proxy.Stats().Stopped.Last() {
-		t.Stopped = append(t.Stopped, Stopped{one.At, one.Client, one.Topic, one.Partition, one.Offset, hows[one.How]})
+		t.Stopped = append(t.Stopped, Stopped{
+			At:        one.At,
+			ClientID:  one.Client,
+			Topic:     one.Topic,
+			Partition: one.Partition,
+			Offset:    one.Offset,
+			How:       hows[one.How],
+		})
 	}
 	if k := s.proxy.KeyStats(); k.Rules != 0 {
-		t.Keys = &Keys{k.Stored, k.Pending, counters.KeysLeftOut.Load(), k.Whole.Seconds(), k.Rebuilding, counters.KeysRepeated.Load(), k.StoreDown}
+		t.Keys = &Keys{
+			Stored:        k.Stored,
+			Pending:       k.Pending,
+			LeftOut:       counters.KeysLeftOut.Load(),
+			WindowSeconds: k.Whole.Seconds(),
+			Rebuilding:    k.Rebuilding,
+			Repeated:      counters.KeysRepeated.Load(),
+			StoreDown:     k.StoreDown,
+		}
 	}
 	for _, b := range s.proxy.Brokers() {
 		t.Brokers = append(t.Brokers, Broker(b))
@@ -125,9 +154,9 @@ func (s *status) state(q question) *State {
 	return t
 }
 
-func (s *status) tell(w http.ResponseWriter, r *http.Request) {
+func (s *status) serveState(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(PrintableLines(w)).Encode(s.state(ask(r.URL.Query())))
+	json.NewEncoder(PrintableLines(w)).Encode(s.state(parseQuery(r.URL.Query())))
 }
 
 // stream sends the state every two seconds, until the client disconnects or reads too slowly.
@@ -143,7 +172,7 @@ func (s *status) stream(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	conn := http.NewResponseController(w)
 	conn.SetReadDeadline(time.Time{}) // the server's deadline is for requests that end
-	q := ask(r.URL.Query())
+	q := parseQuery(r.URL.Query())
 	ticker := time.NewTicker(eventEach)
 	defer ticker.Stop()
 	for {
@@ -152,7 +181,11 @@ func (s *status) stream(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		conn.SetWriteDeadline(time.Now().Add(readWithin))
-		if _, err := w.Write(append(append([]byte("data: "), escaped(text)...), "\n\n"...)); err != nil || conn.Flush() != nil {
+		event := slices.Concat([]byte("data: "), escaped(text), []byte("\n\n"))
+		if _, err := w.Write(event); err != nil {
+			return
+		}
+		if err := conn.Flush(); err != nil {
 			return
 		}
 		select {

@@ -166,8 +166,8 @@ func TestQuestions(t *testing.T) {
 		"q=y+b":              "",
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/?"+query, nil)
-		q := ask(r.URL.Query())
-		list, _ := q.answer(all)
+		q := parseQuery(r.URL.Query())
+		list, _ := q.run(all)
 		var got []string
 		for _, p := range list {
 			text, _ := json.Marshal(p.Partition)
@@ -178,9 +178,9 @@ func TestQuestions(t *testing.T) {
 		}
 	}
 	many := make([]proxy.ProducerState, 2*maxProducers)
-	for limit, want := range map[string]int{"": fewProducers, "-1": fewProducers, "x": fewProducers, "100000": maxProducers} {
-		q := ask(map[string][]string{"limit": {limit}})
-		if list, matching := q.answer(many); len(list) != want || matching != len(many) {
+	for limit, want := range map[string]int{"": defaultProducers, "-1": defaultProducers, "x": defaultProducers, "100000": maxProducers} {
+		q := parseQuery(map[string][]string{"limit": {limit}})
+		if list, matching := q.run(many); len(list) != want || matching != len(many) {
 			t.Errorf("limit=%s: %d of %d", limit, len(list), matching)
 		}
 	}
@@ -287,7 +287,7 @@ func TestPagesOfOtherSites(t *testing.T) {
 
 // Each word of a search is compared with each producer. So only the first words count.
 func TestLongSearch(t *testing.T) {
-	q := ask(map[string][]string{"q": {strings.Repeat("d ", 4000)}})
+	q := parseQuery(map[string][]string{"q": {strings.Repeat("d ", 4000)}})
 	if len(q.words) != maxWords {
 		t.Errorf("the search has %d words, want %d", len(q.words), maxWords)
 	}

@@ -21,14 +21,15 @@ type Warning struct {
 	Detail       string // such as an error; may be empty
 }
 
-// longestDetail limits a warning's detail, in bytes. The log has all of it.
-const longestDetail = 500
+// maxDetailLength limits a warning's detail, in bytes. The log has all of it.
+const maxDetailLength = 500
 
-// Show shows a warning in place of the last one with this cause. It reports whether the page changes.
+// Show shows a warning, and replaces the last one with the same cause. It reports whether the page
+// changes.
 func (w *Warnings) Show(cause string, one Warning) (changed bool) {
 	n := Notice{What: one.What, Remedy: one.Remedy, Since: time.Now(), For: []Subject{}}
-	if len(one.Detail) > longestDetail {
-		one.Detail = strings.ToValidUTF8(one.Detail[:longestDetail], "") + "…"
+	if len(one.Detail) > maxDetailLength {
+		one.Detail = strings.ToValidUTF8(one.Detail[:maxDetailLength], "") + "…"
 	}
 	if one.Detail != "" {
 		n.For = append(n.For, Subject{Detail: one.Detail})
@@ -45,7 +46,7 @@ func (w *Warnings) Show(cause string, one Warning) (changed bool) {
 	return true
 }
 
-// End takes away the warning with this cause. It reports whether there was one.
+// End removes the warning with this cause. It reports whether there was one.
 func (w *Warnings) End(cause string) (ended bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -175,7 +175,7 @@ func TestStatusPage(t *testing.T) {
 	b.until("each producer is there", `rows().length === 7`+helpers)
 	b.until("the plots have something to show", `document.querySelector('#protected-plot path').getAttribute('d') !== ''`)
 	b.until("it is told which duplicate was stopped, and why", `/payments|orders/.test(document.querySelector('#last li').innerText) && /Oncegate|idempotent/.test(document.querySelector('#last li small').innerText)`)
-	b.until("Kafka's own merit is apart", `/[0-9] that Kafka would have stopped itself/.test(document.getElementById('harmless').innerText)`)
+	b.until("Kafka's own merit is apart", `/[0-9] sent again \(Kafka would have stopped these, too\)/.test(document.getElementById('harmless').innerText)`)
 	b.until("each promise has its limit", `['Library’s retries stored once', 'Equal retries stored once'].every(p => rows().some(r => r.includes(p)))`+helpers)
 	b.until("the broker is there", `document.getElementById('brokers').innerText.includes('Broker 0')`)
 

@@ -178,10 +178,10 @@ function plot(svg, values, name, text) {
   svg.setAttribute('aria-label', `${name} in the last minutes; the most in 5 seconds: ${text(most)}`);
 }
 
-// harmless tells of the messages that were sent twice, but don't count as stopped duplicates.
+// harmless describes the messages that were sent twice, but don't count as stopped duplicates.
 function harmless(m) {
   const parts = [
-    m.idempotent && `${number(m.idempotent)} that Kafka would have stopped itself`,
+    m.idempotent && `${number(m.idempotent)} sent again (Kafka would have stopped these, too)`,
     m.unsure && `${number(m.unsure)} perhaps not stored before`,
     m.conflicts && `${number(m.conflicts)} skipped with a known id but other content`,
   ].filter(Boolean);

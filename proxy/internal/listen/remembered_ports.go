@@ -14,15 +14,17 @@ import (
 	"github.com/oncegate/oncegate/internal/ports"
 )
 
-// Clients outlive Oncegate, and come back to the ports that the process before has told them. These
-// are today's ports, unless that was an earlier release, or had another BROKER_LISTEN_COUNT.
+// Clients outlive Oncegate, and come back to the ports that the previous process advertised. These are
+// the same as today's ports, unless that process was an earlier release or had another
+// BROKER_LISTEN_COUNT.
 
-// portsFile is a JSON object in STATE_DIR. For each port, it has the id of the broker that had it last.
+// portsFile is a JSON object in STATE_DIR. It maps each port to the node id of the broker that had it
+// last.
 const portsFile = "ports.json"
 
-// RememberPorts keeps the brokers' ports in a directory, and reads those of the
-// process before. unused says that no process has used the directory yet. RememberPorts must be
-// called before the cluster runs.
+// RememberPorts saves the brokers' ports in dir from now on, and reads the ports that the previous
+// process saved there. Set unused if no process has used dir yet. RememberPorts must be called before
+// the cluster runs.
 func (l *Listeners) RememberPorts(dir string, unused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +50,7 @@ func (l *Listeners) RememberPorts(dir string, unused bool) {
 	}
 }
 
-// save writes the file, if there is one; mu is held.
+// save writes portsFile, if RememberPorts was called. The caller holds mu.
 func (l *Listeners) save() {
 	if l.file == "" {
 		return
@@ -65,9 +67,10 @@ func (l *Listeners) save() {
 	}
 }
 
-// inherit is called with the first list of all brokers, before they get their ports; mu is held. A
-// port that one of them has had before leads to it for a while, unless another one needs it.
-func (l *Listeners) inherit() {
+// openPreviousPorts makes each broker's previous port lead to it for a while, unless another broker
+// needs that port. It is called with the first list of all brokers, before they get their ports. The
+// caller holds mu.
+func (l *Listeners) openPreviousPorts() {
 	cfg, ids := &l.cfg, l.current()
 	before := maps.Clone(l.owners)
 	if !l.remembers {
@@ -78,11 +81,14 @@ func (l *Listeners) inherit() {
 	offsets, _ := ports.Assign(ids, cfg.BrokerCount)
 	for port, id := range before {
 		b := l.byNode[id]
-		if offset, ok := offsets[id]; b == nil || ok && cfg.BrokerBase+offset == port {
+		if b == nil {
 			continue
 		}
-		l.doubts.add(port, l.cfg.Clock.Now())
-		if d := l.doors[port]; d == nil || d.leads.Load().Spare != 0 {
+		if offset, ok := offsets[id]; ok && cfg.BrokerBase+offset == port {
+			continue // the broker keeps this port
+		}
+		l.stale.add(port, l.cfg.Clock.Now())
+		if d := l.openPorts[port]; d == nil || d.target.Load().Spare != 0 {
 			l.open(port, b.endpoint, time.Now().Add(lingerFor)) // if a broker needs the port, bind reports an error
 		}
 	}

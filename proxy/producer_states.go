@@ -7,16 +7,16 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
-// ProducerState is one client that writes to one partition, for a person to read.
+// ProducerState describes one client that writes to one partition, for the status page.
 type ProducerState struct {
 	ClientID  string // "" if it is not known
 	Host      string // "loopback" for this machine
 	Connected bool
-	Topic     string // "" if it is gone, or where Oncegate does not follow what the client writes
-	Partition int32  // −1 where Oncegate does not follow what the client writes
-	// The newest batches, dedup.MaxInFlight of each kind at most.
+	Topic     string // "" if the topic is gone, or if Oncegate only forwards the client's batches
+	Partition int32  // −1 if Oncegate only forwards the client's batches
+	// These count the newest batches. Each is at most dedup.MaxInFlight.
 	Stored, InFlight, Waiting int
-	Used                      time.Time // when the last one came; zero if it is not known
+	Used                      time.Time // when the last batch arrived; zero if it is not known
 	Promise                   Promise
 	Why                       string // the reason for the promise, in a few words
 }
@@ -27,11 +27,11 @@ type Promise uint8
 const (
 	Nothing    Promise = iota // a retry may be stored twice
 	KafkasOwn                 // Kafka's own promise; Oncegate only forwards
-	RetryOnce                 // a retry is stored once, if the client has got no success
+	RetryOnce                 // a retry is stored once, if the client got no acknowledgement
 	StoredOnce                // each batch is stored once
 )
 
-// promises says what Oncegate promises for batches, and why.
+// promises holds the promise and its reason for each way in which Oncegate handles batches.
 var promises = map[roster.How]struct {
 	promise Promise
 	why     string
@@ -47,22 +47,31 @@ var promises = map[roster.How]struct {
 	roster.OldProtocol:   {Nothing, "sends Produce v0 to v2"},
 }
 
-// ProducerStates returns who writes, in no order, and whether there are more: it stops at some
-// 60,000. It holds each lock for a moment only.
+// ProducerStates returns the clients that write, in no order. It stops at about 60,000 entries, and
+// more reports whether it did. It holds each lock only for a moment.
 func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 	sessions := p.allSessions()
-	seen := p.common.Departed.Since(p.clock.At(p.clock.Seconds()).Add(-p.cfg.Idle))
+	now := p.clock.At(p.clock.Seconds())
+	seen := p.common.Departed.Since(now.Add(-p.cfg.Idle))
 	for _, s := range sessions {
 		s.Pipeline().Look(seen)
 	}
 	views, more := p.windows.Look()
 	names := p.kafka.Topics()
 	all = make([]ProducerState, 0, len(seen.Lines)+len(views))
-	for at, w := range seen.Lines {
-		how := promises[at.How]
+	for line, entry := range seen.Lines {
+		how := promises[line.How]
 		all = append(all, ProducerState{
-			ClientID: at.Name, Host: at.Host, Connected: seen.Connected[at.Owner], Topic: names.NameOf(at.Topic), Partition: at.Partition,
-			Stored: w.Stored, InFlight: w.InFlight, Used: w.Used, Promise: how.promise, Why: how.why,
+			ClientID:  line.Name,
+			Host:      line.Host,
+			Connected: seen.Connected[line.Owner],
+			Topic:     names.NameOf(line.Topic),
+			Partition: line.Partition,
+			Stored:    entry.Stored,
+			InFlight:  entry.InFlight,
+			Used:      entry.Used,
+			Promise:   how.promise,
+			Why:       how.why,
 		})
 	}
 	how := promises[roster.ByProducerID]
@@ -70,11 +79,19 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 		how = promises[roster.ByBroker]
 	}
 	for _, v := range views {
-		by := seen.Owners[v.ProducerID]
+		owner := seen.Owners[v.ProducerID]
 		all = append(all, ProducerState{
-			ClientID: by.Name, Host: by.Host, Connected: seen.InUse[v.ProducerID], Topic: names.NameOf(v.Topic), Partition: v.Partition,
-			Stored: v.Stored, InFlight: min(seen.InFlight[v.Key], dedup.MaxInFlight), Waiting: min(v.Waiting, dedup.MaxInFlight), Used: p.clock.At(v.Used),
-			Promise: how.promise, Why: how.why,
+			ClientID:  owner.Name,
+			Host:      owner.Host,
+			Connected: seen.InUse[v.ProducerID],
+			Topic:     names.NameOf(v.Topic),
+			Partition: v.Partition,
+			Stored:    v.Stored,
+			InFlight:  min(seen.InFlight[v.Key], dedup.MaxInFlight),
+			Waiting:   min(v.Waiting, dedup.MaxInFlight),
+			Used:      p.clock.At(v.Used),
+			Promise:   how.promise,
+			Why:       how.why,
 		})
 	}
 	return all, more || len(seen.Lines) >= roster.MaxLines

@@ -1,7 +1,7 @@
-// Package frame reads and writes Kafka's length-prefixed frames, and manages their memory.
+// Package frame keeps programs working that were written for an earlier release. The code and its
+// documentation are in internal/frame.
 //
-// It holds the names that other modules use. The code, and the documentation of the methods, are
-// in internal/frame.
+// Deprecated: this is a part of the proxy's implementation. Use package proxy.
 package frame
 
 import (
@@ -34,13 +34,13 @@ type (
 	Writer = frame.Writer
 )
 
-// New returns a reader of conn. most is the size of the largest frame that is accepted. timeout
+// New returns a reader of conn. maxSize is the size of the largest frame that is accepted. timeout
 // limits how long a frame may stay half-sent. before runs before every read that may block.
-func New(conn net.Conn, most int, timeout time.Duration, before func()) *Reader {
-	return frame.New(conn, most, timeout, before)
+func New(conn net.Conn, maxSize int, timeout time.Duration, before func()) *Reader {
+	return frame.New(conn, maxSize, timeout, before)
 }
 
-// Lend returns a chunk with one reference for memory of somebody else. back takes the memory back
+// Lend returns a chunk with one reference for memory that the caller owns. back gets the memory
 // after the last Release.
 func Lend(buf []byte, back func([]byte)) *Chunk { return frame.Lend(buf, back) }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Rewrite replaces the brokers' addresses in the body of an answer by those of their listeners. A
-// redirected client keeps the brokers' own.
+// Rewrite replaces the brokers' addresses in a response body with the addresses of their listeners. For
+// a redirected client, the addresses stay as they are.
 func (l *Listeners) Rewrite(key, version int16, body []byte, redirected bool) ([]byte, error) {
 	return wire.RewriteAddresses(key, version, body, func(a wire.Address) (string, int32) {
 		if redirected {
@@ -23,8 +23,8 @@ func (l *Listeners) Rewrite(key, version int16, body []byte, redirected bool) ([
 	})
 }
 
-// Observe learns the brokers from an answer to a client, and the ids of topics (Metadata v10 and
-// later, KIP-516).
+// Observe learns the brokers from a response to a client. It also learns topic ids from Metadata v10
+// and later (KIP-516).
 func (l *Listeners) Observe(key, version int16, body []byte, client string, known *topics.Table) {
 	cluster := l.cfg.Kafka.Cluster
 	r, err := wire.DecodeResponse(key, version, body)
@@ -42,7 +42,7 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 		}
 		for _, t := range r.Topics {
 			if t.Topic != nil && t.ErrorCode == wire.None {
-				known.Learn(strings.Clone(*t.Topic), t.TopicID) // the original lies in the frame's memory
+				known.Learn(strings.Clone(*t.Topic), t.TopicID) // the name points into the frame's memory
 			}
 		}
 	case *kmsg.DescribeClusterResponse:
@@ -58,9 +58,10 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 		return
 	}
 	cluster.Observe(brokers)
-	// The ports of all brokers are settled before the first address is rewritten.
-	if l.take(brokers) && !cluster.Guarded() {
+	// All brokers get their ports before the first address is rewritten.
+	changed := l.update(brokers)
+	if changed && !cluster.Guarded() {
 		cluster.Refresh()
 	}
-	l.doubts.told(client, asked{l.cfg.Clock.Now(), dedup.Link(l.links.Load())})
+	l.stale.noteFetch(client, metadataFetch{at: l.cfg.Clock.Now(), newest: dedup.Link(l.links.Load())})
 }

@@ -1,0 +1,52 @@
+package proxy
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/sizing"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
+)
+
+const idsForgotten = "ids were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again"
+
+// noticeForgottenIDs logs one notice for each rule whose ids were forgotten early for lack of memory.
+// The notice names the real window. It also names the setting that would give all rules their whole
+// windows at their present rates.
+func noticeForgottenIDs(board *notices.Board, log *zap.Logger, rules []keyed.RuleStats) {
+	for _, r := range rules {
+		if r.Dropped == 0 || r.Whole >= r.Window {
+			continue
+		}
+		// The detail changes over time, so the board would not recognise the notice as the same.
+		topics := topicsOfRule(r)
+		same := func(n notices.Said) bool { return n.What == idsForgotten && n.Topic == topics }
+		if slices.ContainsFunc(board.All(), same) {
+			continue
+		}
+		wanted := 0.0 // the number of ids in the whole windows
+		for _, other := range rules {
+			if other.Rule.Observe == r.Rule.Observe { // observing and enforcing rules have separate memory
+				realWindow := max(other.Whole, time.Second)
+				wanted += float64(other.Keys) * max(1, other.Window.Seconds()/realWindow.Seconds())
+			}
+		}
+		board.Say(log, notices.Notice{
+			What:   idsForgotten,
+			Topic:  topics,
+			Remedy: "at this rate, " + sizing.Advice(wanted, r.Rule.Observe),
+			Detail: fmt.Sprintf("the real window is %s instead of %s, with %d ids", sizing.Time(r.Whole), sizing.Time(r.Window), r.Keys),
+		})
+	}
+}
+
+// topicsOfRule returns the topics of a rule. It shortens a long list, so that the board keeps it
+// unchanged.
+func topicsOfRule(r keyed.RuleStats) string {
+	list := string(r.Rule.Topics)
+	return list[:min(len(list), 200)]
+}

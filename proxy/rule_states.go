@@ -1,0 +1,39 @@
+package proxy
+
+import (
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/stats"
+)
+
+// RuleState describes a rule for ids, and holds its counts.
+type RuleState struct {
+	Name string // its topics and its identity
+	keyed.RuleStats
+	stats.Tally
+	Doubts stats.Doubts
+}
+
+// RuleStates returns the current rules, in their order. If several rules have the same name, it returns
+// only the first, since the others never apply.
+func (p *Proxy) RuleStates() (all []RuleState) {
+	seen := make(map[string]bool)
+	for _, rule := range p.keys.RuleStats() {
+		counts := p.stats.Rules.Of(rule.Rule.Name())
+		if seen[counts.Name] {
+			continue
+		}
+		seen[counts.Name] = true
+		tally, doubts := counts.Read()
+		all = append(all, RuleState{Name: counts.Name, RuleStats: rule, Tally: tally, Doubts: doubts})
+	}
+	return all
+}
+
+// keepCounts keeps the counts of these rules, and forgets those of all others.
+func (p *Proxy) keepCounts(rules []keyed.Rule) {
+	names := make([]stats.RuleName, len(rules))
+	for i := range rules {
+		names[i] = rules[i].Name()
+	}
+	p.stats.Rules.Keep(names)
+}
