@@ -1,14 +1,17 @@
-// Package joinplan says which of a connection's waiting batches are written as one, and what the answer
-// for that one means for each of them.
+// Package joinplan decides which of a connection's waiting batches are joined into one, and what the response
+// to the joined batch means for each of its parts.
 //
-// If the broker blames some records of a joined batch, their parts get the error, and the others are joined again.
+// If the broker names invalid records in a joined batch, their parts get the error, and the others are joined again.
 // If it doesn't say which, the parts are decided again in smaller groups, as their client's retries would be. In the
-// end, a part that Kafka refuses goes alone, and gets Kafka's own answer.
+// end, a part that Kafka refuses goes alone, and gets Kafka's own response.
 //
 // It is a pure core. The rules are the dialogues in testdata, and dedup/keys has the model check.
 package joinplan
 
-import "github.com/oncegate/oncegate/internal/produceerr"
+import (
+	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/sequence"
+)
 
 // Batch is a client's batch that waits.
 type Batch struct {
@@ -18,9 +21,9 @@ type Batch struct {
 	BaseSequence int32 // its first sequence, if it has a producer id
 	Records      int32
 	Bytes        int
-	// MaxParts is the largest number of parts that a batch with it may have. Below 2, it goes with its own request.
+	// MaxParts limits the parts of a joined batch that contains this one. Below 2, this batch is not joined.
 	MaxParts    int
-	MaxBytes    int // of a joined batch with it
+	MaxBytes    int // the size limit of a joined batch that contains this one
 	Answered    bool
 	Compressed  bool
 	HasIDs      bool // its topic has a rule
@@ -35,22 +38,23 @@ type Kind struct {
 
 // Limits bound a group.
 type Limits struct {
-	Compressed int // bytes of a joined batch of which a part is compressed
-	Records    int // of the group, in topics with a rule
+	Compressed int // maximum bytes of a joined batch that has a compressed part
+	Records    int // maximum records of the group, in topics with a rule
 }
 
-// Group is the batches that are decided together. It has an entry for each place: the indexes of the batches
+// Group lists the batches that are decided together. It has an entry for each place: the indexes of the batches
 // that are joined there, in their order.
 type Group [][]int
 
-// Next returns the next group. all is in the order of the requests. Next returns nil if the first request
-// has to go alone: a group always answers some of it, and has more than one request. It ends with the first
-// request that has a batch which can't join. So no batch overtakes another one with the same key.
+// Next returns the next group. all is in the order of the requests. A group always has a batch of the first
+// request, and batches of more than one request. Otherwise Next returns nil, and the first request goes alone.
+// The group ends with the first request that has a batch which can't join. So no batch overtakes another one
+// with the same id.
 func Next(all []Batch, limits Limits) (g Group) {
 	type place struct {
-		at, bytes, most int // at is the index in g plus 1
-		compressed      bool
-		passed          bool // an independent batch is left out here
+		at, bytes, maxParts int // at is the index in g plus 1
+		compressed          bool
+		passed              bool // an independent batch is left out here
 	}
 	var places []place
 	records, several, last := 0, false, all[len(all)-1].Request
@@ -76,7 +80,7 @@ func Next(all []Batch, limits Limits) (g Group) {
 		joins := b.MaxParts >= 2 && !p.passed && (len(g) == 0 || !b.HasIDs || records+int(b.Records) <= limits.Records)
 		if joins && p.at > 0 {
 			parts := g[p.at-1]
-			joins = b.follows(&all[parts[len(parts)-1]]) && len(parts) < min(p.most, b.MaxParts) && p.bytes+b.Bytes <= limits.of(b, p.compressed)
+			joins = b.follows(&all[parts[len(parts)-1]]) && len(parts) < min(p.maxParts, b.MaxParts) && p.bytes+b.Bytes <= limits.of(b, p.compressed)
 		}
 		if !joins {
 			last = b.Request
@@ -84,9 +88,11 @@ func Next(all []Batch, limits Limits) (g Group) {
 		}
 		if p.at == 0 {
 			g = append(g, nil)
-			p.at, p.most = len(g), b.MaxParts
+			p.at, p.maxParts = len(g), b.MaxParts
 		}
-		g[p.at-1], p.bytes, p.most = append(g[p.at-1], i), p.bytes+b.Bytes, min(p.most, b.MaxParts)
+		g[p.at-1] = append(g[p.at-1], i)
+		p.bytes += b.Bytes
+		p.maxParts = min(p.maxParts, b.MaxParts)
 		p.compressed = p.compressed || b.Compressed
 		if b.HasIDs {
 			records += int(b.Records)
@@ -99,7 +105,7 @@ func Next(all []Batch, limits Limits) (g Group) {
 	return g
 }
 
-// of returns the limit of size for a batch with b. compressed says whether one of its other parts is.
+// of returns the size limit of a joined batch that contains b. compressed says whether another part is compressed.
 func (l Limits) of(b *Batch, compressed bool) int {
 	if compressed || b.Compressed {
 		return min(b.MaxBytes, l.Compressed)
@@ -107,22 +113,28 @@ func (l Limits) of(b *Batch, compressed bool) int {
 	return b.MaxBytes
 }
 
-// follows reports whether b can be appended to a. A gap in the sequences, or a retry, has to be seen.
+// follows reports whether b can be appended to a. Joining must not hide a gap in the sequences, or a retry.
 func (b *Batch) follows(a *Batch) bool {
-	return b.Kind == a.Kind && (b.Kind.ProducerID < 0 || a.BaseSequence >= 0 && uint32(b.BaseSequence) == (uint32(a.BaseSequence)+uint32(a.Records))&(1<<31-1))
+	if b.Kind != a.Kind {
+		return false
+	}
+	if b.Kind.ProducerID < 0 {
+		return true
+	}
+	return a.BaseSequence >= 0 && b.BaseSequence == sequence.Add(a.BaseSequence, a.Records)
 }
 
 // Action says what becomes of the parts of a joined batch.
 type Action uint8
 
 const (
-	Respond  Action = iota // each gets the answer
+	Respond  Action = iota // each gets the response
 	Postpone               // nothing was decided; they join the next group
 	Split                  // they are written again, in smaller groups
 )
 
-// After returns what follows from the answer to a batch of so many parts. An error is passed on only if each
-// part would have got it by itself: it is about the partition.
+// After returns the action for a joined batch with the given error code and number of parts. An error is passed
+// on only if each part would have got it by itself, because the error is about the partition.
 func After(code int16, parts int) Action {
 	if m := produceerr.OfCode(code); code == 0 || parts == 1 || m.Retry == produceerr.Always || m.Cause == produceerr.Topic {
 		return Respond

@@ -8,13 +8,13 @@ const fewParts = 32
 
 // Refusal says that some records of a joined batch without a producer id are invalid.
 type Refusal struct {
-	// Records has the indexes of the records that the broker blames. It names all of them, or none.
+	// Records has the indexes of the invalid records. The broker names all of them, or none.
 	Records []int32
 	// Serial is set if parts that go alone take a round trip each.
 	Serial bool
 }
 
-// Apply records what becomes of the parts. It returns those that the broker blames: they get the error, as
+// Apply records what happens to the parts. It returns those with an invalid record: they get the error, as
 // they would have by themselves. The others are joined again.
 func (r Refusal) Apply(all []Batch, parts []int) (blamed []int) {
 	first := int32(0)

@@ -4,16 +4,17 @@ import "slices"
 
 // Use is one record of a group.
 type Use struct {
-	Key     uint64
+	Key     uint64 // a hash of the record's id
 	Content uint16 // a digest
 	Request int
 }
 
-// Apart says which batches of a group can't be decided with the others, since they have keys in common. A batch
-// would fill the other one's slot before that is written. uses yields the records of a batch, in their order.
-// The result has Answer for the batches that stay; it is nil if all do.
+// Apart finds the batches of a group that can't be decided with the others, since they have ids in common. One
+// batch would fill the other one's slot before that is written. uses yields the records of a batch, in their order.
+// The result has Respond for the batches that stay in the group; it is nil if all do.
 //
-// The batch stays that has the key first. If each has some key first, it matters only for different contents.
+// The batch that has the id in the earlier request stays. If that leaves no batch, the first one stays, unless
+// the contents differ. Then all are split.
 func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
 	type user struct {
 		batch, request int
@@ -35,7 +36,8 @@ func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
 			if then == nil {
 				then = make([]Action, batches)
 			}
-			if differ = differ || u.Content != first.content; u.Request < first.request {
+			differ = differ || u.Content != first.content
+			if u.Request < first.request {
 				then[first.batch] = Postpone
 			} else {
 				then[batch] = Postpone
@@ -52,7 +54,7 @@ func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
 	return then
 }
 
-// sieve is a set of keys that may also have some which were never added. It has a bit for each hash.
+// sieve is a Bloom filter of ids, with one bit for each hash. It may also contain ids that were never added.
 type sieve []uint64
 
 func (s sieve) bit(key uint64) (word *uint64, mask uint64) {
@@ -64,8 +66,8 @@ func (s sieve) has(key uint64) bool {
 	return *word&mask != 0
 }
 
-// mayRepeat returns the keys that are used more than once, and a few others. A map of all keys would take
-// as long as their digests.
+// mayRepeat returns the ids that are used more than once, and a few others. Building a map of all ids
+// would take as long as computing their digests.
 func mayRepeat(batches int, uses func(batch int, yield func(Use))) (again sieve) {
 	count, words := 0, 1
 	for batch := range batches {
@@ -79,7 +81,8 @@ func mayRepeat(batches int, uses func(batch int, yield func(Use))) (again sieve)
 		uses(batch, func(u Use) {
 			met, mask := once.bit(u.Key)
 			twice, _ := again.bit(u.Key)
-			*met, *twice = *met|mask, *twice|*met&mask
+			*twice |= *met & mask
+			*met |= mask
 		})
 	}
 	return again

@@ -5,21 +5,21 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
-// Pass reports whether a request with acks=0 of so many bytes is to be forwarded as it came. If not, Pass has
-// done nothing, and WriteAcks0 has to follow.
+// Pass reports whether a request with acks=0 and the given size must be forwarded unchanged, and then counts it.
+// If it returns false, it has done nothing, and the caller must call WriteAcks0.
 func (s *Pipeline) Pass(size int) bool {
-	forKeys := s.keying.Memory()
-	hasKeys := forKeys > 0
-	if hasKeys && int64(size)+int64(len(s.view.Partitions))*partitionBytes+forKeys <= s.cfg.MemoryBudget {
+	forIDs := s.keying.Memory()
+	hasIDs := forIDs > 0
+	if hasIDs && int64(size)+int64(len(s.view.Partitions))*partitionBytes+forIDs <= s.cfg.MemoryBudget {
 		return false
 	}
 	s.pass()
-	s.keying.NoticeForwarded(hasKeys)
+	s.keying.NoticeForwarded(hasIDs)
 	return true
 }
 
 // WriteAcks0 checks the ids of a request with acks=0, and writes its batches. It returns a request with what
-// remains to be forwarded, or nil. If g is set, it learns which of its batches are done.
+// remains to be forwarded, or nil. If g is not nil, WriteAcks0 records in it which batches are done.
 func (s *Pipeline) WriteAcks0(request []byte, g *step.Group) (rest []byte, err error) {
 	if err := s.keying.LeaderChange.Await(s.view.Partitions); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (s *Pipeline) WriteAcks0(request []byte, g *step.Group) (rest []byte, err e
 	return rest, err
 }
 
-// pass notes that the batches in the view go upstream. Oncegate learns nothing, and promises nothing.
+// pass records that the batches in the view go upstream unprotected. Oncegate won't learn whether they are stored.
 func (s *Pipeline) pass() {
 	s.cfg.Stats.Unprotected.Add(uint64(len(s.view.Partitions)))
 	s.notePassing(roster.NotAnswered)

@@ -9,7 +9,7 @@ import (
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
-// counts nothing. keying counts the repeats that it leaves out.
+// counts nothing. Package keying counts the repeats that it skips.
 
 // countLocal counts the messages of batch i, which Oncegate answers itself.
 func (s *Pipeline) countLocal(p *step.Request, i int) {
@@ -27,16 +27,16 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 	case b.LeftOut == 0 && offset >= 0 && offset < b.Response.LogStartOffset:
 		s.client.CountException(counts.Deleted, part.Topic, part.TopicID, b.Messages)
 	}
-	if p.Group == nil { // a group looks at each of its parts
+	if p.Group == nil { // a group counts each of its parts itself
 		s.client.CountOffset(&b.Response, part)
 	}
 }
 
 // countSettled counts the messages of batch i, for which the broker has answered. The client gets code and offset.
-func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, code int16, offset int64) {
+func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, code int16, offset int64) {
 	b := &p.Batches[i]
-	if p.AcksRaised && (told.ErrorCode == wire.NotEnoughReplicas || told.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
-		s.client.CountException(counts.TooFewReplicas, told.Topic, told.TopicID, b.Messages)
+	if p.AcksRaised && (resp.ErrorCode == wire.NotEnoughReplicas || resp.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
+		s.client.CountException(counts.TooFewReplicas, resp.Topic, resp.TopicID, b.Messages)
 	}
 	if code != wire.None && sent.stamped {
 		s.list(sent.to, sent.hasIDs)
@@ -46,14 +46,14 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, told *wire.
 	}
 	s.countLeftOut(b)
 	if offset < 0 && p.Group == nil {
-		s.client.CountException(counts.UnknownOffset, told.Topic, told.TopicID, b.Messages)
+		s.client.CountException(counts.UnknownOffset, resp.Topic, resp.TopicID, b.Messages)
 	}
 	if !sent.once || b.Retry {
-		s.countSentTwice(p, i, sent, told)
+		s.countSentTwice(p, i, sent, resp)
 	}
 }
 
-// list puts the client on the status page for a batch that has stored nothing, so that no lane tells of it.
+// list puts the client on the status page for a batch that has stored nothing. No sequence counter would show it.
 func (s *Pipeline) list(at topics.Partition, hasIDs bool) {
 	line := roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}
 	if hasIDs {
@@ -62,7 +62,7 @@ func (s *Pipeline) list(at topics.Partition, hasIDs bool) {
 	s.cfg.Departed.Note(line, roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
 }
 
-// countLeftOut counts the retries that receipts have answered.
+// countLeftOut counts the retries that were answered from receipts.
 func (s *Pipeline) countLeftOut(b *step.Batch) {
 	if b.LeftOut > 0 {
 		s.client.Counts().Retried.Add(uint64(b.LeftOut - b.Unsure))
@@ -70,13 +70,13 @@ func (s *Pipeline) countLeftOut(b *step.Batch) {
 	}
 }
 
-// countSentTwice counts the messages of batch i, which went into its slot a second time.
-func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition) {
+// countSentTwice counts the messages of batch i, which was sent into its slot a second time.
+func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition) {
 	if s.sent.ReadOnce(p.Frame) != nil {
 		return
 	}
 	h, all := &s.sent.Partitions[i].Batch, s.client.Counts()
-	success := step.Success{Version: p.Version, Code: told.ErrorCode, LogAppendTime: told.LogAppendTime, LogStart: told.LogStartOffset}
+	success := step.Success{Version: p.Version, Code: resp.ErrorCode, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
 	count := &all.ByID
 	switch {
 	case !sent.stamped, sent.idempotent && p.Resent:

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// Read reads a request. The methods in this file then refer to it.
+// Read parses a Produce request. It becomes the current request, to which the methods in this file refer.
 func (s *Pipeline) Read(h *wire.RequestHeader, request []byte) (wantsResponse bool, err error) {
 	if err := s.view.Read(request); err != nil {
 		return false, unreadable(h, err)
@@ -29,7 +29,7 @@ const (
 )
 
 // Memory returns the bytes that the request needs until it is answered, besides its frame. It fails if
-// both together can never be had.
+// both together exceed the whole memory budget.
 func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 	partitions := len(s.view.Partitions)
 	more := int64(max(0, partitions-fewPartitions))*partitionBytes + s.keying.Memory()
@@ -39,41 +39,44 @@ func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 	return more, nil
 }
 
-// Decide gives each batch of p its fate, and may wait for that. Afterwards either p.Answer is set, or
+// Decide sets the disposition of each batch of p, and may block. Afterwards either p.Response is set, or
 // p.Sent has to go upstream. After an error, the caller must call Undo.
 func (s *Pipeline) Decide(p *step.Request) error {
 	s.ask.NextRequest()
-	if p.AddBatches(&s.view); takeAnswers(p) {
+	p.AddBatches(&s.view)
+	if allAnswered := takeResponses(p); allAnswered {
 		return s.dispatch(p)
 	}
-	err := s.conn.Connect()
-	if err == nil {
-		err = s.ask.ConfirmLogin()
+	if err := s.conn.Connect(); err != nil {
+		return err
 	}
-	if err == nil && s.IsOld() {
+	if err := s.ask.ConfirmLogin(); err != nil {
+		return err
+	}
+	if s.IsOld() {
 		return s.decideOld(p)
 	}
-	if err == nil {
-		s.watchWritten()
-		err = s.confirmTopics(p)
+	s.watchWritten()
+	if err := s.confirmTopics(p); err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.stamping.LeaveOutRetries(p)
+	if err := s.stamping.LeaveOutRetries(p); err != nil {
+		return err
 	}
-	if err == nil && s.cfg.Keys != nil {
-		err = s.keying.Decide(p)
-		s.stamping.FollowKeyed(p)
+	if s.cfg.Keys != nil {
+		err := s.keying.Decide(p)
+		s.stamping.FollowKeyed(p) // also after an error
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = s.stamping.Stamp(p)
+	if err := s.stamping.Stamp(p); err != nil {
+		return err
 	}
-	if err == nil && p.Group != nil {
-		putOffOthers(p)
+	if p.Group != nil {
+		postponeUnstamped(p)
 	}
-	if err == nil {
-		err = s.tracking.Decide(p)
-	}
-	if err != nil {
+	if err := s.tracking.Decide(p); err != nil {
 		return err
 	}
 	if parts := s.view.Partitions; len(parts) > 0 && parts[len(parts)-1].TopicIndex == 0 {
@@ -83,8 +86,8 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	return s.dispatch(p)
 }
 
-// watchWritten tells the cluster which topics a Produce request writes to, so that it keeps an eye on
-// their leaders and ids. It does not for the topics that clients only ask about: these may be all.
+// watchWritten makes the cluster watch the leaders and topic ids of the topics that the request writes to.
+// Topics that clients only ask about are not watched, since a client may ask about all topics.
 func (s *Pipeline) watchWritten() {
 	last := -1
 	for i := range s.view.Partitions {
@@ -126,8 +129,8 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 
 // raiseAcks makes all in-sync replicas acknowledge a batch that may be sent again. Brokers
 // accept a producer id with acks=1 (only clients insist on all). Then they lose acknowledged
-// records when the leader dies. The records of a batch with keys would be lost for good, since
-// their keys count as stored.
+// records when the leader dies. Records with ids would be lost for good, since their ids
+// count as stored.
 func (s *Pipeline) raiseAcks(p *step.Request) {
 	if s.view.Acks != 1 || !(s.cfg.RaiseAcks && p.Repeatable()) && !p.HasIDs() {
 		return
@@ -139,14 +142,16 @@ func (s *Pipeline) raiseAcks(p *step.Request) {
 	s.cfg.Stats.AcksRaised.Add(1)
 }
 
-// dispatch makes the answer to p, or cuts the batches out of it that Oncegate answers itself.
+// dispatch builds the whole response to p if all its batches are answered locally. Otherwise it removes
+// the locally answered batches from what goes upstream.
 func (s *Pipeline) dispatch(p *step.Request) (err error) {
 	s.completeSuccesses(p)
 	local := 0
 	for i := range p.Batches {
 		if b := &p.Batches[i]; b.Disposition == step.Local {
 			s.countLocal(p, i)
-			if local++; p.Group == nil && !p.HasResponse(i) { // a group counts its parts itself
+			local++
+			if p.Group == nil && !p.HasResponse(i) { // a group counts its parts itself
 				s.client.CountLocalResponse(b, &s.view.Partitions[i])
 			}
 		}
@@ -157,7 +162,8 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 		p.Response = append(p.Response[:0], 0, 0, 0, 0)
 		p.Response = s.view.AppendResponse(p.Response, func(i int) wire.PartitionResponse { return p.Batches[i].Response })
 		frame.SetLength(p.Response)
-		if p.Response, err = forClient(p, p.Response); len(p.Response) == 0 {
+		p.Response, err = forClient(p, p.Response)
+		if len(p.Response) == 0 {
 			p.Batches = p.Batches[:0] // so that it does not count as forwarded
 		}
 	case local > 0:

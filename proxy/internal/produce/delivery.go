@@ -5,31 +5,31 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// What has reached the client matters only for stamped batches. So these methods hand it on to that
-// step, which explains them. For Queueing, Queued, Telling, Miss and ReturnClaims, the connection is locked.
+// Only stamping needs to know which responses have reached the client. So these methods call that step,
+// which explains them. For Queueing, Queued, BeforeDelivery, Miss and ReturnClaims, the connection is locked.
 
-// Missed is what Queued and Miss return, and ReadMissed must get.
+// Missed is the result of Queued and Miss. The caller must pass it to ReadMissed.
 type Missed = stamping.Missed
 
-// Queueing is called just before p goes upstream. After an error it must not.
+// Queueing is called just before p goes upstream. After an error, p must not be sent.
 func (s *Pipeline) Queueing(p *step.Request) error { return s.stamping.Queueing(p) }
 
-// Queued is called when p has entered the queue, under the same hold of the lock as Queueing.
+// Queued is called when p has entered the queue. The lock must not be released between Queueing and Queued.
 func (s *Pipeline) Queued(p *step.Request) Missed { return s.stamping.Queued(p) }
 
-// Telling is called before the answer to p is written, if there is a journal.
-func (s *Pipeline) Telling(p *step.Request) { s.stamping.BeforeDelivery(p) }
+// BeforeDelivery is called before the response to p is written, if there is a journal.
+func (s *Pipeline) BeforeDelivery(p *step.Request) { s.stamping.BeforeDelivery(p) }
 
-// Told is called when the answer to p has arrived, or may have.
-func (s *Pipeline) Told(p *step.Request) { s.stamping.Delivered(p) }
+// Delivered is called when the response to p has arrived, or may have.
+func (s *Pipeline) Delivered(p *step.Request) { s.stamping.Delivered(p) }
 
-// Ending is called before it is noted which answers the client has missed, and ended afterwards.
+// Ending is called before the responses that the client has missed are recorded. Call ended afterwards.
 func (s *Pipeline) Ending() (ended func()) { return s.stamping.BeginDisconnect() }
 
-// Miss is called if the client surely gets no answer to p.
+// Miss is called if the client surely gets no response to p.
 func (s *Pipeline) Miss(p *step.Request, all Missed) Missed { return s.stamping.Miss(p, all) }
 
-// ReturnClaims is called when the client has gone, under the same hold of the lock as Miss.
+// ReturnClaims is called when the client has gone. The lock must not be released between Miss and ReturnClaims.
 func (s *Pipeline) ReturnClaims() { s.stamping.ReturnClaims() }
 
 // ReadMissed is called after the connection is unlocked.

@@ -14,16 +14,16 @@ import (
 
 // sentAs says how a batch went upstream.
 type sentAs struct {
-	to         topics.Partition // zero if Oncegate does not follow the batch
+	to         topics.Partition // zero if Oncegate does not track the batch
 	stamped    bool             // with a producer id of Oncegate's
 	hasIDs     bool             // its slot was chosen by its ids
 	idempotent bool             // stamped, although its client has a producer id
 	once       bool             // as far as Oncegate knows, the broker has not seen its sequences before
-	written    []int            // the indexes of the records that were sent; nil for all, or if no record is blamed
+	written    []int            // the indexes of the records that were sent; nil if all were, or if the broker names no invalid record
 }
 
 // howSent returns how batch i was sent. It must be called before the batch is settled.
-func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePartition) (sent sentAs) {
+func (s *Pipeline) howSent(p *step.Request, i int, resp *wire.ProduceResponsePartition) (sent sentAs) {
 	b := &p.Batches[i]
 	sent.once = !p.Resent && !b.Retry
 	switch b.Disposition {
@@ -34,14 +34,14 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 		kb := p.Stamps[i].Keyed
 		sent.once = sent.once && kb.Verdict.Claim.Slot == kb.NewSlot
 		sent.hasIDs, sent.idempotent = true, kb.Producer.ID >= 0
-		if told.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
+		if resp.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
 			sent.written = slices.Clone(kb.Verdict.Write)
 		}
 	case step.Stamped:
 	default:
 		return sent
 	}
-	if told.BlamesRecords && b.Shortened {
+	if resp.BlamesRecords && b.Shortened {
 		s.conn.Lock()
 		sent.written = pick(step.IndexesOf(p.Stamps[i].Claims, false), sent.written)
 		s.conn.Unlock()
@@ -50,7 +50,7 @@ func (s *Pipeline) howSent(p *step.Request, i int, told *wire.ProduceResponsePar
 	return sent
 }
 
-// pick returns the elements of all at some indexes. It returns all if either is nil.
+// pick returns the elements of all at the given indexes. It returns all if either argument is nil.
 func pick(all, indexes []int) []int {
 	if all == nil || indexes == nil {
 		return all
@@ -62,33 +62,33 @@ func pick(all, indexes []int) []int {
 	return some
 }
 
-// setFields completes the answer for batch i once it is settled. told is its part of the broker's
-// answer.
-func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, answer []byte) {
+// setFields completes the response for batch i once it is settled. resp is the batch's part of the
+// broker's response, and response is the whole frame.
+func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, response []byte) {
 	b := &p.Batches[i]
 	if sent.to.Topic == 0 {
 		return
 	}
-	a := wire.PartitionResponse{ErrorCode: told.ErrorCode, BaseOffset: told.BaseOffset, LogAppendTime: told.LogAppendTime, LogStartOffset: told.LogStartOffset}
-	asTold := a
+	a := wire.PartitionResponse{ErrorCode: resp.ErrorCode, BaseOffset: resp.BaseOffset, LogAppendTime: resp.LogAppendTime, LogStartOffset: resp.LogStartOffset}
+	original := a
 	if b.HasLocalResponse {
 		a.ErrorCode, a.BaseOffset = b.Response.ErrorCode, b.Response.BaseOffset
 	}
 	switch {
 	case a.ErrorCode == wire.None:
-		s.setLogFields(p, i, sent, told, &a)
+		s.setLogFields(p, i, sent, resp, &a)
 	case b.HasLocalResponse:
 		a.LogAppendTime = step.UnknownTimestamp
 	case sent.written != nil:
-		if part, err := told.Decode(p.Version, answer[frame.LengthPrefix:]); err == nil {
+		if part, err := resp.Decode(p.Version, response[frame.LengthPrefix:]); err == nil {
 			a = wire.Refused(part, sent.written)
 		}
 	}
-	if !b.HasLocalResponse && a == asTold {
+	if !b.HasLocalResponse && a == original {
 		return
 	}
-	if a.Details == nil && told.Tagged {
-		if part, err := told.Decode(p.Version, answer[frame.LengthPrefix:]); err == nil {
+	if a.Details == nil && resp.Tagged {
+		if part, err := resp.Decode(p.Version, response[frame.LengthPrefix:]); err == nil {
 			part.ErrorRecords, part.ErrorMessage = nil, nil // they are about an error that the client does not get
 			a.Details = &wire.Details{Partition: &part}
 		}
@@ -97,14 +97,14 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, told *wire.Pro
 }
 
 // setLogFields learns from a success, and corrects its log append time and log start offset.
-func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.ProduceResponsePartition, a *wire.PartitionResponse) {
-	stored, hasStart := told.ErrorCode == wire.None, p.Version >= step.WithLogStart
-	// Without idempotence upstream, a success that lacks the log start is Oncegate's own.
-	appended := sent.once && stored && (!hasStart || told.LogStartOffset >= 0)
+func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, a *wire.PartitionResponse) {
+	stored, hasStart := resp.ErrorCode == wire.None, p.Version >= step.WithLogStart
+	// If Kafka has no idempotence, a success without a log start offset comes from Oncegate's emulator.
+	appended := sent.once && stored && (!hasStart || resp.LogStartOffset >= 0)
 	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {
-		if told.LogStartOffset >= 0 && stored {
-			l.Start, l.StartAt = told.LogStartOffset, s.cfg.Clock.Seconds()
-		} else if hasStart && told.LogStartOffset < 0 {
+		if resp.LogStartOffset >= 0 && stored {
+			l.Start, l.StartAt = resp.LogStartOffset, s.cfg.Clock.Seconds()
+		} else if hasStart && resp.LogStartOffset < 0 {
 			a.LogStartOffset = l.Start
 		}
 		switch {
@@ -112,17 +112,17 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, told *wire.
 			l.Clock = topics.Producers
 		case appended:
 			l.Clock = topics.Brokers
-			l.Appended(told.BaseOffset, a.LogAppendTime)
+			l.Appended(resp.BaseOffset, a.LogAppendTime)
 		case a.LogAppendTime < 0:
 			if l.Clock == topics.Brokers {
 				a.LogAppendTime = l.TimeOf(a.BaseOffset)
 			}
-		// For a duplicate, Kafka tells the newest timestamp of the original, whoever has set it.
-		// This client has sent no sequences, so its batch is no duplicate.
+			// For a duplicate, Kafka returns the newest timestamp of the original, even if the producer has set it.
+			// This client has sent no sequence numbers, so it must not get the response for a duplicate.
 		case sent.stamped && (l.Clock == topics.Producers || l.Clock == topics.UnknownClock && a.LogAppendTime == s.newestTime(p, i)):
 			a.LogAppendTime = step.UnknownTimestamp
 		default:
-			l.Appended(told.BaseOffset, a.LogAppendTime)
+			l.Appended(resp.BaseOffset, a.LogAppendTime)
 		}
 	})
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// Package coalesce makes one request from several. This is what it needs of the pipeline.
+// Package coalesce joins several requests into one. This file has the pipeline's methods for that.
 
-// Joining says whether a batch may be joined with others, as far as its header tells.
+// Joining says whether a batch may be joined with others, judged by its header.
 type Joining uint8
 
 const (
@@ -23,7 +23,7 @@ const (
 	codecBits = 7            // of a batch's attributes
 )
 
-// MaxInFlight is how many batches of a partition are in flight without being joined.
+// MaxInFlight is how many batches of a partition may be in flight before later ones are joined.
 const MaxInFlight = producerids.MaxInFlight
 
 // Joining returns the view of the request, and how its batches may be joined: Never, ByStamp or ByIDs.
@@ -43,7 +43,7 @@ func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
 	return &s.view.Produce, joining
 }
 
-// JoiningOf is Joining for one batch of a request with the current one's acks.
+// JoiningOf returns how one batch may be joined. It assumes the acks of the current request.
 func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 	plain := part.Problem == wire.BatchOK && part.Batch.Attributes&^codecBits == 0
 	hasRule, keptApart := s.keying.JoinRule(part)
@@ -58,14 +58,14 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 	return Never
 }
 
-// MayBeRetry reports whether a batch without a producer id may be a retry. Each of those costs questions.
+// MayBeRetry reports whether a batch without a producer id may be a retry. Each such batch costs extra requests.
 func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
-// IsSerial reports whether batches with ids wait for each other just now, though they have no producer id.
+// IsSerial reports whether batches with ids must currently go one at a time, even without a producer id.
 func (s *Pipeline) IsSerial() bool { return s.keying.EndsTombstones() }
 
-// AwaitTurn waits for the answers that Decide would wait for. It returns how long the broker took for them, and
-// 0 if there were none. full reports whether it has waited since too many batches were in flight.
+// AwaitTurn waits for the responses that Decide would wait for. trip is how long the broker took for them, or
+// 0 if there were none. full reports whether it waited because too many batches were in flight.
 func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	since, queued := s.oldestInFlight()
 	if queued == 0 {
@@ -82,7 +82,7 @@ func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	return trip, full, err
 }
 
-// oldestInFlight returns when the oldest request without an answer came, and how many there are, up to MaxInFlight.
+// oldestInFlight returns when the oldest request without a response came, and how many there are, up to MaxInFlight.
 func (s *Pipeline) oldestInFlight() (since int64, queued int) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
@@ -95,7 +95,7 @@ func (s *Pipeline) oldestInFlight() (since int64, queued int) {
 	return since, queued
 }
 
-// isFull reports whether a batch without a producer id would have to wait for one of Oncegate's own.
+// isFull reports whether a batch without a producer id would have to wait for one of Oncegate's producer ids.
 func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
 	limit := s.pids.Limit()
 	if part.Batch.ProducerID >= 0 || len(s.pids.All()) < limit {
@@ -117,7 +117,7 @@ func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
 	return count >= limit
 }
 
-// ReadWaiting is Read, Joining and Memory.
+// ReadWaiting calls Read, Joining and Memory for a waiting request. ok reports whether it may be joined.
 func (s *Pipeline) ReadWaiting(request []byte) (view *wire.Produce, memory int64, ok bool) {
 	if s.view.Read(request) != nil {
 		return nil, 0, false
@@ -127,8 +127,8 @@ func (s *Pipeline) ReadWaiting(request []byte) (view *wire.Produce, memory int64
 	return view, memory, joining != Never && err == nil
 }
 
-// takeAnswers gives p's batches the answers that they have got in a group. It reports whether all have one.
-func takeAnswers(p *step.Request) bool {
+// takeResponses gives p's batches the responses that they got in a group. It reports whether all have one.
+func takeResponses(p *step.Request) bool {
 	for i, a := range p.Responses {
 		if a != nil {
 			p.Batches[i].RespondLocally(*a)
@@ -137,8 +137,8 @@ func takeAnswers(p *step.Request) bool {
 	return p.Responses != nil && !slices.Contains(p.Responses, nil)
 }
 
-// putOffOthers takes the batches out of a group that have got no producer id of Oncegate's own.
-func putOffOthers(p *step.Request) {
+// postponeUnstamped takes the batches that got none of Oncegate's producer ids out of a group.
+func postponeUnstamped(p *step.Request) {
 	for i := range p.Batches {
 		if p.Batches[i].Disposition == step.Untracked {
 			p.Postpone(i, joinplan.Split)
@@ -146,10 +146,10 @@ func putOffOthers(p *step.Request) {
 	}
 }
 
-// forClient returns what the client gets for the answer to p.
-func forClient(p *step.Request, answer []byte) ([]byte, error) {
+// forClient returns the frames that the client gets for the response to p. It splits a group's response.
+func forClient(p *step.Request, response []byte) ([]byte, error) {
 	if p.Group == nil {
-		return answer, nil
+		return response, nil
 	}
-	return p.Group.Split(p, answer)
+	return p.Group.Split(p, response)
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
-// Produce 0 to 2 carries message sets, which have no room for a producer id. No step takes them, and they
-// go to the broker unprotected. Kafka serves them before 4.0. Later it still advertises them, and closes
-// the connection. Only the broker knows which it does, so Oncegate refuses nothing in its place.
+// Produce v0 to v2 carries message sets, which have no field for a producer id. No step handles them, and they
+// go to the broker unprotected. Kafka before 4.0 accepts them. Later versions still advertise them, but close
+// the connection. Only the broker knows which it does, so Oncegate leaves the refusal to the broker.
 //
 // Oncegate does not read the ids in a message set. So a rule with a reject option refuses them all.
 
@@ -32,7 +32,7 @@ var (
 // IsOld reports whether the request has version 0 to 2.
 func (s *Pipeline) IsOld() bool { return s.view.Header.Version < wire.MinProduce }
 
-// decideOld is Decide for a request that IsOld.
+// decideOld does the work of Decide for a request of version 0 to 2.
 func (s *Pipeline) decideOld(p *step.Request) error {
 	for i := range p.Batches {
 		if !s.admitOld(i) {
@@ -42,12 +42,13 @@ func (s *Pipeline) decideOld(p *step.Request) error {
 	return s.dispatch(p)
 }
 
-// PassOld is for a request with acks=0 that IsOld. It returns what has to be forwarded, nil if nothing.
+// PassOld handles a request of version 0 to 2 with acks=0. It returns what has to be forwarded, or nil.
 func (s *Pipeline) PassOld(request []byte) []byte {
 	admitted := make([]bool, len(s.view.Partitions))
 	count := 0
 	for i := range admitted {
-		if admitted[i] = s.admitOld(i); admitted[i] {
+		admitted[i] = s.admitOld(i)
+		if admitted[i] {
 			count++
 		}
 	}
@@ -65,7 +66,7 @@ func (s *Pipeline) PassOld(request []byte) []byte {
 	return rest
 }
 
-// admitOld reports whether the messages for partition i may be forwarded. If so, the caller must do that.
+// admitOld reports whether the messages for partition i may be forwarded. If so, the caller must forward them.
 func (s *Pipeline) admitOld(i int) bool {
 	if s.cfg.Keys != nil {
 		topic := s.view.Partitions[i].Topic

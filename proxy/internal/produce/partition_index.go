@@ -42,8 +42,8 @@ func (p *partitionIndex) find(batches []step.Batch, partition int32) int {
 	return i
 }
 
-// isAbout reports whether the request and the answer are both about the same single topic.
-func isAbout(p *step.Request, r *wire.ProduceResponse) bool {
+// sameSingleTopic reports whether the request and the response are both about the same single topic.
+func sameSingleTopic(p *step.Request, r *wire.ProduceResponse) bool {
 	n := len(r.Partitions)
 	if n == 0 || r.Partitions[n-1].TopicIndex != 0 || len(p.Topic) == 0 && p.TopicID == [16]byte{} {
 		return false

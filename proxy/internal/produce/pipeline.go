@@ -1,9 +1,9 @@
-// Package produce takes a Produce request through the steps, there and back.
+// Package produce takes a Produce request and its response through the steps.
 //
-// On the way there (decide.go), keying, stamping and tracking each take the batches that are theirs.
-// What Oncegate answers itself is cut out of the request. On the way back (settle.go), each batch's
-// step learns the broker's answer, and the answers are merged. delivery.go tells the steps what has
-// reached the client.
+// For a request (decide.go), keying, stamping and tracking each decide on the batches that they handle.
+// Batches that Oncegate answers itself are removed from the request. For a response (settle.go), each
+// batch's step learns the broker's result, and the local responses are merged in. delivery.go tells the
+// steps which responses have reached the client.
 package produce
 
 import (
@@ -33,7 +33,7 @@ type Config struct {
 
 	Windows        *windows.Table
 	Receipts       *receipts.Table
-	Keys           *keyed.Keys      // nil if no topic has keys
+	Keys           *keyed.Keys      // nil if no topic has a rule
 	Journal        *journal.Journal // nil for none
 	Producers      *pidpool.Pool
 	Writers        *writers.Table
@@ -72,17 +72,17 @@ type Pipeline struct {
 	// Used by the goroutine that reads the requests.
 	view step.View
 
-	// Used by the goroutine that reads the answers.
+	// Used by the goroutine that reads the responses.
 	sent     step.View
-	answered wire.ProduceResponse
+	response wire.ProduceResponse
 	index    partitionIndex
 	rewrite  Rewriter
 
 	passes atomic.Uint32 // the roster.How of the last request, if it passed without Oncegate's protection
 }
 
-// Rewriter replaces the brokers' addresses in a Produce answer.
-type Rewriter func(version int16, answer []byte) ([]byte, error)
+// Rewriter replaces the brokers' addresses in a Produce response.
+type Rewriter func(version int16, response []byte) ([]byte, error)
 
 // Init prepares s for a client. The caller must call Close.
 func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
@@ -109,6 +109,6 @@ func (s *Pipeline) Close() {
 	s.noteDeparture()
 }
 
-// ProducerIDs returns the connection's producer ids of Oncegate's own. Only with those does it matter which
-// answers arrive.
+// ProducerIDs returns the producer ids that Oncegate uses for this connection. Only if there are any does it
+// matter which responses reach the client.
 func (s *Pipeline) ProducerIDs() *producerids.Producers { return &s.pids }

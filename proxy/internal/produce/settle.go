@@ -11,20 +11,21 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// Settle reports the broker's answer for each batch to its step. It returns the frame for the
+// Settle reports the broker's response for each batch to its step. It returns the frame for the
 // client.
-func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
+func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	s.sent.Forget()
-	r := &s.answered
-	if err := r.Peek(p.Version, answer[frame.LengthPrefix:]); err != nil {
+	r := &s.response
+	if err := r.Peek(p.Version, response[frame.LengthPrefix:]); err != nil {
 		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", p.Version, err)}
 	}
-	if r.NodeEndpoints { // before Oncegate's own answers add theirs
+	if r.NodeEndpoints { // before the local responses add their addresses
 		var err error
-		if answer, err = s.rewrite(p.Version, answer); err != nil {
+		response, err = s.rewrite(p.Version, response)
+		if err != nil {
 			return nil, err
 		}
-		if err := r.Peek(p.Version, answer[frame.LengthPrefix:]); err != nil {
+		if err := r.Peek(p.Version, response[frame.LengthPrefix:]); err != nil {
 			return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be rewritten: %v", p.Version, err)}
 		}
 	}
@@ -37,45 +38,45 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 	if !p.Resent {
 		s.stamping.ForgetResent()
 	}
-	byNumber := isAbout(p, r) && s.index.note(p.Batches)
+	byNumber := sameSingleTopic(p, r) && s.index.note(p.Batches)
 	if !byNumber {
 		if err := s.sent.ReadOnce(p.Frame); err != nil {
 			return nil, &step.ProtocolError{Fault: err.Error()}
 		}
 	}
-	reworded := false
+	replaced := false
 	for j := range r.Partitions {
-		told := &r.Partitions[j]
+		resp := &r.Partitions[j]
 		var i int
 		if byNumber {
-			i = s.index.find(p.Batches, told.Index)
+			i = s.index.find(p.Batches, resp.Index)
 		} else {
-			i = s.sent.IndexOf(told, j)
+			i = s.sent.IndexOf(resp, j)
 		}
 		if i < 0 || i >= len(p.Batches) {
 			return nil, &step.ProtocolError{Fault: "the broker's answer names a partition that is not in the request"}
 		}
 		b := &p.Batches[i]
-		code, offset := told.ErrorCode, told.BaseOffset
-		sent := s.howSent(p, i, told)
-		if err := s.settleBatch(p, i, told); err != nil {
+		code, offset := resp.ErrorCode, resp.BaseOffset
+		sent := s.howSent(p, i, resp)
+		if err := s.settleBatch(p, i, resp); err != nil {
 			return nil, err
 		}
 		if code != wire.None && sent.stamped && produceerr.OfCode(code).Cause == produceerr.NotLeader {
 			s.pids.LeaderMoved(sent.to, p.Version)
 		}
-		s.setFields(p, i, sent, told, answer)
+		s.setFields(p, i, sent, resp, response)
 		if b.HasLocalResponse {
-			reworded, code, offset = true, b.Response.ErrorCode, b.Response.BaseOffset
+			replaced, code, offset = true, b.Response.ErrorCode, b.Response.BaseOffset
 		}
-		s.countSettled(p, i, sent, told, code, offset)
+		s.countSettled(p, i, sent, resp, code, offset)
 		if code != wire.None {
 			if p.Group == nil { // a group counts its parts itself
 				s.cfg.Stats.Clients.Failed(s.client.Name(), code)
 			}
 		} else if p.Resent && b.Disposition != step.Untracked {
 			s.cfg.Stats.Rescued.Add(1)
-			s.client.NoteStopped(stats.SentAgain, told.Topic, told.TopicID, told.Index, offset)
+			s.client.NoteStopped(stats.SentAgain, resp.Topic, resp.TopicID, resp.Index, offset)
 		} else if b.Retry {
 			s.cfg.Stats.Confirmed.Add(1)
 			s.cfg.Stats.Clients.Retried(s.client.Name())
@@ -83,7 +84,7 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 			if sent.stamped {
 				how = stats.LeftOut
 			}
-			s.client.NoteStopped(how, told.Topic, told.TopicID, told.Index, offset)
+			s.client.NoteStopped(how, resp.Topic, resp.TopicID, resp.Index, offset)
 		}
 	}
 	for i := range p.Batches {
@@ -92,40 +93,40 @@ func (s *Pipeline) Settle(p *step.Request, answer []byte) ([]byte, error) {
 		}
 	}
 	s.keying.Observe(p, r)
-	if !reworded && !p.IsSplit() {
-		return forClient(p, answer)
+	if !replaced && !p.IsSplit() {
+		return forClient(p, response)
 	}
 	if err := s.sent.ReadOnce(p.Frame); err != nil {
 		return nil, &step.ProtocolError{Fault: err.Error()}
 	}
-	merged := s.sent.AppendMerged(make([]byte, frame.LengthPrefix, len(answer)+64*len(p.Batches)), r, answer[frame.LengthPrefix:], func(i int) (wire.PartitionResponse, bool) {
+	merged := s.sent.AppendMerged(make([]byte, frame.LengthPrefix, len(response)+64*len(p.Batches)), r, response[frame.LengthPrefix:], func(i int) (wire.PartitionResponse, bool) {
 		return p.Batches[i].Response, p.Batches[i].HasLocalResponse
 	})
 	frame.SetLength(merged)
 	return forClient(p, merged)
 }
 
-// isRefusedForNow reports whether an answer means "not stored, try again" to a client.
-func isRefusedForNow(told wire.ProduceResponsePartition) bool {
-	return produceerr.OfCode(told.ErrorCode).LooksRefusedForNow()
+// isRefusedForNow reports whether a response means "not stored, try again" to a client.
+func isRefusedForNow(resp wire.ProduceResponsePartition) bool {
+	return produceerr.OfCode(resp.ErrorCode).LooksRefusedForNow()
 }
 
-// settleBatch tells the step of batch i the broker's answer.
-func (s *Pipeline) settleBatch(p *step.Request, i int, told *wire.ProduceResponsePartition) error {
+// settleBatch tells the step of batch i the broker's response.
+func (s *Pipeline) settleBatch(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
 	switch p.Batches[i].Disposition {
 	case step.Stamped:
-		return s.stamping.Settle(p, i, told)
+		return s.stamping.Settle(p, i, resp)
 	case step.Keyed:
-		m := s.keying.Settle(p, i, told)
+		m := s.keying.Settle(p, i, resp)
 		s.stamping.SettleKeyed(p, i, m)
 	case step.Tracked:
-		defer s.pids.NoteResponse() // a batch that gets a new rule waits for it
-		return s.tracking.Settle(p, i, told)
+		defer s.pids.NoteResponse() // a batch whose topic has just got a rule waits for this response
+		return s.tracking.Settle(p, i, resp)
 	}
 	return nil
 }
 
-// Lost tells the steps that the batches of p without an answer will get none.
+// Lost tells the steps that the unanswered batches of p will get no response.
 func (s *Pipeline) Lost(p *step.Request) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
@@ -145,17 +146,17 @@ func (s *Pipeline) Lost(p *step.Request) {
 	}
 }
 
-// GiveUp returns an answer with a retriable error for a request that the broker will not answer. Nobody
+// GiveUp returns a response with a retriable error for a request that the broker will not answer. Nobody
 // knows whether its batches are stored.
 //
 // An idempotent client could take any error for "not stored", and use the sequences for other records.
-// So GiveUp returns nil for its request. It only sees its connection end, as without Oncegate.
+// So GiveUp returns nil for such a client's request. The client only sees its connection end, as without Oncegate.
 func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
 	if s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
 		return nil
 	}
 	s.Lost(p)
-	answer := s.sent.AppendResponse(make([]byte, frame.LengthPrefix, 256), func(i int) wire.PartitionResponse {
+	response := s.sent.AppendResponse(make([]byte, frame.LengthPrefix, 256), func(i int) wire.PartitionResponse {
 		if p.Batches[i].HasLocalResponse {
 			return p.Batches[i].Response
 		}
@@ -164,10 +165,10 @@ func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
 		}
 		return step.Failure(code)
 	})
-	frame.SetLength(answer)
+	frame.SetLength(response)
 	s.stamping.Fail(p)
-	answer, _ = forClient(p, answer)
-	return answer
+	response, _ = forClient(p, response)
+	return response
 }
 
 // LeaderMoved reports whether another broker now leads a partition that this session waits

@@ -9,14 +9,14 @@ import (
 
 // countForwarded tells the counters which batches of p go upstream, and how.
 func (s *Pipeline) countForwarded(p *step.Request) {
-	var asTheyCame, stamped, unprotected, protectedRecords uint64
+	var unchanged, stamped, unprotected, protectedRecords uint64
 	var how roster.How
 	for i := range p.Batches {
 		switch p.Batches[i].Disposition {
 		case step.Tracked:
-			asTheyCame++
+			unchanged++
 		case step.Checked:
-			asTheyCame++
+			unchanged++
 			how = roster.InTransaction
 		case step.Stamped, step.Keyed:
 			stamped++
@@ -34,9 +34,9 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 	s.notePassing(how)
 	counters := s.cfg.Stats
 	if p.Waited {
-		counters.Waited.Add(asTheyCame)
-	} else if asTheyCame > 0 {
-		counters.Forwarded.Add(asTheyCame)
+		counters.Waited.Add(unchanged)
+	} else if unchanged > 0 {
+		counters.Forwarded.Add(unchanged)
 	}
 	if stamped > 0 && p.Group == nil {
 		counters.Stamped.Add(stamped)
@@ -49,7 +49,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 	}
 }
 
-// unstamped returns why batches without a producer id pass as they are.
+// unstamped returns why batches without a producer id are forwarded unchanged.
 func (s *Pipeline) unstamped() roster.How {
 	if s.IsOld() {
 		return roster.OldProtocol
@@ -60,8 +60,8 @@ func (s *Pipeline) unstamped() roster.How {
 	return roster.NoneIsGiven
 }
 
-// notePassing notes how a request passes that Oncegate does not protect; 0 if it does. It says so if
-// nobody does.
+// notePassing records why Oncegate does not protect a request; how is 0 if it does. When the reason
+// changes, it calls noticePassing.
 func (s *Pipeline) notePassing(how roster.How) {
 	if s.passes.Load() != uint32(how) {
 		s.passes.Store(uint32(how))
@@ -69,7 +69,7 @@ func (s *Pipeline) notePassing(how roster.How) {
 	}
 }
 
-// noticePassing says why the session's client is not protected, if that is so.
+// noticePassing raises a notice if how means that the client is not protected at all.
 func (s *Pipeline) noticePassing(how roster.How) {
 	var n notices.Notice
 	switch {
@@ -99,7 +99,7 @@ func (s *Pipeline) noticePassing(how roster.How) {
 // Look adds the client to the status page. It holds the connection's lock for a moment only.
 func (s *Pipeline) Look(v *roster.View) {
 	owner := s.client.Owner()
-	connected := !s.client.Gone.Load() // a session outlasts its client while a broker owes an answer
+	connected := !s.client.Gone.Load() // a session outlasts its client while a broker owes a response
 	v.Connected[owner] = v.Connected[owner] || connected
 	if id := s.tracking.ProducerID(); id >= 0 {
 		v.Owners[id], v.InUse[id] = owner, v.InUse[id] || connected
@@ -111,7 +111,7 @@ func (s *Pipeline) Look(v *roster.View) {
 	s.pids.Look(v.Lines)
 }
 
-// noteDeparture leaves on the status page how the client has written.
+// noteDeparture keeps a client that has disconnected on the status page.
 func (s *Pipeline) noteDeparture() {
 	if how := roster.How(s.passes.Load()); how != 0 {
 		s.cfg.Departed.Note(roster.Anywhere(s.client.Owner(), how), roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
@@ -124,7 +124,7 @@ func (s *Pipeline) noteDeparture() {
 // maxAwaited limits how long countAwaited holds a session's lock.
 const maxAwaited = 1024
 
-// countAwaited counts the batches that have a sequence and no answer yet, by their windows.
+// countAwaited counts, for each window, the unanswered batches that have a sequence number.
 func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
@@ -135,7 +135,8 @@ func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
 			continue
 		}
 		for j := range p.Batches {
-			if looked++; looked > maxAwaited {
+			looked++
+			if looked > maxAwaited {
 				return
 			}
 			if b := &p.Batches[j].Tracked; b.Link != 0 {
@@ -145,8 +146,8 @@ func (s *Pipeline) countAwaited(by map[dedup.Key]int) {
 	}
 }
 
-// InFlight returns how many requests wait for the broker's answer, and how many of their batches have a
-// producer id: their own, or a stamped one.
+// InFlight returns how many requests wait for the broker's response, and how many of their batches have a
+// producer id: the client's or Oncegate's.
 func (s *Pipeline) InFlight() (requests, batches int) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
@@ -157,7 +158,7 @@ func (s *Pipeline) InFlight() (requests, batches int) {
 		}
 		requests++
 		for j := range p.Batches {
-			// The fate of a tracked batch changes without the lock, so it is not read.
+			// The disposition of a tracked batch changes without the lock, so it is not read.
 			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Checked || b.Disposition == step.Stamped || b.Disposition == step.Keyed {
 				batches++
 			}

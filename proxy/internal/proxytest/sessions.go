@@ -16,24 +16,24 @@ import (
 // Session opens a session up. Tests wait for its states and hold its locks, to force an order of events.
 type Session struct {
 	*relay.Session
-	Socket             net.Conn
-	UplinkMu, OutboxMu sync.Locker
-	Written, Taken     *atomic.Int64 // see relay's outbox
-	GaveUp, Parting    *atomic.Bool
-	Arrived            *func() int64
+	Socket              net.Conn
+	UplinkMu, OutboxMu  sync.Locker
+	Written, Taken      *atomic.Int64 // see relay's outbox
+	GaveUp, HalfClosing *atomic.Bool
+	Arrived             *func() int64
 }
 
 func openSession(s *relay.Session) *Session {
 	return &Session{
-		Session:  s,
-		Socket:   *field[net.Conn](s, "socket"),
-		UplinkMu: chanMutex(*field[chan struct{}](s, "up", "mu")),
-		OutboxMu: field[sync.Mutex](s, "out", "mu"),
-		Written:  field[atomic.Int64](s, "out", "written"),
-		Taken:    field[atomic.Int64](s, "out", "taken"),
-		GaveUp:   field[atomic.Bool](s, "up", "gaveUp"),
-		Parting:  field[atomic.Bool](s, "parting"),
-		Arrived:  field[func() int64](s, "out", "arrived"),
+		Session:     s,
+		Socket:      *field[net.Conn](s, "socket"),
+		UplinkMu:    chanMutex(*field[chan struct{}](s, "up", "mu")),
+		OutboxMu:    field[sync.Mutex](s, "out", "mu"),
+		Written:     field[atomic.Int64](s, "out", "written"),
+		Taken:       field[atomic.Int64](s, "out", "taken"),
+		GaveUp:      field[atomic.Bool](s, "up", "gaveUp"),
+		HalfClosing: field[atomic.Bool](s, "halfClosing"),
+		Arrived:     field[func() int64](s, "out", "arrived"),
 	}
 }
 

@@ -113,7 +113,7 @@ type pipeline struct {
 	sequenceAt  []int // position of each batch's sequence in frame
 	next        uint32
 	correlation uint32
-	answer      []byte
+	response    []byte
 }
 
 func newPipeline(c *Client, partitions int32, size int, plain bool) *pipeline {
@@ -130,7 +130,7 @@ func newPipeline(c *Client, partitions int32, size int, plain bool) *pipeline {
 	if size > 0 {
 		req.Topics[0].Partitions[0].Records = BigBatch(pid, size)
 	}
-	p := &pipeline{Client: c, frame: wire.AppendRequest(make([]byte, frame.LengthPrefix), 0, "test", req), answer: make([]byte, 4<<10)}
+	p := &pipeline{Client: c, frame: wire.AppendRequest(make([]byte, frame.LengthPrefix), 0, "test", req), response: make([]byte, 4<<10)}
 	frame.SetLength(p.frame)
 	var view wire.Produce
 	if err := view.Peek(p.frame[frame.LengthPrefix:]); err != nil {
@@ -165,10 +165,10 @@ func (p *pipeline) exchange(n, pipelined int, fresh bool) {
 			}
 		}
 		for i := range pipelined {
-			if _, err := io.ReadFull(p.Conn, p.answer[:4]); err != nil {
+			if _, err := io.ReadFull(p.Conn, p.response[:4]); err != nil {
 				p.T.Fatal(err)
 			}
-			body := p.answer[:binary.BigEndian.Uint32(p.answer)]
+			body := p.response[:binary.BigEndian.Uint32(p.response)]
 			if _, err := io.ReadFull(p.Conn, body); err != nil {
 				p.T.Fatal(err)
 			}

@@ -6,20 +6,21 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
-// A client that is ahead of its broker has a backlog: requests that wait in its own kernel. If it
-// gives up and closes the connection, that news waits behind them. Oncegate has to learn it before
+// A client that sends faster than its broker reads has a backlog: requests that wait in the client's kernel.
+// If the client gives up and closes the connection, the close arrives only after these requests. Oncegate
+// has to learn of it earlier in two cases:
 //
-//   - it writes a success. The client's kernel would answer with a reset, and after a reset a written
-//     success counts as delivered. So the first byte of the answers goes ahead of the others.
-//   - it decides on the client's retry, which comes over a new connection. So it asks the kernel about
-//     the older connections. To a client on another machine it sends a byte of the next answer early.
+//   - Before it writes a success. The client's kernel would answer with a reset, and after a reset a written
+//     success counts as delivered. So Oncegate first writes only one byte of the responses.
+//   - Before it decides on the client's retry, which comes over a new connection. So it asks the kernel about
+//     the older connections. To a client on another machine, it sends a byte of the next response early.
 //
-// The times in this file only say how often Oncegate looks. What it finds is the kernel's word.
+// The times in this file only control how often Oncegate checks. The result always comes from the kernel.
 
-// BacklogAfter is how long a client has to be ahead before Oncegate looks.
+// BacklogAfter is how long a client's requests must have been waiting before Oncegate checks for a close.
 const BacklogAfter = 100 * time.Millisecond
 
-// hasBacklog reports whether the client has been ahead for a while.
+// hasBacklog reports whether the socket has had unread requests for BacklogAfter.
 func (o *outbox) hasBacklog(now int64) bool {
 	if now-o.caughtUp.Load() < int64(BacklogAfter) {
 		return false
@@ -31,8 +32,8 @@ func (o *outbox) hasBacklog(now int64) bool {
 	return true
 }
 
-// writeFirstByte writes the first of the gathered bytes. If the client has gone, that is noted, and
-// the others must not be written; mu is held.
+// writeFirstByte writes the first buffered byte. If the client has gone, it records that, and the
+// other bytes must not be written; mu is held.
 func (o *outbox) writeFirstByte(now int64) {
 	if first := o.parts[0]; len(first) > 1 {
 		o.parts[0] = first[1:]
@@ -41,7 +42,7 @@ func (o *outbox) writeFirstByte(now int64) {
 	}
 }
 
-// probe writes a byte, and notes the client's end if its kernel refuses it; mu is held.
+// probe writes one byte. If the client's kernel refuses it, probe records the disconnect; mu is held.
 func (o *outbox) probe(b []byte, patience time.Duration) {
 	o.written.Add(1)
 	if _, err := o.s.socket.Write(b); err != nil || peer.Refuses(o.s.socket, patience) {
@@ -49,13 +50,14 @@ func (o *outbox) probe(b []byte, patience time.Duration) {
 	}
 }
 
-// lookForEnd notes the end of the client's connection if it waits behind a backlog. For each answer,
-// only one byte can be sent early; mayProbe says whether to use it.
+// lookForEnd records the client's disconnect if a backlog hides it. Only one byte of each response
+// can be sent early; mayProbe says whether lookForEnd may use that byte.
 func (o *outbox) lookForEnd(now int64, mayProbe bool) {
 	if o.s.client.Ended.Load() || !o.hasBacklog(now) {
 		return
 	}
-	switch end, known := o.s.cfg.Neighbour(o.s.socket); {
+	end, known := o.s.cfg.Neighbour(o.s.socket)
+	switch {
 	case end.Closed || o.s.client.Gone.Load():
 		o.noteEnd()
 	case !known && mayProbe:
@@ -63,26 +65,26 @@ func (o *outbox) lookForEnd(now int64, mayProbe bool) {
 	}
 }
 
-// writeEarlyByte writes the first byte of an answer that the broker has not given yet. That is the
-// highest byte of its length, which is zero for a Produce answer.
+// writeEarlyByte writes the first byte of a response that the broker has not given yet. That is the
+// highest byte of its length, which is zero for a Produce response.
 func (o *outbox) writeEarlyByte() {
-	if !o.mu.TryLock() { // the answers that are being written find it out
+	if !o.mu.TryLock() { // the write that is running will notice a disconnect
 		return
 	}
 	defer o.mu.Unlock()
-	if o.early || o.size > 0 || o.s.client.Gone.Load() || !o.answersProduceNext() {
+	if o.early || o.size > 0 || o.s.client.Gone.Load() || !o.nextResponseIsProduce() {
 		return
 	}
 	o.early = true
 	o.probe([]byte{0}, BacklogAfter)
 }
 
-// answersProduceNext reports whether the client's next answer is that to a Produce request.
-func (o *outbox) answersProduceNext() bool {
+// nextResponseIsProduce reports whether the client's next response is a Produce response.
+func (o *outbox) nextResponseIsProduce() bool {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
 	for i := range o.s.pending.size {
-		if p := o.s.pending.at(i); !p.silent() {
+		if p := o.s.pending.at(i); !p.isInternal() {
 			return len(p.Batches) > 0
 		}
 	}

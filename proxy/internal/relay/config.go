@@ -1,9 +1,9 @@
-// Package relay carries one client's requests to its broker, and the answers back. It knows frames,
-// their order and their memory. What becomes of a batch is decided in package produce.
+// Package relay carries one client's requests to its broker, and the responses back. It handles frames,
+// their order and their memory. Package produce decides what happens to a batch.
 //
 // A request is read in requests.go, and written in uplink.go. If that connection breaks, it is repaired
-// where this is safe (repair.go). Answers come back in the order of the requests (answers.go), and go to
-// the client (outbox.go).
+// where this is safe (repair.go). Responses come back in the order of the requests (responses.go), and go to
+// the client (outbox.go). A "local" response is one that Oncegate makes itself.
 package relay
 
 import (
@@ -32,21 +32,21 @@ type Config struct {
 	Neighbour             func(net.Conn) (peer.End, bool) // see peer.Neighbour
 
 	Budget *budget.Budget // memory for requests in flight
-	Room   *budget.Budget // memory for answers that are read as a whole; see NewRoom
-	// Journal lends the memory that requests with stamps are read into; nil if there is no journal.
+	Room   *budget.Budget // memory for responses that are read as a whole; see NewRoom
+	// Journal returns the memory that requests with stamps are read into. It is nil if there is no journal.
 	Journal func(size int) *frame.Chunk
-	// Ends tells at once when a client has closed its connection.
+	// Ends reports at once when a client has closed its connection.
 	Ends *peer.Watch
 
 	Listeners *listen.Listeners
 	Login     *login.Config
 	Produce   *produce.Config
 
-	endings    sync.WaitGroup // clients' ends that are being noted
+	endings    sync.WaitGroup // goroutines that record a client's disconnect
 	remembered atomic.Int64   // bytes that sessions keep of answered requests
 }
 
-// Wait waits until the ends of all clients are noted. No session may be left, and Ends must be closed.
+// Wait waits until all disconnects are recorded. No session may be left, and Ends must be closed.
 func (c *Config) Wait() { c.endings.Wait() }
 
 // Accepted is a connection that is ready to be served.
@@ -55,6 +55,6 @@ type Accepted struct {
 	Link       dedup.Link
 	Endpoint   *endpoint.Endpoint
 	Host       string        // all loopback addresses are one host
-	Share      *budget.Share // of the client's machine
+	Share      *budget.Share // the part of the memory budget that the client's machine uses
 	Redirected bool          // the client uses the brokers' own addresses
 }

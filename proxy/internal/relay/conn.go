@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// conn is a session as the steps and the login see it. step.Conn and login.Client explain the methods.
+// conn implements step.Conn and login.Client for a session. Those interfaces explain the methods.
 type conn struct{ s *Session }
 
 func (c conn) Lock()                               { c.s.mu.Lock() }
@@ -17,9 +17,9 @@ func (c conn) Unlock()                             { c.s.mu.Unlock() }
 func (c conn) Wake()                               { c.s.wakeUp() }
 func (c conn) FlushResponses()                     { c.s.out.flush() }
 func (c conn) LookForEnd(now int64, mayProbe bool) { c.s.out.lookForEnd(now, mayProbe) }
-func (c conn) End()                                { c.s.out.clientEnds(anything) }
+func (c conn) End()                                { c.s.out.recordDisconnect(allBytes) }
 func (c conn) Kill()                               { c.s.Kill() }
-func (c conn) Connect() error                      { return c.s.up.have() }
+func (c conn) Connect() error                      { return c.s.up.ensureConnected() }
 func (c conn) FlushRequests()                      { c.s.reader.flush() }
 func (c conn) HasMore() bool                       { return c.s.reader.in.HasMore() }
 func (c conn) HasUnread() bool                     { return c.s.reader.in.HasUnread() }

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Told returns how many successes the kernel has taken that are not known to have arrived.
-func (s *Session) Told() (n int) {
+// Unconfirmed returns how many successes the kernel has taken that are not known to have arrived.
+func (s *Session) Unconfirmed() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for n < s.out.told.size && s.out.told.at(n).end() <= s.out.taken.Load() {
+	for n < s.out.unconfirmed.size && s.out.unconfirmed.at(n).end() <= s.out.taken.Load() {
 		n++
 	}
 	return n

@@ -10,37 +10,37 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
-// A broker takes one request of a connection after the other, and drops the rest when it can't write an
-// answer. So of a client that has closed its connection, it stores only one or two more requests. A program
-// that has got errors for the others sends them again, and Oncegate must not store them either.
+// A broker handles the requests of a connection one after the other, and drops the rest when it can't write
+// a response. So after a client has closed its connection, the broker stores only one or two more requests.
+// The client's program gets errors for the others and sends them again, so Oncegate must not store them either.
 //
-// But Oncegate takes time of its own. A program that exits without waiting may leave requests here that the
-// broker would have stored long before. So the rest is dropped only if the broker is late: then Kafka alone would
-// not have got to it. No request that is dropped has had an answer.
+// But Oncegate itself adds delay. A program that exits without waiting may leave requests here that the broker
+// would have stored long before. So the rest is dropped only if the broker is late: then Kafka alone would not
+// have reached those requests either. A dropped request has never been answered.
 
-// lateAfter is more than the way to a broker and back takes.
+// lateAfter is longer than a normal round trip to a broker.
 const lateAfter = time.Second
 
-// isLate reports whether what began at a time of Clock.Now has taken too long. 0 stands for nothing.
+// isLate reports whether lateAfter has passed since began, a time of Clock.Now. It returns false if began is 0.
 func isLate(began, now int64) bool { return began > 0 && now-began >= int64(lateAfter) }
 
-// holdsUpProducer reports whether the broker is late for a producer, and would be without Oncegate, too.
+// holdsUpProducer reports whether a producer waits for a late broker, and would also wait without Oncegate.
 func (s *Session) holdsUpProducer(now int64) bool {
 	s.mu.Lock()
 	var late, ownWait bool
 	if s.pending.size > 0 {
 		oldest := s.pending.at(0)
 		late = isLate(oldest.forwarded, now) && s.awaitsProduce()
-		ownWait = oldest.AcksRaised || oldest.reply == replyAsked && oldest.key == int16(kmsg.Produce) || s.cfg.Dialer.Emulates()
+		ownWait = oldest.AcksRaised || oldest.handling == handleInternal && oldest.key == int16(kmsg.Produce) || s.cfg.Dialer.Emulates()
 	}
-	withoutAcks := s.up.renewal.withoutAcks
+	usesAcks0 := s.up.renewal.usesAcks0
 	s.mu.Unlock()
 	switch {
-	case withoutAcks: // such a client counts on all that it has sent
+	case usesAcks0: // a client with acks=0 expects that all it has sent is stored
 		return false
 	case late && !ownWait:
 		return true
-	case late || isLate(s.deciding.Load(), now): // Oncegate may wait for replicas, or for something of its own
+	case late || isLate(s.deciding.Load(), now): // the delay may come from raised acks, or from Oncegate's own work
 		return s.client.Endpoint.Hangs(s.client.Ctx)
 	}
 	return false
@@ -61,17 +61,18 @@ func (s *Session) watchLate(now int64) {
 	}
 }
 
-// beforeLateAnswer is watchLate for an answer that has just come. It would let the client's backlog go on.
-func (s *Session) beforeLateAnswer(now int64) {
+// beforeLateResponse calls watchLate when a late response has just come. It must run before that response is
+// handled, since the client's backlog would be forwarded afterwards.
+func (s *Session) beforeLateResponse(now int64) {
 	s.out.lookForEnd(now, true)
 	if s.client.Gone.Load() {
-		s.out.clientEnds(s.out.arrived())
+		s.out.recordDisconnect(s.out.arrived())
 		s.watchLate(now)
 	}
 }
 
-// takenAfterEnd returns how many requests a broker would still take from a client that has ended. Like a broker, it
-// finds that out by writing. closed is false if the client has closed only its own half, and still reads.
+// takenAfterEnd returns how many requests a broker would still accept from a client that has disconnected. Like
+// a broker, it finds that out by writing. closed is false if the client has only half-closed, and still reads.
 func (o *outbox) takenAfterEnd() (requests int, closed bool) {
 	if !o.mu.TryLock() {
 		return 0, false
@@ -80,16 +81,16 @@ func (o *outbox) takenAfterEnd() (requests int, closed bool) {
 	if !o.probed {
 		o.probed = true
 		o.s.socket.SetWriteDeadline(time.Now().Add(BacklogAfter))
-		_, err := o.s.socket.Write([]byte{0}) // the beginning of an answer's length
+		_, err := o.s.socket.Write([]byte{0}) // the beginning of a response's length
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return 1, true
 		}
 	}
-	return 2, peer.Refuses(o.s.socket, BacklogAfter) // the first answer is written, and only the second fails
+	return 2, peer.Refuses(o.s.socket, BacklogAfter) // the first response is written, and only the second fails
 }
 
-// abandon lets the broker take only so many more Produce requests. If more are on their way, only the end of
-// the connection stops them. Otherwise it stays open, since the answers tell what is stored.
+// abandon limits the Produce requests that the broker may still get to taken. If more are in flight already, only
+// closing the upstream connection stops them. Otherwise it stays open, since the responses say what is stored.
 func (s *Session) abandon(taken int) {
 	s.mu.Lock()
 	if s.client.Abandoned.Swap(true) {
@@ -98,7 +99,7 @@ func (s *Session) abandon(taken int) {
 	}
 	s.allowed = taken
 	for i := range s.pending.size {
-		if s.pending.at(i).reply == replyProduce {
+		if s.pending.at(i).handling == handleProduce {
 			s.allowed--
 		}
 	}
@@ -114,7 +115,8 @@ func (s *Session) abandon(taken int) {
 	}
 }
 
-// isDropped reports whether a broker would not have got to the client's next Produce request. mu must not be held.
+// isDropped reports whether the client's next Produce request must be dropped, since a broker would not have
+// reached it. mu must not be held.
 func (s *Session) isDropped(joined bool) bool {
 	if !s.client.Abandoned.Load() {
 		return false

@@ -68,11 +68,11 @@ func TestUnknownKeyPasses(t *testing.T) {
 	if !WriteFrame(c.Conn, request) {
 		t.Fatal("write")
 	}
-	answer, err := ReadFrame(c.Conn)
+	response, err := ReadFrame(c.Conn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	Expect(t, "answer", answer, request[4:])
+	Expect(t, "answer", response, request[4:])
 	c.Next = 100
 	c.Ask(kmsg.NewPtrMetadataRequest())
 }

@@ -22,47 +22,47 @@ import (
 func TestRubbishFromBroker(t *testing.T) {
 	t.Parallel()
 	resized := func(size uint32) Lie {
-		return func(_, answer []byte) ([]byte, bool) {
-			binary.BigEndian.PutUint32(answer, size)
-			return answer, true
+		return func(_, response []byte) ([]byte, bool) {
+			binary.BigEndian.PutUint32(response, size)
+			return response, true
 		}
 	}
 	changed := func(change func(*kmsg.ProduceResponse)) Lie {
-		return func(request, answer []byte) ([]byte, bool) {
+		return func(request, response []byte) ([]byte, bool) {
 			r := kmsg.NewPtrProduceResponse()
 			r.Version = 9
-			if err := r.ReadFrom(answer[9:]); err != nil {
+			if err := r.ReadFrom(response[9:]); err != nil {
 				panic(err)
 			}
 			change(r)
-			out := r.AppendTo(bytes.Clone(answer[:9]))
+			out := r.AppendTo(bytes.Clone(response[:9]))
 			frame.SetLength(out)
 			return out, false
 		}
 	}
 	for name, l := range map[string]Lie{
-		"another correlation id": func(_, answer []byte) ([]byte, bool) {
-			answer[7]++
-			return answer, false
+		"another correlation id": func(_, response []byte) ([]byte, bool) {
+			response[7]++
+			return response, false
 		},
 		"a negative size":           resized(1<<32 - 1),
 		"no room for an answer":     resized(3),
 		"the largest size there is": resized(1<<31 - 1),
 		"a size of a gigabyte":      resized(1 << 30),
-		"a part of it": func(_, answer []byte) ([]byte, bool) {
-			return answer[:len(answer)-3], true
+		"a part of it": func(_, response []byte) ([]byte, bool) {
+			return response[:len(response)-3], true
 		},
-		"an answer that ends early": func(_, answer []byte) ([]byte, bool) {
-			answer = answer[:len(answer)-3]
-			frame.SetLength(answer)
-			return answer, false
+		"an answer that ends early": func(_, response []byte) ([]byte, bool) {
+			response = response[:len(response)-3]
+			frame.SetLength(response)
+			return response, false
 		},
-		"an array of billions": func(_, answer []byte) ([]byte, bool) {
-			answer = append(answer[:9], 0xff, 0xff, 0xff, 0xff, 0x0f)
-			frame.SetLength(answer)
-			return answer, false
+		"an array of billions": func(_, response []byte) ([]byte, bool) {
+			response = append(response[:9], 0xff, 0xff, 0xff, 0xff, 0x0f)
+			frame.SetLength(response)
+			return response, false
 		},
-		"it twice":                     func(_, answer []byte) ([]byte, bool) { return append(answer, answer...), false },
+		"it twice":                     func(_, response []byte) ([]byte, bool) { return append(response, response...), false },
 		"HTTP":                         func(_, _ []byte) ([]byte, bool) { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), true },
 		"a TLS alert":                  func(_, _ []byte) ([]byte, bool) { return []byte{0x15, 3, 3, 0, 2, 2, 10}, true },
 		"nothing":                      func(_, _ []byte) ([]byte, bool) { return []byte{}, true },

@@ -7,8 +7,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 )
 
-// noteEnd is called when a client has closed its connection. The copies that it leaves open
-// must be known before its next request is decided on, over whatever connection that comes.
+// noteEnd is called when a client has closed its connection. Its open copies must be recorded before
+// its next request is decided on, on any connection.
 func (o *outbox) noteEnd() {
 	o.s.client.Gone.Store(true)
 	ended := func() {}
@@ -16,14 +16,14 @@ func (o *outbox) noteEnd() {
 		ended = o.s.pipe.Ending()
 	}
 	o.s.cfg.endings.Go(func() {
-		o.clientEnds(o.arrived())
+		o.recordDisconnect(o.arrived())
 		ended()
 		o.s.watchLate(o.s.cfg.Clock.Now())
 	})
 }
 
-// anything is a number of bytes that is larger than what was ever written to a client.
-const anything = 1<<63 - 1
+// allBytes is larger than the number of bytes that were ever written to a client.
+const allBytes = 1<<63 - 1
 
 // lastArrived returns how many of the written bytes the client has received, once it has
 // closed the connection or its half of it. Nothing more is written to the client after that.
@@ -36,11 +36,11 @@ func (o *outbox) lastArrived() int64 {
 	return peer.Last(o.s.socket, written)
 }
 
-// clientEnds records what the client surely got no success for, once its connection is over:
-// all requests without an answer, and the answers behind the first arrived bytes. If it isn't
-// known how many bytes arrived, as after a reset, arrived covers everything that was written:
-// the client may have read it.
-func (o *outbox) clientEnds(arrived int64) {
+// recordDisconnect records, once the connection is over, for which requests the client surely got no
+// success. These are all requests without a response, and those whose response ends after the first
+// arrived bytes. If it is unknown how many bytes arrived, as after a reset, arrived covers everything
+// that was written: the client may have read it.
+func (o *outbox) recordDisconnect(arrived int64) {
 	if o.s.client.Ended.Load() {
 		return
 	}
@@ -56,8 +56,8 @@ func (o *outbox) clientEnds(arrived int64) {
 	o.s.client.Gone.Store(true)
 	arrived = min(arrived, o.written.Load())
 	var missed produce.Missed
-	for i := range o.told.size {
-		p := o.told.at(i)
+	for i := range o.unconfirmed.size {
+		p := o.unconfirmed.at(i)
 		if p.Group != nil {
 			p.Group.Delivered = p.Delivery.Within(arrived)
 		}
@@ -72,5 +72,5 @@ func (o *outbox) clientEnds(arrived int64) {
 	o.s.mu.Unlock()
 	o.mu.Unlock()
 	o.s.pipe.ReadMissed(missed)
-	o.letGoTold(anything)
+	o.releaseDelivered(allBytes)
 }

@@ -8,80 +8,79 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
-// outbox holds the answers to a client, and what is known of their arrival.
+// outbox buffers the responses to a client, and tracks which of them have arrived.
 type outbox struct {
 	s         *Session
 	mu        sync.Mutex // serialises writing to the client
-	parts     [][]byte   // answers that are gathered but not written yet
-	size      int64      // of parts
+	parts     [][]byte   // responses that are buffered but not written yet
+	size      int64      // bytes in parts
 	writer    frame.Writer
-	spent     *pending     // answered requests whose memory parts still refers to: the newest of a list
+	spent     *pending     // list of answered requests whose memory parts still refers to, newest first
 	written   atomic.Int64 // bytes that were given to the kernel, or are about to be
-	taken     atomic.Int64 // those of written that the kernel has taken; their memory is free
-	wroteAt   atomic.Int64 // when answers were written last
-	early     bool         // the first byte of the next answer is written already; see backlog.go
-	probed    bool         // nothing more may be written to find out how the client has ended; see late.go
+	taken     atomic.Int64 // how many of those bytes the kernel has accepted; their memory is free
+	wroteAt   atomic.Int64 // when responses were written last
+	early     bool         // the first byte of the next response is written already; see backlog.go
+	probed    bool         // no more probe byte may be written to the client; see late.go
 	produced  atomic.Bool  // a Produce request was answered
-	streaming atomic.Bool  // a large answer is being passed on
+	streaming atomic.Bool  // a large response is being passed on
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
 	arrived   func() int64 // lastArrived, called only once
-	// told holds the requests whose stamped batches were answered with success, until the
-	// client's machine has acknowledged the answer. The session's mu guards it.
-	told     queue
-	toldSize int // bytes that the requests in told take
-	counted  int // toldSize as Config.remembered has it
+	// unconfirmed holds the requests whose stamped batches were answered with success, until the
+	// client's machine has acknowledged the response in TCP. The session's mu guards it.
+	unconfirmed      queue
+	unconfirmedBytes int // bytes that the requests in unconfirmed take
+	counted          int // the part of unconfirmedBytes that is added to Config.remembered
 }
 
-// So much is remembered of answered requests before the kernel is asked how many of the
-// answers have arrived. It is asked when the next request comes, since that brings the
-// acknowledgement of the answers before it. If none comes, it is asked at twice as much.
+// These limits say how many unconfirmed requests and bytes a session keeps before it asks the kernel which
+// responses have arrived. It asks when the next request comes, since that request carries the TCP
+// acknowledgement of the earlier responses. If no request comes, it asks at twice these limits.
 const (
-	ToldAnswers = 32
-	toldBytes   = 96 << 10
-	// All sessions together may use 1/ToldShare of the memory budget for this. Beyond that,
-	// answers count as arrived.
-	ToldShare = 8
+	MaxUnconfirmed      = 32
+	maxUnconfirmedBytes = 96 << 10
+	// All sessions together may use 1/UnconfirmedShare of the memory budget for this. Beyond that,
+	// responses count as arrived.
+	UnconfirmedShare = 8
 )
 
-// emit gathers the answer to the oldest request, and those of Oncegate's own answers that come
-// next.
-func (o *outbox) emit(answer []byte) {
+// emit buffers the response to the oldest request, and the local responses that follow it.
+func (o *outbox) emit(response []byte) {
 	o.mu.Lock()
 	o.s.mu.Lock()
 	p := o.s.popPending()
 	o.s.watch.Gathered(&p.Request)
-	silent := p.silent()
-	o.gather(p, answer)
+	internal := p.isInternal()
+	o.buffer(p, response)
 	o.s.mu.Unlock()
-	if silent {
-		o.s.letGo(p)
+	if internal {
+		o.s.release(p)
 	}
-	o.gatherReady()
+	o.bufferReady()
 	o.mu.Unlock()
 }
 
-// gather queues the answer to p, which has left the queue of requests. It also decides when
-// p's memory is given back; mu and the session's mu are held.
-func (o *outbox) gather(p *pending, answer []byte) {
-	if p.silent() {
+// buffer appends the response to p, which has left the queue of requests. It also decides when
+// p's memory is released; mu and the session's mu are held.
+func (o *outbox) buffer(p *pending, response []byte) {
+	if p.isInternal() {
 		return
 	}
 	if len(p.Batches) > 0 && !o.produced.Load() {
 		o.produced.Store(true)
 	}
 	if p.Delivery != nil {
-		p.Delivery.Add(o.nextAnswerAt(), answer)
+		p.Delivery.Add(o.nextResponseAt(), response)
 	}
-	if o.early && len(answer) > 0 {
-		if answer[0] != 0 { // it has 16 MiB, so it can't follow the early byte
+	if o.early && len(response) > 0 {
+		if response[0] != 0 { // a response of 16 MiB or more can't follow the early zero byte
 			o.noteEnd()
 			peer.Cut(o.s.socket)
 		}
-		o.early, answer = false, answer[1:]
+		o.early, response = false, response[1:]
 	}
-	if len(answer) > 0 {
-		o.parts = frame.Append(o.parts, answer)
-		o.size += int64(len(answer))
+	if len(response) > 0 {
+		o.parts = frame.Append(o.parts, response)
+		o.size += int64(len(response))
 	}
 	p.upTo = o.written.Load() + o.size
 	if !o.s.client.Ended.Load() && p.ReportsStampedSuccess() {
@@ -89,39 +88,39 @@ func (o *outbox) gather(p *pending, answer []byte) {
 			o.s.memory.Release(p.cost)
 			p.cost = 0
 		}
-		o.told.push(p)
-		o.toldSize += len(p.Frame)
+		o.unconfirmed.push(p)
+		o.unconfirmedBytes += len(p.Frame)
 		return
 	}
 	p.spent, o.spent = o.spent, p
 }
 
-// nextAnswerAt returns how many bytes come before the next answer; mu is held.
-func (o *outbox) nextAnswerAt() int64 {
+// nextResponseAt returns how many bytes come before the next response; mu is held.
+func (o *outbox) nextResponseAt() int64 {
 	if o.early {
 		return o.written.Load() + o.size - 1
 	}
 	return o.written.Load() + o.size
 }
 
-// emitReady gathers Oncegate's own answers at the head of the queue.
+// emitReady buffers the local responses at the head of the queue.
 func (o *outbox) emitReady() {
 	o.mu.Lock()
-	o.gatherReady()
+	o.bufferReady()
 	o.mu.Unlock()
 }
 
-// gatherReady is emitReady with mu held.
-func (o *outbox) gatherReady() {
+// bufferReady does the work of emitReady; mu is held.
+func (o *outbox) bufferReady() {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for o.s.pending.size > 0 && o.s.pending.at(0).reply == replyLocal {
+	for o.s.pending.size > 0 && o.s.pending.at(0).handling == handleLocal {
 		p := o.s.popPending()
-		o.gather(p, p.Response)
+		o.buffer(p, p.Response)
 	}
 }
 
-// flush writes the gathered answers.
+// flush writes the buffered responses.
 func (o *outbox) flush() {
 	o.mu.Lock()
 	o.s.watch.Writing(o.s.cfg.Clock, &o.s.cfg.Stats.Added)
@@ -134,92 +133,92 @@ func (o *outbox) flush() {
 	}
 	var err error
 	if len(o.parts) > 0 && !o.s.client.Gone.Load() {
-		o.noteTold()
+		o.journalResponses()
 		o.written.Add(o.size) // before the client can have it
 		var taken int64
 		taken, err = o.writer.Write(o.s.socket, o.parts)
 		o.taken.Store(o.written.Add(taken - o.size))
-		o.probed = o.probed || err != nil // one more byte could complete an answer
+		o.probed = o.probed || err != nil // one more byte could complete a response
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0
 	spent := o.spent
 	o.spent = nil
 	o.s.mu.Lock()
-	o.countTold()
-	ask := o.remembers(2*ToldAnswers, 2*toldBytes)
+	o.countUnconfirmed()
+	ask := o.remembers(2*MaxUnconfirmed, 2*maxUnconfirmedBytes)
 	o.s.mu.Unlock()
 	o.mu.Unlock()
-	o.s.letGoAll(spent)
+	o.s.releaseAll(spent)
 	if err != nil {
-		// The broker's answers are still read, since they tell what is stored. So are the client's requests:
-		// without Oncegate, the broker may have stored them by now.
-		o.clientEnds(o.arrived())
+		// The broker's responses are still read, since they say what is stored. The client's requests are
+		// still read, too: without Oncegate, the broker may have stored them by now.
+		o.recordDisconnect(o.arrived())
 	} else if ask {
 		o.forgetArrived()
 	}
 }
 
-// noteTold writes to the journal what the client is about to be told; mu is held.
-func (o *outbox) noteTold() {
+// journalResponses writes to the journal which successes the client is about to get; mu is held.
+func (o *outbox) journalResponses() {
 	if o.s.cfg.Journal == nil || o.size == 0 {
 		return
 	}
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for i := o.told.size - 1; i >= 0 && o.told.at(i).end() > o.written.Load(); i-- {
-		o.s.pipe.Telling(&o.told.at(i).Request)
+	for i := o.unconfirmed.size - 1; i >= 0 && o.unconfirmed.at(i).end() > o.written.Load(); i-- {
+		o.s.pipe.BeforeDelivery(&o.unconfirmed.at(i).Request)
 	}
 }
 
-// remembers reports whether told holds more than so many requests or bytes; the session's mu is
-// held.
+// remembers reports whether unconfirmed holds more than the given requests or bytes; the session's
+// mu is held.
 func (o *outbox) remembers(requests, bytes int) bool {
-	return o.told.size > requests || o.toldSize > bytes
+	return o.unconfirmed.size > requests || o.unconfirmedBytes > bytes
 }
 
 // forgetIfMany calls forgetArrived if that is worth a system call. It always is if all sessions
 // together have used half of their share.
 func (o *outbox) forgetIfMany() {
 	o.s.mu.Lock()
-	many := o.remembers(ToldAnswers, toldBytes) || o.s.cfg.remembered.Load() > o.s.cfg.Budget.Size()/ToldShare/2
+	many := o.remembers(MaxUnconfirmed, maxUnconfirmedBytes) || o.s.cfg.remembered.Load() > o.s.cfg.Budget.Size()/UnconfirmedShare/2
 	o.s.mu.Unlock()
 	if many {
 		o.forgetArrived()
 	}
 }
 
-// forgetArrived lets go of the requests whose answers have arrived.
+// forgetArrived releases the requests whose responses have arrived.
 func (o *outbox) forgetArrived() {
 	arrived := o.taken.Load()
-	if o.s.cfg.remembered.Load() < o.s.cfg.Budget.Size()/ToldShare {
+	if o.s.cfg.remembered.Load() < o.s.cfg.Budget.Size()/UnconfirmedShare {
 		arrived = peer.Received(o.s.socket, arrived)
 	}
-	o.letGoTold(arrived)
+	o.releaseDelivered(arrived)
 }
 
-// letGoTold lets go of the requests whose answers lie within the first upTo bytes that were
-// written. The clients have those.
-func (o *outbox) letGoTold(upTo int64) {
+// releaseDelivered releases the requests whose responses lie within the first upTo bytes that were
+// written. The client has received those.
+func (o *outbox) releaseDelivered(upTo int64) {
 	var list *pending
 	o.s.mu.Lock()
-	for o.told.size > 0 && o.told.at(0).end() <= upTo {
-		p := o.told.pop()
-		o.toldSize -= len(p.Frame)
+	for o.unconfirmed.size > 0 && o.unconfirmed.at(0).end() <= upTo {
+		p := o.unconfirmed.pop()
+		o.unconfirmedBytes -= len(p.Frame)
 		p.spent, list = list, p
 	}
-	o.countTold()
+	o.countUnconfirmed()
 	o.s.mu.Unlock()
 	for p := list; p != nil; p = p.spent {
-		o.s.pipe.Told(&p.Request)
+		o.s.pipe.Delivered(&p.Request)
 	}
-	o.s.letGoAll(list)
+	o.s.releaseAll(list)
 }
 
-// countTold brings the sum of all sessions up to date; the session's mu is held.
-func (o *outbox) countTold() {
-	if more := o.toldSize - o.counted; more != 0 {
+// countUnconfirmed updates Config.remembered, the sum of all sessions; the session's mu is held.
+func (o *outbox) countUnconfirmed() {
+	if more := o.unconfirmedBytes - o.counted; more != 0 {
 		o.s.cfg.remembered.Add(int64(more))
-		o.counted = o.toldSize
+		o.counted = o.unconfirmedBytes
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
-// routeProduce lets the pipeline decide on a Produce request, and forwards what is new. It is
-// responsible for giving cost back.
-func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) error {
+// routeProduce lets the pipeline decide on a Produce request, and forwards what is new. It
+// releases cost, now or later.
+func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) error {
 	s := r.s
 	s.watch.Arrive(s.cfg.Clock)
 	wantsResponse, err := s.pipe.Read(h, request)
@@ -22,27 +22,28 @@ func (r *requests) routeProduce(h *wire.RequestHeader, request []byte, c *frame.
 		if rest := s.pipe.PassOld(request); rest != nil {
 			r.forward(nil, rest)
 		}
-		r.passed(cost)
+		r.flushAndRelease(cost)
 		return nil
 	}
 	if !wantsResponse && s.pipe.Pass(len(request)) {
 		r.forward(nil, request)
-		r.passed(cost)
+		r.flushAndRelease(cost)
 		return nil
 	}
-	if cost, err = r.reserveProduce(len(request), cost); err != nil {
+	cost, err = r.reserveProduce(len(request), cost)
+	if err != nil {
 		return err
 	}
 	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsResponse: wantsResponse})
 }
 
-// routeReserved is routeProduce for a request that has its memory.
-func (r *requests) routeReserved(next coalesce.Request) (err error) {
+// routeReserved routes a Produce request whose memory is reserved.
+func (r *requestReader) routeReserved(next coalesce.Request) (err error) {
 	s := r.s
 	if !next.WantsResponse {
-		return r.routeUnheard(&next)
+		return r.routeAcks0(&next)
 	}
-	begun := next.Responses != nil // some of it is stored with a group
+	begun := next.Responses != nil // a group has stored some of its batches already
 	mustStop := func() bool { return !begun && (s.isDropped(next.Group != nil) || s.isTooLate()) }
 	if mustStop() {
 		s.memory.Release(next.Cost)
@@ -52,7 +53,7 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 		s.out.forgetIfMany()
 	}
 	p := s.newPending(&next.Header)
-	p.reply, p.Group, p.Responses, p.Delivery = replyProduce, next.Group, next.Responses, next.Delivery
+	p.handling, p.Group, p.Responses, p.Delivery = handleProduce, next.Group, next.Responses, next.Delivery
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	s.deciding.Store(p.Since)
 	err = s.pipe.Decide(&p.Request)
@@ -68,13 +69,13 @@ func (r *requests) routeReserved(next coalesce.Request) (err error) {
 	}
 	if err != nil {
 		s.pipe.Undo(&p.Request)
-		s.letGo(p)
+		s.release(p)
 	}
 	return err
 }
 
-// forwardProduce is forward for a request that the pipeline has decided on.
-func (r *requests) forwardProduce(p *pending) error {
+// forwardProduce queues a request for the broker after the pipeline has decided on it.
+func (r *requestReader) forwardProduce(p *pending) error {
 	s := r.s
 	s.mu.Lock()
 	if s.client.Ended.Load() { // a retry that comes after Queueing must wait until p's copies are open
@@ -92,30 +93,32 @@ func (r *requests) forwardProduce(p *pending) error {
 	missed := s.push(p)
 	s.allowed--
 	s.watch.Queued(&p.Request)
-	s.up.follow(p)
+	s.up.noteForwarded(p)
 	s.up.unsent = frame.Append(s.up.unsent, p.Sent)
 	s.mu.Unlock()
 	s.pipe.ReadMissed(missed)
 	return nil
 }
 
-// routeUnheard handles a Produce request with acks=0 that has keys.
-func (r *requests) routeUnheard(next *coalesce.Request) (err error) {
+// routeAcks0 handles a Produce request with acks=0 whose messages have ids.
+func (r *requestReader) routeAcks0(next *coalesce.Request) (err error) {
 	s := r.s
 	s.mu.Lock()
-	s.serving, s.up.renewal.withoutAcks, s.up.standsIn = true, true, true
+	s.serving = true
+	s.up.renewal.usesAcks0 = true
+	s.up.writesForAcks0 = true
 	s.mu.Unlock()
 	rest, err := s.pipe.WriteAcks0(next.Frame, next.Group)
 	if rest != nil {
 		r.forward(nil, rest)
 	}
-	r.passed(next.Cost)
+	r.flushAndRelease(next.Cost)
 	return err
 }
 
 // reserveProduce takes the memory that a Produce request of size bytes needs until it is answered.
-// held is what its frame has taken already. After an error it holds nothing.
-func (r *requests) reserveProduce(size int, held int64) (cost int64, err error) {
+// held is the memory that its frame has already. After an error, the request holds no memory.
+func (r *requestReader) reserveProduce(size int, held int64) (cost int64, err error) {
 	defer r.s.memory.Done()
 	ofFrame := cmp.Or(held, int64(size))
 	besides, err := r.s.pipe.Memory(ofFrame)

@@ -9,37 +9,37 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// reply is what to do with the answer to a request.
-type reply uint8
+// handling says what the session does with the response to a request.
+type handling uint8
 
 const (
-	replyPass    reply = iota // forward it as it is; a large one without holding it in memory
-	replyProduce              // a Produce answer: the steps learn from it
-	replyRewrite              // it has addresses or api versions to change
-	replyLocal                // Oncegate itself answers
-	replyToken                // it is a SASL token without a Kafka header
-	replyAsked                // Oncegate itself has asked
+	handlePass     handling = iota // forward it as it is; a large one without holding it in memory
+	handleProduce                  // a Produce response: the steps learn from it
+	handleRewrite                  // rewrite its addresses or api versions
+	handleLocal                    // Oncegate itself answers
+	handleToken                    // it is a SASL token without a Kafka header
+	handleInternal                 // it is for Oncegate, which has sent the request itself
 )
 
-// pending is a request that the client has no answer to yet. A session keeps them in the order
-// in which they came. The answers go out in the same order.
+// pending is a request whose response the client does not have yet. A session keeps these in the order
+// in which they came. The responses go out in the same order.
 type pending struct {
 	step.Request
 	key           int16
 	correlationID int32
-	reply         reply
-	behindUnheard bool // the request before it gets no answer (acks=0)
+	handling      handling
+	afterAcks0    bool // the request before it gets no response (acks=0)
 
 	forwarded int64 // when it went to the broker; 0 if Oncegate answers it
 
 	cost int64 // bytes taken from the memory budget
-	// asked receives the answer if Oncegate itself sent the request to find something out.
-	asked chan<- []byte
-	upTo  int64    // number of bytes that the client had been sent, including the answer to it
-	spent *pending // the next one in a list of requests to let go
+	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
+	internal chan<- []byte
+	upTo     int64    // position in the client's byte stream at which its response ends
+	spent    *pending // the next one in a list of requests to release
 }
 
-// allocPending returns a pending request with room for one batch right behind it. That takes one
+// allocPending returns a pending request that has room for one batch and one stamp. That takes one
 // allocation instead of three.
 func allocPending() *pending {
 	p := new(struct {
@@ -59,7 +59,7 @@ func (p *pending) keep(request []byte, c *frame.Chunk, cost int64) {
 	p.Chunk, p.Frame, p.Sent, p.cost = c, request, request, cost
 }
 
-// end returns how many bytes the client must receive to have all answers that depend on p. The session's mu is held.
+// end returns how many bytes the client must receive to have all responses that depend on p. The session's mu is held.
 func (p *pending) end() int64 {
 	if p.Group != nil {
 		return p.Delivery.End(p.Group.Last)
@@ -67,13 +67,13 @@ func (p *pending) end() int64 {
 	return p.upTo
 }
 
-// silent reports whether the client gets no answer to p.
-func (p *pending) silent() bool { return p.asked != nil }
+// isInternal reports whether p is Oncegate's own request. The client gets no response to it.
+func (p *pending) isInternal() bool { return p.internal != nil }
 
 // answeredAtOnce reports whether a working broker answers the request at once. A Fetch, for
 // example, may wait for new records.
 func (p *pending) answeredAtOnce() bool {
-	return p.reply == replyProduce || p.reply == replyAsked || wire.IsRepeatable(p.key)
+	return p.handling == handleProduce || p.handling == handleInternal || wire.IsRepeatable(p.key)
 }
 
 // newPending takes a pending request from the session's free list.
@@ -93,11 +93,11 @@ func (s *Session) newPending(h *wire.RequestHeader) *pending {
 	return p
 }
 
-// KeptPartitions is the number of partitions for which the memory is kept for the next request.
+// KeptPartitions is the most partitions that a request may have if its memory is to be reused.
 const KeptPartitions = 512
 
-// letGo gives back the memory that p holds.
-func (s *Session) letGo(p *pending) {
+// release frees the memory that p holds, and puts p on the free list.
+func (s *Session) release(p *pending) {
 	if p.Chunk != nil {
 		p.Chunk.Release()
 	}
@@ -110,17 +110,17 @@ func (s *Session) letGo(p *pending) {
 	p.Reset()
 	*p = pending{Request: p.Request}
 	s.mu.Lock()
-	if len(s.free) < 2*ToldAnswers {
+	if len(s.free) < 2*MaxUnconfirmed {
 		s.free = append(s.free, p)
 	}
 	s.mu.Unlock()
 }
 
-func (s *Session) letGoAll(list *pending) {
+func (s *Session) releaseAll(list *pending) {
 	for list != nil {
 		p := list
 		list = p.spent
-		s.letGo(p)
+		s.release(p)
 	}
 }
 
@@ -138,11 +138,11 @@ func (s *Session) popPending() *pending {
 	return s.pending.pop()
 }
 
-// awaitsProduce reports whether a Produce request waits for its answer, or a question of Oncegate's
-// own that comes before one; mu is held.
+// awaitsProduce reports whether a Produce request is unanswered, or one of Oncegate's own requests
+// that come before a Produce request; mu is held.
 func (s *Session) awaitsProduce() bool {
 	for i := range s.pending.size {
-		if r := s.pending.at(i).reply; r == replyProduce || r == replyAsked {
+		if r := s.pending.at(i).handling; r == handleProduce || r == handleInternal {
 			return true
 		}
 	}
@@ -167,7 +167,7 @@ func (q *queue) push(p *pending) {
 	q.size++
 }
 
-// at returns the i-th oldest.
+// at returns the i-th oldest request.
 func (q *queue) at(i int) *pending { return q.ring[(q.head+i)&(len(q.ring)-1)] }
 
 func (q *queue) pop() *pending {
@@ -178,10 +178,10 @@ func (q *queue) pop() *pending {
 	return p
 }
 
-// replyFor returns what to do with the answer to a request other than Produce.
-func replyFor(key, version int16) reply {
+// handlingFor returns what to do with the response to a request other than Produce.
+func handlingFor(key, version int16) handling {
 	if kmsg.Key(key) == kmsg.ApiVersions || wire.CarriesAddresses(key, version) {
-		return replyRewrite
+		return handleRewrite
 	}
-	return replyPass
+	return handlePass
 }

@@ -108,7 +108,7 @@ func TestRenewedOverAndOver(t *testing.T) {
 		return ProduceRequest(9, -1, Batch{PID: pid, First: i, Count: 1})
 	}
 	before, sent := c.Next, int32(0)
-	answer := func(i int32) {
+	response := func(i int32) {
 		Expect(t, "answer", AnswersOf(c.Receive(request(i), before+1+i)), []Answer{{0, 0, int64(i)}})
 	}
 	for renewals, up := 0, s.EndsIn(5*time.Millisecond); sent < 800 || renewals < 5; sent++ {
@@ -117,7 +117,7 @@ func TestRenewedOverAndOver(t *testing.T) {
 		}
 		c.Send(request(sent))
 		if sent >= flight {
-			answer(sent - flight)
+			response(sent - flight)
 		}
 		if s.Upstream() != up {
 			renewals++
@@ -125,7 +125,7 @@ func TestRenewedOverAndOver(t *testing.T) {
 		}
 	}
 	for i := sent - flight; i < sent; i++ {
-		answer(i)
+		response(i)
 	}
 	Expect(t, "sent again", r.Stats().Resent.Load(), 0)
 	Expect(t, "log end", c.End(0), int64(sent))

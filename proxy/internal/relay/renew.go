@@ -34,8 +34,8 @@ type renewal struct {
 	running sync.WaitGroup // counts the timer's function from the time when the timer is set
 	// unwritten counts the requests in the queue that are still to be written upstream.
 	unwritten int
-	// withoutAcks is set once the client has sent a request that gets no answer (acks=0).
-	withoutAcks bool
+	// usesAcks0 is set once the client has sent a request that gets no response (acks=0).
+	usesAcks0 bool
 	// quiet is closed once everything that was written is answered, or the connection has
 	// broken. It is nil while nobody waits for it.
 	quiet  chan struct{}
@@ -44,8 +44,8 @@ type renewal struct {
 	replaced chan struct{}
 }
 
-// adopt lets the session use up as its upstream connection from now on. ends is when its
-// authentication ends, zero for never; mu and the session's mu are held.
+// adopt makes up the session's upstream connection. ends is when its authentication expires, or zero
+// if it never does; mu and the session's mu are held.
 func (u *uplink) adopt(up net.Conn, ends time.Time) {
 	if u.conn != up {
 		u.s.client.Uplinks.Add(1)
@@ -94,7 +94,8 @@ func (u *uplink) renew(old net.Conn, ends time.Time) {
 	var until time.Time
 	for attempt := 0; ; attempt++ {
 		var err error
-		if up, until, err = u.s.client.Endpoint.Dial(u.s.client.Ctx); err == nil {
+		up, until, err = u.s.client.Endpoint.Dial(u.s.client.Ctx)
+		if err == nil {
 			break
 		}
 		if u.s.client.Ctx.Err() != nil || u.current() != old {
@@ -126,14 +127,15 @@ func (u *uplink) replace(old, up net.Conn, until time.Time) bool {
 	if u.conn != old || u.s.client.Ctx.Err() != nil || u.awaitsWritten() || !u.s.client.SameCluster() {
 		return false
 	}
-	if u.renewal.withoutAcks {
-		if u.awaitHandled(old); u.s.client.Ctx.Err() != nil {
+	if u.renewal.usesAcks0 {
+		u.awaitHandled(old)
+		if u.s.client.Ctx.Err() != nil {
 			return false
 		}
 	}
 	u.adopt(up, until)
 	u.s.client.Log().Debug("replaced the upstream connection before its authentication ends", zap.Time("next_ends", until))
-	old.Close() // so that the answer goroutine continues with the new one
+	old.Close() // so that the response goroutine continues with the new one
 	return true
 }
 
@@ -150,9 +152,9 @@ func (u *uplink) awaitQuiet() {
 	u.renewal.quiet = nil
 }
 
-// awaitHandled waits until the broker has handled the requests on old that get no answer. Otherwise
-// later ones could overtake them. A broker closes a connection once it has read it to its end;
-// the session's mu is held, and released meanwhile.
+// awaitHandled waits until the broker has handled the requests with acks=0 on old. Otherwise later
+// requests could overtake them. It half-closes old, and the broker closes it after it has read everything.
+// The session's mu is held, and released meanwhile.
 func (u *uplink) awaitHandled(old net.Conn) {
 	if _, ok := old.(peer.HalfCloser); !ok {
 		return
@@ -168,7 +170,7 @@ func (u *uplink) awaitHandled(old net.Conn) {
 	}
 }
 
-// awaitsWritten reports whether a request that was written upstream has no answer yet; mu is
+// awaitsWritten reports whether a request that was written upstream has no response yet; mu is
 // held.
 func (u *uplink) awaitsWritten() bool {
 	for range u.written() {
@@ -185,8 +187,8 @@ func (u *uplink) noteQuiet() {
 	}
 }
 
-// lockBroken takes mu for the repair of a connection that has ended. It returns false, without the
-// lock, if up has been replaced. Whoever holds the lock then may wait for answers over the new one.
+// lockBroken takes mu for the repair of a connection that has ended. It returns false, without the lock,
+// if up has been replaced: the holder of the lock may then be waiting for responses on the new connection.
 func (u *uplink) lockBroken(up net.Conn) bool {
 	u.s.mu.Lock()
 	u.renewal.broken = up
@@ -194,7 +196,7 @@ func (u *uplink) lockBroken(up net.Conn) bool {
 		u.s.mu.Unlock()
 		return false
 	}
-	if u.renewal.quiet != nil { // no answers will come any more
+	if u.renewal.quiet != nil { // no responses will come any more
 		close(u.renewal.quiet)
 		u.renewal.quiet = nil
 	}

@@ -16,7 +16,7 @@ import (
 // unanswered request again, in order, with the same producer id, epoch and sequence. So the
 // broker appends only what it doesn't have yet. The client notices only a delay. If the
 // connection can't be repaired, resume returns false, and the session has to end.
-func (a *answers) resume(up net.Conn, cause error) bool {
+func (a *responseReader) resume(up net.Conn, cause error) bool {
 	var bad *step.ProtocolError
 	if errors.As(cause, &bad) {
 		a.s.client.Log().Error("closed a connection: "+bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
@@ -45,7 +45,7 @@ func (a *answers) resume(up net.Conn, cause error) bool {
 			}
 			a.s.cfg.Stats.GaveUp.Add(1)
 			a.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", a.s.cfg.GiveUp))
-			a.answerAll(wire.RequestTimedOut)
+			a.failAll(wire.RequestTimedOut)
 			return false
 		}
 		ctx, cancel := context.WithDeadline(a.s.client.Ctx, deadline)
@@ -54,10 +54,11 @@ func (a *answers) resume(up net.Conn, cause error) bool {
 		switch {
 		case err == nil && !a.s.client.SameCluster():
 			up.Close()
-			a.answerAll(wire.NotLeaderOrFollower)
+			a.failAll(wire.NotLeaderOrFollower)
 			return false
 		case err == nil:
-			if err = a.s.up.sendAgain(up, ends); err == nil {
+			err = a.s.up.sendAgain(up, ends)
+			if err == nil {
 				a.resumed++ // counts as a failed attempt until the broker answers
 				return true
 			}
@@ -67,26 +68,26 @@ func (a *answers) resume(up net.Conn, cause error) bool {
 			}
 		case a.s.pipe.LeaderMoved():
 			a.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
-			a.answerAll(wire.NotLeaderOrFollower)
+			a.failAll(wire.NotLeaderOrFollower)
 			return false
 		}
 		a.s.client.Log().Debug("sending again failed", zap.Int("attempt", a.resumed), zap.Error(err))
 	}
 }
 
-// resumable reports whether everything unanswered may be sent again, and until when to try.
+// resumable reports whether all unanswered requests may be sent again, and returns the deadline for that.
 //
-// It may not if it isAbandoned, or if Oncegate has no login for a new connection. Nor may it if the broker
-// may have refused a batch with acks=0: then only the end of the connection tells the client.
+// They may not be sent again if isAbandoned is true, or if Oncegate has no login for a new connection. The same
+// holds if the broker may have refused a batch with acks=0: a closed connection is the client's only sign of that.
 func (u *uplink) resumable() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.standsIn {
+	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.writesForAcks0 {
 		return time.Time{}, false
 	}
 	oldest := int64(0)
 	for p := range u.written() {
-		if p.Sent == nil || p.reply == replyProduce && !p.Repeatable() || oldest == 0 && p.behindUnheard {
+		if p.Sent == nil || p.handling == handleProduce && !p.Repeatable() || oldest == 0 && p.afterAcks0 {
 			return time.Time{}, false
 		}
 		if oldest == 0 {
@@ -94,26 +95,27 @@ func (u *uplink) resumable() (deadline time.Time, ok bool) {
 		}
 	}
 	if oldest == 0 { // nothing was written yet
-		if oldest = u.s.cfg.Clock.Now(); u.s.pending.size > 0 {
+		oldest = u.s.cfg.Clock.Now()
+		if u.s.pending.size > 0 {
 			oldest = u.s.pending.at(0).Since
 		}
 	}
 	return u.s.cfg.Clock.After(oldest, u.s.cfg.GiveUp), true
 }
 
-// isAbandoned reports whether the client has closed its connection. It then sends again itself, or has
-// given up, and an old value must not be stored behind a newer one. But a client with acks=0 counts on
-// all that it has sent. The session's mu is held.
+// isAbandoned reports whether the client has closed its connection. It then retries itself, or has given up,
+// and an old value must not be stored after a newer one. A client with acks=0 is the exception: it expects
+// that all it has sent is stored. The session's mu is held.
 func (u *uplink) isAbandoned() bool {
 	if !u.s.inputDone && !u.s.client.Gone.Load() {
 		return false
 	}
 	for i := range u.s.pending.size {
-		if u.s.pending.at(i).reply == replyProduce {
+		if u.s.pending.at(i).handling == handleProduce {
 			return true
 		}
 	}
-	return !u.standsIn
+	return !u.writesForAcks0
 }
 
 // pause waits before an attempt to connect. There is no wait before the first one. After that
@@ -140,7 +142,7 @@ func (u *uplink) pause(attempt int, deadline time.Time) bool {
 
 var errClientGone = errors.New("the client has closed its connection")
 
-// sendAgain writes everything that was written and has no answer to up. From then on the
+// sendAgain writes all requests to up that were written before and are unanswered. From then on the
 // session uses up; mu is held.
 func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
 	u.s.mu.Lock()
@@ -161,22 +163,22 @@ func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
 	return err
 }
 
-// answerAll answers the Produce requests at the head of the queue with a retriable error, as far as the
-// pipeline allows that.
-func (a *answers) answerAll(code int16) {
+// failAll answers the Produce requests at the head of the queue with a retriable error. It stops at the
+// first request for which the pipeline does not allow that.
+func (a *responseReader) failAll(code int16) {
 	for {
 		a.s.mu.Lock()
-		if a.s.pending.size == 0 || a.s.pending.at(0).reply != replyProduce {
+		if a.s.pending.size == 0 || a.s.pending.at(0).handling != handleProduce {
 			a.s.mu.Unlock()
 			break
 		}
 		p := a.s.pending.at(0)
 		a.s.mu.Unlock()
-		answer := a.s.pipe.GiveUp(&p.Request, code)
-		if answer == nil {
+		response := a.s.pipe.GiveUp(&p.Request, code)
+		if response == nil {
 			break
 		}
-		a.s.out.emit(answer)
+		a.s.out.emit(response)
 	}
 	a.s.out.flush()
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
-// requests is the half of a session that reads the client's requests. Its fields are used by
-// its own goroutine only.
-type requests struct {
+// requestReader is the half of a session that reads the client's requests. Only its own goroutine, the
+// request goroutine, uses its fields.
+type requestReader struct {
 	s      *Session
 	in     *frame.Reader
 	login  login.Login
@@ -23,11 +23,11 @@ type requests struct {
 	writer coalesce.Writer
 
 	joined     bool // the pipeline knows the client under its present name
-	localReady bool // one of Oncegate's own answers may be next
+	localReady bool // a local response may be at the head of the queue
 }
 
 // read handles the client's requests until the client or Oncegate ends the connection.
-func (r *requests) read() error {
+func (r *requestReader) read() error {
 	defer r.s.memory.Done()
 	for {
 		r.s.memory.Done()
@@ -48,11 +48,12 @@ func (r *requests) read() error {
 		cost := int64(0)
 		if size > frame.MinChunk && !r.in.Buffered(frame.LengthPrefix+size) {
 			r.noteServing()
-			if cost, err = r.s.memory.TakeInSteps(int64(size)); err != nil {
+			cost, err = r.s.memory.TakeInSteps(int64(size))
+			if err != nil {
 				return err
 			}
 		}
-		if r.s.parting.Load() {
+		if r.s.halfClosing.Load() {
 			r.s.memory.Release(cost)
 			return frame.ErrStopped
 		}
@@ -64,7 +65,7 @@ func (r *requests) read() error {
 		r.s.pace.Note(r.s.socket, size, r.s.cfg.Clock)
 		if token {
 			err = r.routeToken(request)
-			r.passed(cost)
+			r.flushAndRelease(cost)
 		} else {
 			err = r.route(request, c, cost)
 		}
@@ -75,7 +76,7 @@ func (r *requests) read() error {
 }
 
 // checkSize refuses frames that are too short or too long.
-func (r *requests) checkSize(size int, token bool) error {
+func (r *requestReader) checkSize(size int, token bool) error {
 	if !token && size < wire.MinFrame {
 		return &frame.Error{Reason: fmt.Sprintf("a frame of %d bytes is too short for a Kafka request", size)}
 	}
@@ -83,7 +84,7 @@ func (r *requests) checkSize(size int, token bool) error {
 }
 
 // noteServing records that the client is not idle, though the queue may be empty.
-func (r *requests) noteServing() {
+func (r *requestReader) noteServing() {
 	r.s.mu.Lock()
 	r.s.serving = true
 	r.s.mu.Unlock()
@@ -91,17 +92,17 @@ func (r *requests) noteServing() {
 
 // maxPending is how many requests of one connection may be unanswered. The bookkeeping for a
 // small request takes many times its size. Without a limit, a client that keeps sending and
-// reads no answers would use up the memory.
+// reads no responses would use up the memory.
 const maxPending = 1024
 
 // awaitRoom waits while too many requests are unanswered. It runs before each request.
-func (r *requests) awaitRoom() error {
+func (r *requestReader) awaitRoom() error {
 	for {
 		r.s.mu.Lock()
 		full := r.s.pending.size >= maxPending
 		r.s.reads++
 		r.s.serving = false
-		r.s.up.standsIn = r.s.up.standsIn && r.in.HasMore()
+		r.s.up.writesForAcks0 = r.s.up.writesForAcks0 && r.in.HasMore()
 		r.s.mu.Unlock()
 		if !full {
 			return nil
@@ -115,7 +116,7 @@ func (r *requests) awaitRoom() error {
 var errGaveUp = errors.New("waited too long")
 
 // await waits until the session is woken, changed is closed, or giveUp fires.
-func (r *requests) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
+func (r *requestReader) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
 	r.block()
 	select {
 	case <-r.s.wake:
@@ -129,9 +130,8 @@ func (r *requests) await(changed <-chan struct{}, giveUp <-chan time.Time) error
 	}
 }
 
-// route decides by the api key what to do with a request. It is responsible for giving cost
-// back.
-func (r *requests) route(request []byte, c *frame.Chunk, cost int64) error {
+// route decides by the api key what to do with a request. It releases cost, now or later.
+func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error {
 	h, err := wire.ParseRequestHeader(request[frame.LengthPrefix:])
 	if err != nil {
 		r.s.memory.Release(cost)
@@ -139,14 +139,15 @@ func (r *requests) route(request []byte, c *frame.Chunk, cost int64) error {
 	}
 	if wire.AsksWhoWeAre(&h) {
 		r.s.memory.Release(cost)
-		r.answerWith(&h, wire.WeAreOncegate())
+		r.respond(&h, wire.WeAreOncegate())
 		return nil
 	}
 	r.setName(h.ClientID)
-	if forward, answer, err := r.login.Handle(&h, request); !forward {
+	forward, response, err := r.login.Handle(&h, request)
+	if !forward {
 		r.s.memory.Release(cost)
-		if answer != nil {
-			r.answerWith(&h, answer)
+		if response != nil {
+			r.respond(&h, response)
 		}
 		return err
 	}
@@ -154,7 +155,7 @@ func (r *requests) route(request []byte, c *frame.Chunk, cost int64) error {
 		return r.routeProduce(&h, request, c, cost)
 	}
 	p := r.s.newPending(&h)
-	p.reply = replyFor(h.Key, h.Version)
+	p.handling = handlingFor(h.Key, h.Version)
 	if wire.IsRepeatable(h.Key) {
 		if cost == 0 && len(request) > frame.MinChunk {
 			cost = int64(len(request))
@@ -167,12 +168,12 @@ func (r *requests) route(request []byte, c *frame.Chunk, cost int64) error {
 		return nil
 	}
 	r.forward(p, request)
-	r.passed(cost)
+	r.flushAndRelease(cost)
 	return nil
 }
 
-// passed gives a request's memory back after the request was written.
-func (r *requests) passed(cost int64) {
+// flushAndRelease writes the buffered requests and then releases cost. It does nothing if cost is 0.
+func (r *requestReader) flushAndRelease(cost int64) {
 	if cost > 0 {
 		r.s.memory.Done() // the write takes as long as the broker hangs
 		r.flush()
@@ -180,22 +181,22 @@ func (r *requests) passed(cost int64) {
 	}
 }
 
-func (r *requests) isTokenDue() bool { return r.login.IsToken(-1) }
+func (r *requestReader) isTokenDue() bool { return r.login.IsToken(-1) }
 
 // routeToken handles a SASL token that has come without a Kafka header.
-func (r *requests) routeToken(request []byte) error {
-	way, answer, err := r.login.Token(request[frame.LengthPrefix:])
+func (r *requestReader) routeToken(request []byte) error {
+	way, response, err := r.login.Token(request[frame.LengthPrefix:])
 	switch {
 	case err != nil:
 	case way == login.Unanswered:
 		r.forward(nil, request)
 	case way == login.Awaited:
 		p := r.s.newPending(&wire.RequestHeader{})
-		p.reply = replyToken
+		p.handling = handleToken
 		r.forward(p, request)
 	default:
 		p := r.s.newPending(&wire.RequestHeader{})
-		p.Response = append(append(p.Response[:0], 0, 0, 0, 0), answer...)
+		p.Response = append(append(p.Response[:0], 0, 0, 0, 0), response...)
 		frame.SetLength(p.Response)
 		r.enqueueAnswered(p)
 	}
@@ -203,7 +204,7 @@ func (r *requests) routeToken(request []byte) error {
 }
 
 // setName remembers the client id of a request.
-func (r *requests) setName(clientID []byte) {
+func (r *requestReader) setName(clientID []byte) {
 	if name := login.Shorten(clientID); !r.joined || r.s.client.Name() != string(name) {
 		r.s.pipe.Leave()
 		r.s.client.SetName(string(name))
@@ -213,29 +214,31 @@ func (r *requests) setName(clientID []byte) {
 }
 
 // setUser records which user the client is.
-func (r *requests) setUser(user string) {
+func (r *requestReader) setUser(user string) {
 	r.s.pipe.Leave()
 	r.s.client.User, r.joined = user, false
 	r.s.client.SetName(r.s.client.Name())
 }
 
-// forward queues a request for the broker. If p is not nil, it is queued for the answer.
+// forward queues a request for the broker. p waits for the response, and is nil if there will be none.
 // Nothing is written before flush.
-func (r *requests) forward(p *pending, request []byte) {
+func (r *requestReader) forward(p *pending, request []byte) {
 	r.s.mu.Lock()
 	if p != nil {
 		r.s.pending.push(p)
-		r.s.up.follow(p)
+		r.s.up.noteForwarded(p)
 	} else {
-		r.s.up.unheard, r.s.up.renewal.withoutAcks, r.s.up.standsIn = true, true, false
+		r.s.up.lastIsAcks0 = true
+		r.s.up.renewal.usesAcks0 = true
+		r.s.up.writesForAcks0 = false
 	}
 	r.s.up.unsent = frame.Append(r.s.up.unsent, request)
 	r.s.mu.Unlock()
 }
 
-// flush writes what was gathered, in both directions. It runs before the request goroutine
+// flush writes what was buffered, in both directions. It runs before the request goroutine
 // blocks.
-func (r *requests) flush() {
+func (r *requestReader) flush() {
 	r.s.up.flush()
 	if r.localReady {
 		r.localReady = false
@@ -244,23 +247,23 @@ func (r *requests) flush() {
 	}
 }
 
-// block is flush before a wait for something other than the client.
-func (r *requests) block() {
+// block sets Client.Blocked and flushes. It runs before a wait for something other than the client.
+func (r *requestReader) block() {
 	r.s.client.Blocked = true
 	r.flush()
 }
 
-// answerWith queues one of Oncegate's own answers.
-func (r *requests) answerWith(h *wire.RequestHeader, answer kmsg.Response) {
+// respond queues a local response.
+func (r *requestReader) respond(h *wire.RequestHeader, response kmsg.Response) {
 	p := r.s.newPending(h)
-	p.Response = wire.AppendResponse(append(p.Response[:0], 0, 0, 0, 0), h.CorrelationID, answer)
+	p.Response = wire.AppendResponse(append(p.Response[:0], 0, 0, 0, 0), h.CorrelationID, response)
 	frame.SetLength(p.Response)
 	r.enqueueAnswered(p)
 }
 
-// enqueueAnswered puts p in the queue together with its answer.
-func (r *requests) enqueueAnswered(p *pending) {
-	p.reply = replyLocal
+// enqueueAnswered puts p in the queue together with its response.
+func (r *requestReader) enqueueAnswered(p *pending) {
+	p.handling = handleLocal
 	r.localReady = true
 	r.s.mu.Lock()
 	missed := r.s.push(p)
@@ -269,21 +272,21 @@ func (r *requests) enqueueAnswered(p *pending) {
 }
 
 // roundTrip sends a request of Oncegate's own over the session's connection. await waits for the
-// answer.
-func (r *requests) roundTrip(req kmsg.Request) (await func() ([]byte, error)) {
+// response.
+func (r *requestReader) roundTrip(req kmsg.Request) (await func() ([]byte, error)) {
 	const correlationID = wire.OwnCorrelationID
 	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, r.s.client.Name(), req)
 	frame.SetLength(request)
 
-	answer := make(chan []byte, 1)
+	response := make(chan []byte, 1)
 	p := r.s.newPending(&wire.RequestHeader{Key: req.Key(), Version: req.GetVersion(), CorrelationID: correlationID})
-	p.reply, p.asked = replyAsked, answer
+	p.handling, p.internal = handleInternal, response
 	p.keep(request, nil, 0)
 	r.forward(p, request)
 	return func() ([]byte, error) {
 		r.block()
 		select {
-		case a := <-answer:
+		case a := <-response:
 			return a, nil
 		case <-r.s.client.Ctx.Done():
 			return nil, r.s.client.Ctx.Err()

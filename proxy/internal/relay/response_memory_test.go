@@ -22,10 +22,10 @@ func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
 	for range 20 {
 		all = append(all, r.Dial(t))
 	}
-	for range relay.ToldAnswers {
+	for range relay.MaxUnconfirmed {
 		for _, c := range all {
 			Expect(t, "code", c.Produce(ProduceRequest(9, 1, Plain(0, strings.Repeat("a", 150), Recent)))[0].Code, 0)
-			if kept := r.Relay.Remembered(); kept >= budget/relay.ToldShare {
+			if kept := r.Relay.Remembered(); kept >= budget/relay.UnconfirmedShare {
 				t.Fatalf("%d bytes are kept", kept)
 			}
 		}

@@ -15,14 +15,14 @@ import (
 // goes for the original and its retry.
 func TestAnswerInAnyOrder(t *testing.T) {
 	t.Parallel()
-	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
+	r, l := NewLyingRig(t, func(_, response []byte) ([]byte, bool) {
 		res := kmsg.NewPtrProduceResponse()
 		res.Version = 9
-		if err := res.ReadFrom(answer[9:]); err != nil {
+		if err := res.ReadFrom(response[9:]); err != nil {
 			panic(err)
 		}
 		slices.Reverse(res.Topics[0].Partitions)
-		return res.AppendTo(bytes.Clone(answer[:9])), false
+		return res.AppendTo(bytes.Clone(response[:9])), false
 	})
 	c := r.Dial(t)
 	pid := c.ProducerID()

@@ -10,9 +10,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// rewrite changes a broker's answer that carries addresses or api versions into what the client may see.
-func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err error) {
-	body := answer[frame.LengthPrefix:]
+// rewrite changes the addresses or api versions in a broker's response to those that the client may see.
+func (s *Session) rewrite(key, version int16, response []byte) (_ []byte, err error) {
+	body := response[frame.LengthPrefix:]
 	switch kmsg.Key(key) {
 	case kmsg.ApiVersions:
 		s.learnVersions(version, body)
@@ -26,10 +26,11 @@ func (s *Session) rewrite(key, version int16, answer []byte) (_ []byte, err erro
 	if err != nil {
 		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker's %s v%d answer can't be rewritten: %v", kmsg.NameForKey(key), version, err)}
 	}
-	return withLength(body, answer), nil
+	return withLength(body, response), nil
 }
 
-// learnVersions learns from the answer to a client's ApiVersions request. That spares its first batch a question.
+// learnVersions records the versions in the response to a client's ApiVersions request. Then Oncegate
+// need not ask for them before the client's first batch.
 func (s *Session) learnVersions(version int16, body []byte) {
 	e := s.client.Endpoint
 	leader, known := e.Leader(), e.Versions.Load()
@@ -42,8 +43,8 @@ func (s *Session) learnVersions(version int16, body []byte) {
 	}
 }
 
-func (s *Session) rewriteProduced(version int16, answer []byte) ([]byte, error) {
-	return s.rewrite(int16(kmsg.Produce), version, answer)
+func (s *Session) rewriteProduced(version int16, response []byte) ([]byte, error) {
+	return s.rewrite(int16(kmsg.Produce), version, response)
 }
 
 // withLength puts the length prefix before a body. If body is still a part of original, it
@@ -52,8 +53,8 @@ func withLength(body, original []byte) []byte {
 	if len(body) == len(original)-frame.LengthPrefix && &body[0] == &original[frame.LengthPrefix] {
 		return original
 	}
-	answer := make([]byte, frame.LengthPrefix+len(body))
-	copy(answer[frame.LengthPrefix:], body)
-	frame.SetLength(answer)
-	return answer
+	response := make([]byte, frame.LengthPrefix+len(body))
+	copy(response[frame.LengthPrefix:], body)
+	frame.SetLength(response)
+	return response
 }

@@ -21,9 +21,9 @@ import (
 )
 
 // Session is one client connection and its upstream connection. It has two halves, each a
-// goroutine with fields of its own. requests reads the client, decides, and writes upstream.
-// answers reads the broker's answers, learns from them, and writes to the client. The queue of
-// pending requests connects them.
+// goroutine with fields of its own. requestReader reads the client's requests, decides on them, and writes
+// upstream. responseReader reads the broker's responses, learns from them, and writes to the client. The
+// queue of pending requests connects them.
 //
 // Lock order: up.mu, out.mu, mu, then a window shard's or the receipts'.
 type Session struct {
@@ -36,34 +36,34 @@ type Session struct {
 	unwatch    func()             // stops watching for the end of the client's connection
 
 	pipe   produce.Pipeline
-	reader requests
+	reader requestReader
 	up     uplink
 	out    outbox
 	watch  stopwatch.Watch
 	memory intake.Reader
 	pace   intake.Pace
 
-	mu        sync.Mutex // guards what follows
-	pending   queue
-	free      []*pending
-	inputDone bool  // no more requests will come
-	heard     int64 // number of answers from the broker
-	silence   silence
-	reads     int64 // how often the session has waited for the next request
-	serving   bool  // a request has arrived at least in part, and may not be in the queue yet
-	quiet     quiet
-	allowed   int  // Produce requests that may still be forwarded, once client.Abandoned is set
-	idledOut  bool // closed for being idle; used by Watch only
+	mu            sync.Mutex // guards what follows
+	pending       queue
+	free          []*pending
+	inputDone     bool  // no more requests will come
+	responseCount int64 // number of responses from the broker
+	silence       silence
+	reads         int64 // how often the session has waited for the next request
+	serving       bool  // a request has arrived at least in part, and may not be in the queue yet
+	quiet         quiet
+	allowed       int  // Produce requests that may still be forwarded, once client.Abandoned is set
+	idledOut      bool // closed for being idle; used by Watch only
 
-	awaitsRoom atomic.Bool  // an answer is there, and not read for want of memory
-	heldSince  atomic.Int64 // since when large answers wait to be written; 0 = none do
-	deciding   atomic.Int64 // since when a Produce request is being decided on; 0 = none is
-	parting    atomic.Bool  // the upstream's side has ended the session
+	awaitsRoom  atomic.Bool  // a response has arrived, but there is no memory to read it
+	heldSince   atomic.Int64 // since when large responses wait to be written; 0 = none do
+	deciding    atomic.Int64 // since when a Produce request is being decided on; 0 = none is
+	halfClosing atomic.Bool  // the upstream connection has ended, so the session ends; see halfClose
 
 	drain atomic.Pointer[drain] // nil until a shutdown sets a deadline
 }
 
-// New returns a session that ends with ctx at the latest. The caller must call Run or Refuse.
+// New returns a session that ends when ctx does, or earlier. The caller must call Run or Refuse.
 func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	s := &Session{cfg: cfg, socket: from.Socket, redirected: from.Redirected, wake: make(chan struct{}, 1)}
 	ctx, s.cancel = context.WithCancel(ctx)
@@ -94,7 +94,7 @@ func (s *Session) Refuse() {
 // Client returns what is known of the client.
 func (s *Session) Client() *step.Client { return &s.client }
 
-// Pipeline returns what handles the client's Produce requests.
+// Pipeline returns the pipeline that handles the client's Produce requests.
 func (s *Session) Pipeline() *produce.Pipeline { return &s.pipe }
 
 func (s *Session) wakeUp() {
@@ -111,14 +111,15 @@ func (s *Session) Run() {
 	// The request goroutine can't see the client's end while it waits for a broker.
 	s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteEnd)
 	err := s.reader.read()
-	if s.parting.Load() {
-		if err = frame.ErrStopped; s.up.standsIn { // only this goroutine changes it
+	if s.halfClosing.Load() {
+		err = frame.ErrStopped
+		if s.up.writesForAcks0 { // only this goroutine changes it
 			s.client.Log().Warn("the broker's connection has ended; the messages of a client with acks=0 that were not written yet are lost")
 		}
 	}
 	s.logEnd(err)
 	if isEnd(err) {
-		s.out.clientEnds(s.out.arrived())
+		s.out.recordDisconnect(s.out.arrived())
 	}
 	s.reader.flush()
 	s.mu.Lock()
@@ -168,12 +169,12 @@ func (s *Session) logEnd(err error) {
 	}
 }
 
-// tearDown ends what is left of the session. For batches without an answer, it is unknown
+// tearDown ends what is left of the session. For batches without a response, it is unknown
 // whether they are stored.
 func (s *Session) tearDown() {
 	s.cancel()
 	s.unwatch()
-	s.out.clientEnds(anything) // first, since Close may write; see peer.Cut
+	s.out.recordDisconnect(allBytes) // first, since Close may write; see peer.Cut
 	s.socket.Close()
 	s.up.awaitRenewal()
 	s.reader.login.End()
@@ -189,13 +190,13 @@ func (s *Session) tearDown() {
 	s.mu.Unlock()
 	for _, p := range left {
 		s.pipe.Lost(&p.Request)
-		s.letGo(p)
+		s.release(p)
 	}
 	s.out.mu.Lock()
 	spent := s.out.spent
 	s.out.spent = nil
 	s.out.mu.Unlock()
-	s.letGoAll(spent)
+	s.releaseAll(spent)
 	s.pipe.Close()
 	s.reader.in.Drop()
 }

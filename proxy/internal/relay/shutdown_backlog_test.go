@@ -33,11 +33,11 @@ func TestShutdownUnderABacklog(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
 				broker := b.NewBroker()
 				addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-					answer := x.Forward()
+					response := x.Forward()
 					if x.Key == kmsg.Produce {
 						time.Sleep(tc.perRequest)
 					}
-					x.Answer(answer)
+					x.Answer(response)
 				}))
 				r := b.NewRigBefore(broker, []string{addr}, Patient)
 				c := r.DialAs(t, r.Addr().String(), "test")
@@ -65,11 +65,11 @@ func TestShutdownUnderABacklog(t *testing.T) {
 				go func() { ended <- r.Shutdown(within) }()
 				successes := int64(0)
 				for {
-					answer, err := ReadFrame(c.Conn)
+					response, err := ReadFrame(c.Conn)
 					if err != nil {
 						break
 					}
-					told, err := DecodeProduce(answer, int32(successes))
+					told, err := DecodeProduce(response, int32(successes))
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -82,9 +82,9 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	s := r.TheSession(t)
 	began := time.Now()
 	wait := beginShutdown(r, t)
-	Eventually(t, "nothing is read any more", s.Parting.Load)
+	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
 	for range 3 {
-		if err := c.SendQuietly(req); err != nil && time.Since(began) < relay.PartingFor {
+		if err := c.SendQuietly(req); err != nil && time.Since(began) < relay.HalfCloseTimeout {
 			t.Fatal(err)
 		}
 	}

@@ -73,7 +73,7 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 	ids := []int32{c.Send(fetch), c.Send(req)}
 	s := r.TheSession(t)
 	Eventually(t, "the success is written, behind data that the client has no room for", func() bool {
-		return s.Told() == 1
+		return s.Unconfirmed() == 1
 	})
 	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
@@ -145,14 +145,14 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	var hold atomic.Bool
 	release := make(chan struct{})
 	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		answer := x.Forward()
+		response := x.Forward()
 		if hold.Load() && x.Key == kmsg.Produce {
 			<-release
 		}
-		x.Answer(answer)
+		x.Answer(response)
 	}))
-	answer := sync.OnceFunc(func() { close(release) })
-	defer answer()
+	response := sync.OnceFunc(func() { close(release) })
+	defer response()
 	var gate sync.RWMutex
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) {
 		c.Network = func(addr string) (net.Listener, error) {
@@ -176,7 +176,7 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	gate.Lock()
 	open := sync.OnceFunc(gate.Unlock)
 	defer open()
-	answer()
+	response()
 	Eventually(t, "both answers are being written", func() bool { return s.Written.Load() > s.Taken.Load() })
 	r.WatchSessions()
 	ids = append(ids, c.Send(ProduceRequest(9, 1, Plain(0, "c", 7))), c.Send(ProduceRequest(9, 1, Plain(0, "d", 7))))
@@ -250,7 +250,7 @@ func TestUnreadSuccessOutlivesARestart(t *testing.T) {
 func TestClientThatStaysBehindIsDisconnected(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
-	wait.Quick(t, "the end of its session", 2*relay.PartingFor, func() time.Duration {
+	wait.Quick(t, "the end of its session", 2*relay.HalfCloseTimeout, func() time.Duration {
 		c := r.Dial(t)
 		c.Conn.(*net.TCPConn).SetReadBuffer(4096)
 		c.Send(r.AnswerFetches(1 << 20))

@@ -6,43 +6,43 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 )
 
-// A session stops reading at a shutdown, or if it is idle. It still handles what had arrived by then.
-// What a client sends later gets no answer, so the client sends it again. But a client that wants
-// no answer, or has closed its connection, sends nothing again: its requests are read to their end.
+// A session stops reading at a shutdown, or if it is idle. It still handles the requests that had arrived
+// by then. Later requests get no response, so the client sends them again. But a client that uses acks=0, or
+// has closed its connection, never retries. So all its requests are read.
 //
 // A shutdown has a deadline. A request that is in flight then may be stored, and its client would send
-// it again through another Oncegate. So a backlog is forwarded only while there is time for the answers.
-// The client gets no answer for the rest, and none of that is stored.
+// it again through another Oncegate. So a backlog is forwarded only while there is time for the responses.
+// The remaining requests get no response, and are not stored.
 
 const (
-	// maxBacklog limits what is read of such a client, in bytes. By default, its kernel holds at most
-	// half as much.
+	// maxBacklog limits how many bytes are read from a client that never retries. By default, its kernel
+	// holds at most half as much.
 	maxBacklog = 8 << 20
 	// tlsBuffer is more than TLS reads ahead, in bytes.
 	tlsBuffer = 64 << 10
 )
 
-// stopping is what the request goroutine knows since its reader was stopped.
+// stopping is the state of the request goroutine after its reader was stopped.
 type stopping struct {
-	whenCaughtUp bool // the reader is yet to be stopped
-	noticed      bool
+	whenCaughtUp bool // stop the reader as soon as no request waits
+	noticed      bool // afterStop has been called
 	arrived      int  // bytes that were unread then
-	told         bool // the client was told to send no more
+	halfClosed   bool // tellToStop has half-closed the connection
 }
 
 // drain is a shutdown that has a deadline. Its times are those of Clock.Now.
 type drain struct {
 	began, deadline int64
-	heard           int64 // the session's heard when it began
+	responseCount   int64 // the session's responseCount when it began
 }
 
-// Stop stops the reader for a shutdown, which ends the session at the deadline, unless that is zero. The
-// kernel may now take a backlog for a slow broker: with acks=0, what Oncegate still holds at its end is lost.
+// Stop stops the reader for a shutdown. The session ends at deadline, unless that is zero. From now on, the kernel
+// may buffer a backlog for a slow broker, since messages with acks=0 that Oncegate still holds at exit are lost.
 func (s *Session) Stop(deadline time.Time) {
 	if !deadline.IsZero() {
 		now := s.cfg.Clock.Now()
 		s.mu.Lock()
-		s.drain.Store(&drain{began: now, deadline: now + int64(time.Until(deadline)), heard: s.heard})
+		s.drain.Store(&drain{began: now, deadline: now + int64(time.Until(deadline)), responseCount: s.responseCount})
 		s.mu.Unlock()
 	}
 	s.reader.in.Stop()
@@ -51,7 +51,7 @@ func (s *Session) Stop(deadline time.Time) {
 	}
 }
 
-// isTooLate reports whether a shutdown has no time for another Produce request that wants an answer. The
+// isTooLate reports whether a shutdown has no time for another Produce request that wants a response. The
 // caller must then drop the request, and read no more. mu must not be held.
 func (s *Session) isTooLate() bool {
 	d := s.drain.Load()
@@ -61,26 +61,26 @@ func (s *Session) isTooLate() bool {
 	now := s.cfg.Clock.Now()
 	spent, left := now-d.began, d.deadline-now
 	s.mu.Lock()
-	withoutAcks := s.up.renewal.withoutAcks
-	// The answer takes as long as those before it have taken, or as the oldest request has waited.
-	wait := int64(s.pending.size+1) * (spent / max(1, s.heard-d.heard))
+	usesAcks0 := s.up.renewal.usesAcks0
+	// The response will take as long as the earlier ones took, or as long as the oldest request has waited.
+	wait := int64(s.pending.size+1) * (spent / max(1, s.responseCount-d.responseCount))
 	if s.pending.size > 0 {
 		wait = max(wait, now-s.pending.at(0).Since)
 	}
 	s.mu.Unlock()
-	// The broker may become slower. So half of all the time is kept back, and twice the wait.
+	// The broker may become slower. So keep half of the total time in reserve, and twice the expected wait.
 	if spent < left && 2*wait < left {
 		return false
 	}
-	if withoutAcks || s.client.Gone.Load() || s.hasClosed() {
+	if usesAcks0 || s.client.Gone.Load() || s.hasClosed() {
 		return false
 	}
 	s.client.Log().Info("DRAIN_TIMEOUT leaves no time for the rest of a client's backlog; it is not stored, and the client has to send it again")
 	return true
 }
 
-// afterStop is the frame.Reader's AfterStop.
-func (r *requests) afterStop(read int, midFrame bool) (more, wait bool) {
+// afterStop implements frame.Reader.AfterStop: it decides whether a stopped reader reads on.
+func (r *requestReader) afterStop(read int, midFrame bool) (more, wait bool) {
 	if !r.stop.noticed {
 		r.stop.noticed, r.stop.arrived = true, peer.Unread(r.s.socket)
 		if _, ok := r.s.socket.(peer.Handshaker); ok {
@@ -88,14 +88,14 @@ func (r *requests) afterStop(read int, midFrame bool) (more, wait bool) {
 		}
 	}
 	r.s.mu.Lock()
-	withoutAcks := r.s.up.renewal.withoutAcks
+	usesAcks0 := r.s.up.renewal.usesAcks0
 	r.s.mu.Unlock()
 	switch {
 	case r.s.client.Ctx.Err() != nil || read >= maxBacklog:
 		return false, false
-	case r.s.client.Gone.Load() && !r.stop.told || r.s.hasClosed():
+	case r.s.client.Gone.Load() && !r.stop.halfClosed || r.s.hasClosed():
 		return true, true
-	case withoutAcks:
+	case usesAcks0:
 		r.tellToStop()
 		return true, midFrame
 	}
@@ -108,22 +108,22 @@ func (s *Session) hasClosed() bool {
 	return end.Closed
 }
 
-// tellToStop closes Oncegate's half of a connection whose client wants no answers. Most clients then
-// close theirs, and keep their next batches for another connection. It waits while answers are due.
-func (r *requests) tellToStop() {
+// tellToStop half-closes the connection of a client with acks=0. Most clients then close their side, and
+// keep their next batches for another connection. It does nothing while the client still waits for responses.
+func (r *requestReader) tellToStop() {
 	half, ok := r.s.socket.(peer.HalfCloser)
-	if !ok || r.stop.told || r.s.out.produced.Load() {
+	if !ok || r.stop.halfClosed || r.s.out.produced.Load() {
 		return
 	}
 	r.s.mu.Lock()
 	for i := range r.s.pending.size {
-		ok = ok && r.s.pending.at(i).silent()
+		ok = ok && r.s.pending.at(i).isInternal()
 	}
 	r.s.mu.Unlock()
 	if ok {
-		r.stop.told = true
+		r.stop.halfClosed = true
 		r.s.out.flush()
-		r.s.out.clientEnds(anything)
+		r.s.out.recordDisconnect(allBytes)
 		half.CloseWrite()
 	}
 }

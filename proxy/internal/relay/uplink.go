@@ -25,12 +25,12 @@ type uplink struct {
 	gaveUp   atomic.Bool // the broker has been silent for too long; see watchdog.go
 
 	// Guarded by the session's mu.
-	unsent  [][]byte // requests that are gathered but not written yet
-	unheard bool     // the last forwarded request gets no answer (acks=0)
-	// standsIn is set while Oncegate writes for a client with acks=0, and does what that client would not. It
-	// stays set while more requests wait.
-	standsIn bool
-	renewal  renewal
+	unsent      [][]byte // requests that are buffered but not written yet
+	lastIsAcks0 bool     // the last forwarded request gets no response (acks=0)
+	// writesForAcks0 is set while Oncegate checks and writes the batches of a client with acks=0. It then
+	// waits and retries, which that client would not do. It stays set while more requests wait.
+	writesForAcks0 bool
+	renewal        renewal
 }
 
 // chanMutex may be held while waiting for the network or a timer. It is a channel, so that the clock
@@ -40,14 +40,14 @@ type chanMutex chan struct{}
 func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
-// follow records that p is to be written upstream behind the earlier requests; the session's mu is held.
-func (u *uplink) follow(p *pending) {
+// noteForwarded records that p will be written upstream after the earlier requests; the session's mu is held.
+func (u *uplink) noteForwarded(p *pending) {
 	u.renewal.unwritten++
 	p.forwarded = u.s.cfg.Clock.Now()
-	p.behindUnheard, u.unheard = u.unheard, false
+	p.afterAcks0, u.lastIsAcks0 = u.lastIsAcks0, false
 }
 
-// flush writes the gathered requests. It does not report a failed write. The answer
+// flush writes the buffered requests. It does not report a failed write. The response
 // goroutine notices that the connection has ended, and only it decides whether the requests
 // are sent again.
 func (u *uplink) flush() {
@@ -74,10 +74,10 @@ func (u *uplink) flush() {
 	}
 }
 
-// have makes sure that there is an upstream connection before a batch is decided on.
-// Then it is known which cluster the connection leads to, and whether the broker may have
-// another log.
-func (u *uplink) have() error {
+// ensureConnected makes sure that there is an upstream connection before a batch is decided on.
+// Only then does Oncegate know which cluster the connection leads to, and whether the broker's
+// log may have changed.
+func (u *uplink) ensureConnected() error {
 	if u.current() != nil {
 		return nil
 	}
@@ -103,8 +103,8 @@ func (u *uplink) connectOnce() error {
 		}
 		u.s.client.Log().Log(level, "can't connect to the broker; closed the client's connection", zap.Error(err))
 	}
-	// The client gets a reset, as from a broker that is down. If its connection ended in order
-	// before the first answer, some clients would report a wrong configuration.
+	// The client gets a reset, as from a broker that is down. After a normal close before the first
+	// response, some clients would report a wrong configuration.
 	peer.Reset(u.s.socket)
 	u.s.Kill()
 	return err
@@ -128,7 +128,7 @@ func (u *uplink) connect() error {
 	u.adopt(up, ends)
 	u.s.mu.Unlock()
 	u.done = make(chan struct{})
-	a := &answers{s: u.s}
+	a := &responseReader{s: u.s}
 	go a.read()
 	return nil
 }
@@ -145,13 +145,14 @@ func (u *uplink) written() iter.Seq[*pending] {
 	return func(yield func(*pending) bool) {
 		left := -u.renewal.unwritten
 		for i := range u.s.pending.size {
-			if u.s.pending.at(i).reply != replyLocal {
+			if u.s.pending.at(i).handling != handleLocal {
 				left++
 			}
 		}
 		for i := 0; left > 0; i++ {
-			if p := u.s.pending.at(i); p.reply != replyLocal {
-				if left--; !yield(p) {
+			if p := u.s.pending.at(i); p.handling != handleLocal {
+				left--
+				if !yield(p) {
 					return
 				}
 			}

@@ -1,8 +1,8 @@
 package relay
 
-// Watch does what a session needs once a second. It closes connections that are idle or hold others up,
-// and frees the memory of answered requests. scarce and crowded say whether others wait for
-// Config.Budget and for Config.Room.
+// Watch must be called once a second. It closes connections that are idle or block others, and frees the
+// memory of answered requests. scarce says whether others wait for Config.Budget, and crowded says the
+// same for Config.Room.
 func (s *Session) Watch(now int64, scarce, crowded bool) {
 	s.watchLate(now)
 	s.watchBroker(now, scarce)
@@ -10,10 +10,10 @@ func (s *Session) Watch(now int64, scarce, crowded bool) {
 	s.pace.Watch(s.socket, now)
 }
 
-// silence is the time since which an upstream connection has sent nothing.
+// silence records since when an upstream connection has sent nothing.
 type silence struct {
-	heard int64 // the session's heard when it was last checked
-	since int64
+	responseCount int64 // the session's responseCount at the last check
+	since         int64
 }
 
 // watchBroker closes an upstream connection that has been silent for longer than GiveUp, if its
@@ -25,8 +25,8 @@ func (s *Session) watchBroker(now int64, scarce bool) {
 	limit := now - int64(s.cfg.GiveUp)
 	s.mu.Lock()
 	ending := s.isFinished() // only the end of the connection is missing; see peer.EndRequests
-	if s.heard != s.silence.heard || s.pending.size == 0 && !ending || s.awaitsRoom.Load() {
-		s.silence = silence{s.heard, now}
+	if s.responseCount != s.silence.responseCount || s.pending.size == 0 && !ending || s.awaitsRoom.Load() {
+		s.silence = silence{s.responseCount, now}
 	}
 	silent := s.silence.since < limit
 	old := s.pending.size > 0 && s.pending.at(0).Since < limit
@@ -40,7 +40,7 @@ func (s *Session) watchBroker(now int64, scarce bool) {
 	s.out.lookForEnd(now, false)
 	switch {
 	case crowds && (!owes || s.up.gaveUp.Load()):
-		// A client that reads no answers must not hold memory that others wait for. Closing its
+		// A client that reads no responses must not hold memory that others wait for. Closing its
 		// upstream connection doesn't end such a session.
 		s.Kill()
 	case owes && (over || crowds || s.client.Gone.Load()) && up != nil && s.up.gaveUp.CompareAndSwap(false, true):
@@ -48,7 +48,7 @@ func (s *Session) watchBroker(now int64, scarce bool) {
 	}
 }
 
-// holdsMemory reports whether a request from before the given time holds memory of the budget;
+// holdsMemory reports whether a request that came before the given time holds memory of the budget;
 // mu is held.
 func (s *Session) holdsMemory(before int64) bool {
 	for i := range s.pending.size {
@@ -60,29 +60,29 @@ func (s *Session) holdsMemory(before int64) bool {
 }
 
 // watchClient closes a client's connection that is idle. If others wait for the room that its
-// answers take (crowded), it also closes one that reads nothing.
+// responses take (crowded), it also closes one that reads nothing.
 func (s *Session) watchClient(now int64, crowded bool) {
 	s.mu.Lock()
-	idle, told := s.isIdle(now), s.out.told.size
+	idle, unconfirmed := s.isIdle(now), s.out.unconfirmed.size
 	s.mu.Unlock()
 	switch {
 	case crowded && s.readsNothing(now):
 		s.Kill()
-	case idle && s.idledOut: // it was stopped before, but does not read its answers
+	case idle && s.idledOut: // it was stopped before, but does not read its responses
 		s.Kill()
 	case idle:
 		s.client.Log().Debug("closed an idle client connection")
 		s.idledOut = true
 		s.reader.in.Stop() // requests that have arrived are still handled
-	case s.isAstray():
+	case s.hasStaleMetadata():
 		s.reader.in.Stop()
 	}
-	if told > 0 {
+	if unconfirmed > 0 {
 		s.out.forgetArrived()
 	}
 }
 
-// quiet is the time since which a client has sent no request and waits for no answer.
+// quiet records since when a client has sent no request and has waited for no response.
 type quiet struct {
 	reads int64 // the session's reads when it was last checked
 	since int64
@@ -101,18 +101,18 @@ func (s *Session) isIdle(now int64) bool {
 	return limit > 0 && now-s.quiet.since > int64(limit)
 }
 
-// isAstray reports whether the session has to end, since it may lead to another broker than its
-// client thinks. That is also so if it came through a spare listener, and that is gone by now.
-func (s *Session) isAstray() bool {
+// hasStaleMetadata reports whether the session has to end, since it may lead to another broker than its
+// client thinks. It also returns true if the session came through a spare listener that has closed since.
+func (s *Session) hasStaleMetadata() bool {
 	if e := s.client.Endpoint; e.Spare != 0 {
 		return s.cfg.Listeners.HasClosed(e)
 	}
 	if s.redirected || !s.cfg.Listeners.IsStuck(s.client.Digest(), s.socket, s.client.Link) {
 		return false
 	}
-	// With acks=0, a broker closes the connection itself if it refuses a batch. Closing a good one
-	// could lose records.
+	// With acks=0, a broker closes the connection itself if it refuses a batch. Closing a working
+	// connection could lose records.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.up.unheard
+	return !s.up.lastIsAcks0
 }

@@ -191,7 +191,7 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	r := NewRig(t, ByHeader)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if r.Broker.KeepControl(); len(r.Notices()) == 0 {
-			time.Sleep(coalesce.BehindFor / 20) // the broker is far away
+			time.Sleep(coalesce.LagNoticeAfter / 20) // the broker is far away
 		}
 		return nil, nil, false
 	})

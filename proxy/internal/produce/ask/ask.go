@@ -1,5 +1,5 @@
-// Package ask puts Oncegate's own questions to a broker. They go over a client's upstream connection,
-// between its requests, and the client does not see the answers.
+// Package ask sends Oncegate's own requests to a broker. They go over a client's upstream connection,
+// between the client's requests, and the client does not see the responses.
 //
 // If the client has logged in to the broker itself, this is the only way to ask a broker
 // anything: the request then runs with the client's rights. So Oncegate gets producer ids and
@@ -27,7 +27,7 @@ type Config struct {
 	unstamped notices.Once
 }
 
-// HasUnstamped reports whether the brokers have refused stamps to any connection.
+// HasUnstamped reports whether the brokers have refused a request that stamps need, on any connection.
 func (c *Config) HasUnstamped() bool { return c.unstamped.Any() }
 
 // Broker asks the broker of one connection. Only the goroutine that reads the requests may ask.
@@ -38,11 +38,11 @@ type Broker struct {
 	view   *step.View // the request that is being decided on
 
 	logs           kafkalog.ClientConn
-	confirmed      map[uint32]struct{} // see ConfirmTopics; by handle
-	rights         map[uint32]access   // by handle
-	doubts         atomic.Bool         // see Doubt
-	justConfirmed  []string            // see JustConfirmed
-	once           map[string]answer   // see Once; by the request's bytes
+	confirmed      map[uint32]struct{}      // see ConfirmTopics; by the topic's handle in Client.Topics
+	rights         map[uint32]access        // by the topic's handle
+	doubts         atomic.Bool              // see Doubt
+	justConfirmed  []string                 // see JustConfirmed
+	once           map[string]awaitResponse // see Once; by the request's bytes
 	loginConfirmed bool
 	unstampable    atomic.Bool
 	former         formerLeader
@@ -54,14 +54,14 @@ func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.logs.Ask = b.SendIfOffered
 }
 
-// answer waits for the answer to a request that has been sent.
-type answer = func() (kmsg.Response, error)
+// awaitResponse waits for the response to a request that has been sent.
+type awaitResponse = func() (kmsg.Response, error)
 
-// Send sends a request, and decodes the answer.
+// Send sends a request, and decodes the response.
 func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) { return b.post(req)() }
 
-// post is Send for a caller that waits later.
-func (b *Broker) post(req kmsg.Request) answer {
+// post sends a request, and returns a function that waits for the response.
+func (b *Broker) post(req kmsg.Request) awaitResponse {
 	await := b.conn.RoundTrip(req)
 	return func() (kmsg.Response, error) {
 		a, err := await()
@@ -77,7 +77,7 @@ func (b *Broker) post(req kmsg.Request) answer {
 	}
 }
 
-// SendIfOffered is Send. It refuses a request that the broker doesn't know, where the broker
+// SendIfOffered calls Send, but refuses a request that the broker doesn't support, since the broker
 // would close the connection. It answers ApiVersions with what Newest has learnt.
 func (b *Broker) SendIfOffered(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := b.checkOffered(req); err != nil {
@@ -97,14 +97,14 @@ func (b *Broker) checkOffered(req kmsg.Request) error {
 	return err
 }
 
-// Once sends a request, unless an equal one was sent by Once for the same request of the client. So a question can
-// be asked ahead of time, together with others.
-func (b *Broker) Once(req kmsg.Request) (await answer) {
+// Once sends a request, unless Once has sent an equal one for the same request of the client. So a request can
+// be sent ahead of time, together with others.
+func (b *Broker) Once(req kmsg.Request) (await awaitResponse) {
 	if err := b.checkOffered(req); err != nil {
 		return func() (kmsg.Response, error) { return nil, err }
 	}
 	if b.once == nil {
-		b.once = make(map[string]answer)
+		b.once = make(map[string]awaitResponse)
 	}
 	text := string(wire.AppendRequest(nil, 0, "", req))
 	if b.once[text] == nil {
@@ -117,7 +117,7 @@ func (b *Broker) Once(req kmsg.Request) (await answer) {
 const ErrNotOffered = sarama.ErrUnsupportedVersion
 
 // Newest returns the newest version of a request that the broker accepts, −1 if it doesn't know
-// the request. Then it would close the connection. The answer is kept until a connection to the
+// the request. Then it would close the connection. The response is kept until a connection to the
 // broker breaks.
 func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	leader, known := b.client.Endpoint.Leader(), b.client.Endpoint.Versions.Load()
@@ -134,7 +134,7 @@ func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	return -1, nil
 }
 
-// Produce sends a batch for partition i in a request of Oncegate's own. await waits for the answer, which
+// Produce sends a batch for partition i in a request of Oncegate's own. await waits for the response, which
 // has one partition.
 func (b *Broker) Produce(i int, batch []byte) (await func() (*kmsg.ProduceResponse, error)) {
 	part := &b.view.Partitions[i]

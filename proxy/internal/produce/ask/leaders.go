@@ -12,26 +12,26 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it costs a producer id,
-// and its retry has to be settled. Oncegate therefore sends nothing more of that partition. The batches that have
-// arrived by then get the same answer at once, so that their client can retry them all in order. For later ones, it
-// asks the broker first. A batch that is never sent leaves nothing in doubt.
+// NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it retires a producer id,
+// and its retry has to be resolved. Oncegate therefore sends no more batches of that partition to this broker. The
+// batches that have arrived by then get the same error at once, so that their client can retry them all in order.
+// For later batches, Oncegate asks the broker first. A batch that is never sent leaves nothing in doubt.
 
 // formerLeader holds the partitions that the broker may no longer lead.
 type formerLeader struct {
 	any atomic.Bool
 
 	mu sync.Mutex
-	// until has the last step.Client.Round for which the broker's word holds. That is the round of the requests
-	// that had arrived by then.
+	// until has the last step.Client.Round in which the broker's error still applies. That is the round of the
+	// requests that had arrived when the error came.
 	until map[topics.Partition]uint64
 }
 
 // maxMoved is how many such partitions a connection remembers.
 const maxMoved = 10_000
 
-// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it,
-// before the client can have that answer.
+// DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it.
+// It must be called before the client gets that response.
 func (b *Broker) DoubtLeader(at topics.Partition) {
 	round := b.client.Round.Load()
 	if b.conn.HasUnread() {
@@ -70,7 +70,7 @@ func (f *formerLeader) lookUp(at topics.Partition) (until uint64, doubted bool) 
 	return until, doubted
 }
 
-// askDoubted asks about all doubted partitions at once. It forgets those that the broker does not disown.
+// askDoubted asks about all doubted partitions at once. It keeps only those that get NOT_LEADER_OR_FOLLOWER again.
 func (b *Broker) askDoubted() {
 	f := &b.former
 	var all []topics.Partition
@@ -98,7 +98,7 @@ func (b *Broker) askDoubted() {
 }
 
 // LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that. The
-// result lacks the partitions for which there is no answer.
+// result lacks the partitions for which there is no response.
 func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition {
 	const earliest = -2
 	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {

@@ -13,14 +13,14 @@ import (
 )
 
 // Oncegate answers some batches itself, and no broker checks who has sent those. So it asks whether the
-// connection's user may write. An answer about a topic lists the user's rights (KIP-430). Not every
-// service lists them, or lists them correctly. So a refusal is always the answer to a Produce request.
+// connection's user may write. A Metadata response lists the user's rights (KIP-430). Not every service
+// lists them, or lists them correctly. So Oncegate refuses a batch only after the broker has refused a Produce request.
 
 // right is what the broker has last said about an operation on a topic.
 type right uint8
 
 const (
-	untold right = iota
+	unknown right = iota
 	granted
 	unlisted // the user's rights lack it
 )
@@ -28,12 +28,12 @@ const (
 // rights lists the operations that a user may do, one bit for each.
 type rights int32
 
-// to returns the right to an operation. Who gets a list may describe the topic, so a list without that says
-// nothing.
+// to returns the right to an operation. A user who gets a list may always describe the topic. So a list
+// without DESCRIBE is not valid, and says nothing.
 func (operations rights) to(op kmsg.ACLOperation) right {
 	switch {
 	case operations < 0 || operations&(1<<kmsg.ACLOperationDescribe) == 0:
-		return untold
+		return unknown
 	case operations&(1<<op) == 0:
 		return unlisted
 	}
@@ -51,12 +51,12 @@ func (b *Broker) noteRights(topic uint32, all rights) {
 	b.rights[topic] = access{all.to(kmsg.ACLOperationWrite), all.to(kmsg.ACLOperationRead)}
 }
 
-// ListsRead reports whether the broker has listed the right to read batch i's topic. told is false if it has
-// given no list.
-func (b *Broker) ListsRead(i int) (listed, told bool) {
+// ListsRead reports whether the broker has listed the right to read batch i's topic. hasList is false if it
+// has sent no list.
+func (b *Broker) ListsRead(i int) (listed, hasList bool) {
 	part := &b.view.Partitions[i]
 	r := b.rights[b.client.Topics.Known(part.Topic, part.TopicID)].read
-	return r == granted, r != untold
+	return r == granted, r != unknown
 }
 
 // Refusal is the error with which the broker answers every batch of this connection for a partition.
@@ -72,7 +72,7 @@ func (r Refusal) Error() string {
 // Doubt makes MayWrite ask again. Any goroutine may call it.
 func (b *Broker) Doubt() { b.doubts.Store(true) }
 
-// MayWrite is Verify, unless the broker has granted the right in this connection before.
+// MayWrite calls Verify, unless the broker has granted the right in this connection before.
 func (b *Broker) MayWrite(i int) error {
 	if b.doubts.Load() && b.doubts.Swap(false) {
 		clear(b.rights)
@@ -86,8 +86,8 @@ func (b *Broker) MayWrite(i int) error {
 }
 
 // Verify asks for the id of batch i's topic as Topics does, and whether the connection's user may write
-// to it. If not, the error is a Refusal. Oncegate's own user is believed to have a right that the broker
-// does not tell.
+// to it. If not, the error is a Refusal. If the broker lists no rights, Verify assumes that Oncegate's
+// own user may write.
 func (b *Broker) Verify(i int) error {
 	part := &b.view.Partitions[i]
 	var err error
@@ -99,7 +99,7 @@ func (b *Broker) Verify(i int) error {
 	switch r := b.rights[topic].write; {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		delete(b.rights, topic)
-	case err != nil, r == granted, r == untold && !b.client.SASLPassthrough.Load():
+	case err != nil, r == granted, r == unknown && !b.client.SASLPassthrough.Load():
 		return err
 	}
 	if refused := b.TryWriting(i); refused != nil || err != nil {
@@ -111,7 +111,7 @@ func (b *Broker) Verify(i int) error {
 	return nil
 }
 
-// TryWriting sends no records to batch i's partition. A broker checks the user's right first, and then
+// TryWriting sends a Produce request without records to batch i's partition. A broker checks the right first, and then
 // complains that the batch is missing. Any other error is returned as a Refusal.
 func (b *Broker) TryWriting(i int) error {
 	resp, err := b.Produce(i, []byte{})()

@@ -17,11 +17,11 @@ import (
 // ErrUnstampable means that a request is forwarded without stamps.
 var ErrUnstampable = errors.New("the brokers give no producer ids")
 
-// Unstampable reports whether the broker has refused what stamps need. Then the connection's batches
-// pass as they come.
+// Unstampable reports whether the broker has refused a request that stamps need. Then the connection's
+// batches are forwarded unchanged.
 func (b *Broker) Unstampable() bool { return b.unstampable.Load() }
 
-// StopStamping makes the session's further batches pass as they come.
+// StopStamping makes the session forward its further batches unchanged.
 func (b *Broker) StopStamping(why string) {
 	b.unstampable.Store(true)
 	b.NoteUnstampable(fmt.Errorf("%w: %s", upstream.ErrNoProducerIDs, why))
@@ -34,8 +34,8 @@ func (b *Broker) NoteUnstampable(err error) {
 	}
 }
 
-// CheckForStamps makes sure that the broker knows what Oncegate has to ask it with the client's
-// login.
+// CheckForStamps checks that the broker supports the requests that Oncegate has to send with the client's
+// login. If not, it calls StopStamping.
 func (b *Broker) CheckForStamps() error {
 	initProducerID, err := b.Newest(kmsg.InitProducerID)
 	if err != nil {
@@ -68,9 +68,9 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 	deadline := time.Now().Add(b.cfg.GiveUp)
 	var pauses backoff.Pauses
 	for {
-		asked := time.Now()
+		sentAt := time.Now()
 		resp, err := b.Send(kmsg.NewPtrInitProducerIDRequest())
-		b.client.Endpoint.InitProducerIDBreaker.Note(asked, err == nil)
+		b.client.Endpoint.InitProducerIDBreaker.Note(sentAt, err == nil)
 		if err != nil {
 			return 0, 0, err
 		}

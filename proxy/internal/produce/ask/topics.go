@@ -102,17 +102,17 @@ const WithTopicIDs = 10
 // ErrNoTopic means that a topic does not exist.
 var ErrNoTopic = errors.New("there is no such topic")
 
-// Topics asks for the ids of topics. The session's topics learn them. It asks the broker that the
+// Topics asks for the ids of topics, and records them in Client.Topics. It asks the broker that the
 // session writes to: another one may not know yet that a topic was deleted and created again.
 func (b *Broker) Topics(names ...string) error {
-	passed, cluster := b.client.SASLPassthrough.Load(), b.cfg.Cluster
-	if !passed && cluster.Guarded() {
+	passthrough, cluster := b.client.SASLPassthrough.Load(), b.cfg.Cluster
+	if !passthrough && cluster.Guarded() {
 		return nil
 	}
 	for _, name := range names {
 		cluster.Watch(name)
 	}
-	if !passed {
+	if !passthrough {
 		if v, err := b.Newest(kmsg.Metadata); v < WithTopicIDs {
 			return err
 		}
@@ -138,7 +138,7 @@ func (b *Broker) Topics(names ...string) error {
 		case t.ErrorCode == wire.TopicAuthorizationFailed:
 			missing = sarama.ErrTopicAuthorizationFailed
 		case t.ErrorCode != wire.None || t.Topic == nil:
-		case t.TopicID == [16]byte{} && passed:
+		case t.TopicID == [16]byte{} && passthrough:
 			b.StopStamping("they have no topic ids, so Oncegate needs a login of its own (UPSTREAM_SASL_MECHANISM)")
 			return ErrUnstampable
 		default:
@@ -172,7 +172,7 @@ func (b *Broker) NameOf(part *wire.ProducePartition) (name string, err error) {
 }
 
 // askNames asks for the names of topics whose ids a client knows, and Oncegate doesn't. That
-// happens after a start of Oncegate. The session's topics learn them.
+// happens after a start of Oncegate. It records the names in Client.Topics.
 func (b *Broker) askNames(ids [][16]byte) (names []string, err error) {
 	resp, err := b.Send(upstream.AboutTopics(upstream.AcceptsIDs, nil, ids...))
 	if err != nil {

@@ -233,9 +233,9 @@ func TestPartsThatTheBrokerBlamesAreTakenOutAtOnce(t *testing.T) {
 		var offsets []int64
 		var blamed []int32
 		for i, req := range all {
-			told := c.Receive(req, c.Next-int32(len(all)-1-i)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-			offsets = append(offsets, max(-1, told.BaseOffset)-int64(told.ErrorCode))
-			for _, e := range told.ErrorRecords {
+			resp := c.Receive(req, c.Next-int32(len(all)-1-i)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			offsets = append(offsets, max(-1, resp.BaseOffset)-int64(resp.ErrorCode))
+			for _, e := range resp.ErrorRecords {
 				blamed = append(blamed, e.RelativeOffset)
 			}
 		}
@@ -355,7 +355,7 @@ func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	r := NewStrictRig(t, len(all[0].Topics[0].Partitions[0].Records), withoutRules)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if len(r.Notices()) == 0 {
-			time.Sleep(coalesce.BehindFor / 20)
+			time.Sleep(coalesce.LagNoticeAfter / 20)
 		}
 		return nil, nil, false
 	})

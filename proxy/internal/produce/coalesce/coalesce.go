@@ -1,15 +1,15 @@
 // Package coalesce joins the Produce requests of a connection that have had to wait.
 //
 // Oncegate has only a few batches of a partition in flight, and a request may cost round trips of its own:
-// to the store, for a producer id, or for a question about a retry. Some clients send hundreds of requests
-// without waiting for an answer. One after the other, these would fall further and further behind. So the
-// requests that have arrived meanwhile become one request, with one batch for each partition, and that takes
-// the usual way. Its answer is split into theirs. internal/joinplan has the rules.
+// to the store, for a producer id, or to look up a retry. Some clients send hundreds of requests without
+// waiting for a response. If these were handled one after the other, the delay would keep growing. So the
+// requests that have arrived meanwhile are joined into one request, with one batch for each partition. It goes
+// through the pipeline like any other, and its response is split into theirs. internal/joinplan has the rules.
 //
 // A request that need not wait is forwarded as it is. Nothing is sent while a joined request is in flight:
 // if the broker refuses it, its parts are written again, and no later batch may overtake them.
 //
-// The times in this package only say how many requests are taken. No answer depends on them.
+// The times in this package only control how many requests are joined. No response depends on them.
 package coalesce
 
 import (
@@ -29,7 +29,7 @@ type Request struct {
 	Header        wire.RequestHeader
 	Frame         []byte
 	Chunk         *frame.Chunk // holds Frame, unless it is nil
-	Cost          int64        // what it has of the memory budget
+	Cost          int64        // bytes that it holds of the memory budget
 	WantsResponse bool
 
 	Group     *step.Group // see step.Request
@@ -39,25 +39,25 @@ type Request struct {
 
 const (
 	maxRequests = 8192
-	maxRecords  = 8192      // with ids; a store has two seconds to answer for them
+	maxRecords  = 8192      // records with ids; a store has two seconds to answer for them
 	maxBytes    = 256 << 10 // of a joined batch; Kafka's default limit is four times as much
-	// It is quicker to have larger requests in flight one by one than to wait for a few that are joined.
+	// Requests above maxSmall bytes are quicker in flight one by one than joined in small groups.
 	maxSmall    = maxBytes / produce.MaxInFlight
 	maxGathered = 4 << 20 // bytes of all requests
 	// Compressing again must take less time than it saves. So a joined batch may have minCompressed bytes,
 	// or as many as the slowest codec makes within a round trip.
 	minCompressed  = 4 << 10
 	bytesPerSecond = 4 << 20
-	// From a round trip of minFar on, more batches in flight are worth their producer ids.
-	minFar = 10 * time.Millisecond
-	// restFor is how many requests go alone after a gathering in which no group has answered anything.
-	restFor   = 32
-	maxTopics = 100 // whose limits of size a connection remembers
+	// If a round trip takes at least minSlowTrip, more batches in flight are worth the extra producer ids.
+	minSlowTrip = 10 * time.Millisecond
+	// pauseRequests is how many requests are not joined after an attempt in which no group has answered anything.
+	pauseRequests = 32
+	maxTopics     = 100 // topics whose size limit a connection remembers
 )
 
-// Writer takes the Produce requests of one connection.
+// Writer routes the Produce requests of one connection, and joins them where that helps.
 type Writer struct {
-	// Route sends a request on its way that the pipeline has read, and gives its Cost back in the end.
+	// Route sends a request that the pipeline has read. It releases the request's Cost, now or later.
 	Route  func(Request) error
 	Memory *intake.Reader
 	In     *frame.Reader
@@ -67,10 +67,10 @@ type Writer struct {
 	tooLarge   map[topic]int // bytes of the last joined batch that was too large
 	decision   time.Duration // how long the last request with ids took until it went upstream
 	trip       time.Duration // how long the broker took for the last request that was waited for
-	spare      time.Duration // what is left of a group's trip, less the decisions since; so one slow answer doesn't count for ever
-	answered   time.Time     // when the client last got answers for which it has had to wait
+	spare      time.Duration // a group's trip minus the decisions since, so that one slow response doesn't count for ever
+	answered   time.Time     // when the client last got responses for which it has had to wait
 	hadBacklog bool          // the client does not limit its requests in flight
-	rests      int
+	paused     int           // how many more requests are routed without joining; see pauseRequests
 	lag        lag
 }
 
@@ -84,10 +84,10 @@ func (c *Writer) Write(first Request) error {
 		c.lag = lag{}
 		return c.Route(first)
 	}
-	if c.rests > 0 {
-		c.rests--
+	if c.paused > 0 {
+		c.paused--
 		c.watchLag(blocked, first.WantsResponse)
-		return c.alone(first)
+		return c.routeAlone(first)
 	}
 	trip, full, err := c.Pipe.AwaitTurn()
 	if err != nil {
@@ -108,14 +108,14 @@ func (c *Writer) Write(first Request) error {
 	case serial, (blocked || trip > 0) && len(first.Frame) <= maxSmall:
 		return c.gather(first, idempotent, serial, full)
 	case joining == produce.ByIDs:
-		return c.alone(first)
+		return c.routeAlone(first)
 	}
 	return c.Route(first)
 }
 
 // widen allows more batches in flight, for a client whose large batches wait for round trips.
 func (c *Writer) widen() {
-	if c.trip >= minFar {
+	if c.trip >= minSlowTrip {
 		c.Pipe.ProducerIDs().Widen()
 	}
 }
@@ -126,7 +126,7 @@ func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
 	var until time.Time
 	patience := min(c.trip/16, 2*time.Millisecond)
 	if idempotent && patience > 250*time.Microsecond {
-		// Such a client has few requests in flight. It sends the next as soon as it has an answer.
+		// Such a client has few requests in flight. It sends the next as soon as it has a response.
 		until = c.answered.Add(patience)
 	}
 	if first.Chunk != nil {
@@ -135,11 +135,11 @@ func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
 	}
 	if c.In.Ahead(frame.LengthPrefix, until) == nil {
 		c.lag = lag{}
-		defer c.Client.Conn.FlushRequests() // the reader may have let go of the chunk
-		return c.alone(first)
+		defer c.Client.Conn.FlushRequests() // the reader may have released the chunk
+		return c.routeAlone(first)
 	}
 	w := &waiting{Writer: c, serial: serial}
-	defer w.letGo()
+	defer w.release()
 	w.add(first)
 	size := len(first.Frame)
 	for len(w.requests) < maxRequests && size < maxGathered {
@@ -161,8 +161,8 @@ func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
 	return w.routeAll()
 }
 
-// alone routes a request that the pipeline has read, and measures how long that takes.
-func (c *Writer) alone(r Request) error {
+// routeAlone routes a request that the pipeline has read, and measures how long that takes.
+func (c *Writer) routeAlone(r Request) error {
 	began := time.Now()
 	err := c.Route(r)
 	c.decision = time.Since(began)
@@ -170,7 +170,7 @@ func (c *Writer) alone(r Request) error {
 	return err
 }
 
-// take returns the next request if it has arrived, and may join.
+// take returns the next request if it has arrived and may be joined.
 func (w *waiting) take(until time.Time) (next Request, ok bool) {
 	head := w.In.Ahead(frame.LengthPrefix+4, until)
 	first := w.requests[0]
@@ -181,7 +181,7 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 	if size < wire.MinFrame || size > min(maxBytes, w.In.Most()) || !w.Memory.TakeIfPlenty(int64(size)) {
 		return next, false
 	}
-	w.lent = int64(size) // the reader keeps what it has of the frame
+	w.reserved = int64(size) // the reader keeps a partly read frame in memory
 	request := w.In.Ahead(frame.LengthPrefix+size, time.Time{})
 	if request == nil {
 		return next, false
@@ -190,8 +190,8 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 	if !ok || !isAlike(view, &first.view) || !w.Memory.TakeIfPlenty(more) {
 		return next, false
 	}
-	next = Request{Header: view.Header, Cost: w.lent + more, WantsResponse: first.WantsResponse}
-	w.lent = 0
+	next = Request{Header: view.Header, Cost: w.reserved + more, WantsResponse: first.WantsResponse}
+	w.reserved = 0
 	next.Frame, next.Chunk, _ = w.In.Whole(size)
 	return next, true
 }

@@ -6,28 +6,28 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 )
 
-// BehindFor is how long a client's requests may wait without a break before Oncegate says so.
-const BehindFor = 5 * time.Second
+// LagNoticeAfter is how long a client's requests may wait without a break before Oncegate raises a notice.
+const LagNoticeAfter = 5 * time.Second
 
-// minDelays is how many requests must have been held up by then. One slow answer is no backlog.
+// minDelays is how many requests must have been held up by then. One slow response is no backlog.
 const minDelays = 10
 
 var (
-	fallsBehind = notices.Notice{
+	lagNotice = notices.Notice{
 		What:   "a client sends faster than Oncegate can write for it, and its messages wait longer and longer; each round trip to Kafka or the store takes only so many batches of a partition",
 		Remedy: "if Kafka itself keeps up, use more partitions, or let the client send larger batches (linger.ms, batch.size)",
 	}
-	fallsBehindUnheard = notices.Notice{
-		What:   "a client with acks=0 sends faster than its ids can be checked, one request for each round trip; its messages are stored later and later",
+	lagNoticeAcks0 = notices.Notice{
+		What:   "a client with acks=0 sends faster than its ids can be checked; each request takes a round trip, so its messages are stored later and later",
 		Remedy: "let the client send larger batches (linger.ms)",
 	}
 )
 
-// lag is how long a client has been ahead.
+// lag records how long a client's requests have been waiting without a break.
 type lag struct {
-	since  int64 // when no request waited any more, by Clock.Now; 0 if it is not ahead
+	since  int64 // when no request waited for the last time, by Clock.Now; 0 if there is no backlog
 	delays int   // requests that were held up since
-	last   int64 // when the last of them was
+	last   int64 // when the last of them was held up
 }
 
 // watchLag is called before a request is routed. blocked reports whether the last one was held up.
@@ -41,19 +41,19 @@ func (c *Writer) watchLag(blocked, wantsResponse bool) {
 	}
 }
 
-// noteDelay counts a request that has waited for others, and says so if the client has been ahead for long.
+// noteDelay counts a request that has waited for others. It raises a notice if the backlog has lasted long.
 func (c *Writer) noteDelay(wantsResponse bool) {
 	now := c.Client.Common.Clock.Now()
-	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(BehindFor) { // a single hang is no backlog, and neither is a pause
+	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(LagNoticeAfter) { // a single hang is no backlog, and neither is a pause
 		c.lag = lag{since: now}
 	}
 	c.lag.last = now
 	c.lag.delays++
 	switch {
-	case c.lag.delays < minDelays || now-c.lag.since < int64(BehindFor):
+	case c.lag.delays < minDelays || now-c.lag.since < int64(LagNoticeAfter):
 	case wantsResponse:
-		c.Client.NoticeOnce(fallsBehind)
+		c.Client.NoticeOnce(lagNotice)
 	default:
-		c.Client.NoticeOnce(fallsBehindUnheard)
+		c.Client.NoticeOnce(lagNoticeAcks0)
 	}
 }

@@ -13,25 +13,26 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// split gives the parts of a group's batches their answers. It returns the frames for the requests at the
-// beginning that are complete now.
-func (w *waiting) split(p *step.Request, sent joinplan.Group, answer []byte) (frames []byte, err error) {
-	told, err := wire.DecodeResponse(int16(kmsg.Produce), p.Version, slices.Clone(answer[frame.LengthPrefix:]))
+// split gives each part of a group's batches its response. It returns the response frames for the oldest
+// requests, as far as these are complete now.
+func (w *waiting) split(p *step.Request, sent joinplan.Group, response []byte) (frames []byte, err error) {
+	resp, err := wire.DecodeResponse(int16(kmsg.Produce), p.Version, slices.Clone(response[frame.LengthPrefix:]))
 	if err != nil {
 		return nil, &step.ProtocolError{Fault: "the broker's answer can't be read: " + err.Error()}
 	}
-	answers := answersIn(told.(*kmsg.ProduceResponse))
+	responses := responsesIn(resp.(*kmsg.ProduceResponse))
 	for i, parts := range sent {
 		m, at := w.of(parts[0])
 		part, j := &m.view.Partitions[at], p.Group.Joined[i]
-		a, ok := answers[place{topicOf(part), part.Index}]
+		a, ok := responses[place{topicOf(part), part.Index}]
 		if !ok {
 			a = step.Failure(wire.RequestTimedOut)
 		}
-		switch then := cmp.Or(j.Action, joinplan.After(a.ErrorCode, len(parts))); {
+		then := cmp.Or(j.Action, joinplan.After(a.ErrorCode, len(parts)))
+		switch {
 		case then == joinplan.Respond:
 			then.Apply(w.batches, parts)
-			w.answerParts(parts, a, &p.Batches[i], j)
+			w.respondToParts(parts, a, &p.Batches[i], j)
 		case j.Action == joinplan.Respond && part.Batch.ProducerID < 0 && (a.ErrorCode == wire.InvalidRecord || a.ErrorCode == wire.InvalidTimestamp):
 			w.refuse(parts, a, &p.Batches[i], j)
 		default:
@@ -51,7 +52,7 @@ func (w *waiting) split(p *step.Request, sent joinplan.Group, answer []byte) (fr
 	return frames, nil
 }
 
-// refuse handles the answer that some records of the joined batch b are invalid.
+// refuse handles a response that calls some records of the joined batch b invalid.
 func (w *waiting) refuse(parts []int, a wire.PartitionResponse, b *step.Batch, j *step.Joined) {
 	r := joinplan.Refusal{Serial: w.serial}
 	if a.Details != nil && a.Details.Partition != nil {
@@ -64,17 +65,15 @@ func (w *waiting) refuse(parts []int, a wire.PartitionResponse, b *step.Batch, j
 	for n, batch := range parts {
 		if len(blamed) > 0 && blamed[0] == batch {
 			blamed = blamed[1:]
-			w.answerPart(batch, a.ForRecords(first, j.Counts[n]), b, j, n)
+			w.respondToPart(batch, a.ForRecords(first, j.Counts[n]), b, j, n)
 		}
 		first += j.Counts[n]
 	}
 }
 
-const recordListTooLarge = 18
-
-// noteRefusal learns a topic's limit of size. Not every user may ask for it.
+// noteRefusal learns a topic's size limit from an error, since not every user may ask for that limit.
 func (w *waiting) noteRefusal(code int16, parts []int) {
-	if code != wire.MessageTooLarge && code != recordListTooLarge {
+	if code != wire.MessageTooLarge && code != wire.RecordListTooLarge {
 		return
 	}
 	size := 0
@@ -93,8 +92,8 @@ func (w *waiting) noteRefusal(code int16, parts []int) {
 	}
 }
 
-// answersIn returns what a response says of each partition.
-func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionResponse {
+// responsesIn returns the response for each partition in r.
+func responsesIn(r *kmsg.ProduceResponse) map[place]wire.PartitionResponse {
 	all := make(map[place]wire.PartitionResponse)
 	for _, t := range r.Topics {
 		for i := range t.Partitions {
@@ -109,28 +108,29 @@ func answersIn(r *kmsg.ProduceResponse) map[place]wire.PartitionResponse {
 	return all
 }
 
-// answerParts gives each part of the joined batch b its share of the answer.
-func (w *waiting) answerParts(parts []int, a wire.PartitionResponse, b *step.Batch, j *step.Joined) {
+// respondToParts gives each part of the joined batch b its share of the response.
+func (w *waiting) respondToParts(parts []int, a wire.PartitionResponse, b *step.Batch, j *step.Joined) {
 	w.Client.Common.Stats.Keyless.Add(uint64(j.Keyless))
 	for n, batch := range parts {
-		w.answerPart(batch, a, b, j, n)
+		w.respondToPart(batch, a, b, j, n)
 		if a.ErrorCode == wire.None && a.BaseOffset >= 0 {
 			a.BaseOffset += int64(j.Counts[n])
 		}
 	}
 }
 
-// answerPart gives part n of the joined batch b its share of the answer, and counts it.
-func (w *waiting) answerPart(batch int, a wire.PartitionResponse, b *step.Batch, j *step.Joined, n int) {
+// respondToPart gives part n of the joined batch b its share of the response, and counts it.
+func (w *waiting) respondToPart(batch int, a wire.PartitionResponse, b *step.Batch, j *step.Joined, n int) {
 	m, i := w.of(batch)
 	part, counters := &m.view.Partitions[i], w.Client.Common.Stats
 	known := j.Known != nil && j.Known[n]
 	if a.ErrorCode == wire.None && j.Offsets != nil {
-		if a.BaseOffset = j.Offsets[n]; known && len(j.Counts) > 1 {
+		a.BaseOffset = j.Offsets[n]
+		if known && len(j.Counts) > 1 {
 			a.LogAppendTime = w.appendTime(part, a.BaseOffset)
 		}
 	}
-	m.answer(i, a)
+	m.setResponse(i, a)
 	if m.view.Acks != 0 {
 		w.Client.CountOffset(&a, part)
 	}
@@ -146,14 +146,14 @@ func (w *waiting) answerPart(batch int, a wire.PartitionResponse, b *step.Batch,
 	}
 }
 
-func (m *member) answer(i int, a wire.PartitionResponse) {
+func (m *member) setResponse(i int, a wire.PartitionResponse) {
 	if m.Responses == nil {
 		m.Responses = make([]*wire.PartitionResponse, len(m.view.Partitions))
 	}
 	m.Responses[i] = &a
 }
 
-// appendTime returns when the broker has appended a record, if it sets the time, and that is known.
+// appendTime returns a record's log append time, or step.UnknownTimestamp if it has none or that is unknown.
 func (w *waiting) appendTime(part *wire.ProducePartition, offset int64) int64 {
 	at := int64(step.UnknownTimestamp)
 	w.Client.Topics.WithLog(topics.Partition{Topic: w.Client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, func(l *topics.Log) {
@@ -164,14 +164,15 @@ func (w *waiting) appendTime(part *wire.ProducePartition, offset int64) int64 {
 	return at
 }
 
-// noteUnheard is split for a group with acks=0.
-func (w *waiting) noteUnheard(g *step.Group, sent joinplan.Group) {
+// splitAcks0 records the result for each part of a group with acks=0. There is no response to split.
+func (w *waiting) splitAcks0(g *step.Group, sent joinplan.Group) {
 	for i, parts := range sent {
 		j := g.Joined[i]
-		if j.Action.Apply(w.batches, parts); j.Action != joinplan.Respond {
+		j.Action.Apply(w.batches, parts)
+		if j.Action != joinplan.Respond {
 			w.noteRefusal(j.Code, parts)
 			continue
 		}
-		w.answerParts(parts, step.Failure(wire.None), new(step.Batch), j)
+		w.respondToParts(parts, step.Failure(wire.None), new(step.Batch), j)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// waiting holds requests that were taken together, until each is answered or on its own way.
+// waiting holds requests that were taken together, until each is answered or routed alone.
 type waiting struct {
 	*Writer
 	requests []*member
@@ -25,14 +25,15 @@ type waiting struct {
 	serial   bool // it would take round trips to decide the requests one by one
 	backlog  bool // see step.Group
 	delivery step.Delivery
-	done     int   // requests at the beginning that need nothing more
-	lent     int64 // memory for a frame that was not taken
+	done     int   // how many of the oldest requests are finished
+	reserved int64 // memory reserved for a frame that was not taken
 
-	// mu is held while a group's answer is split, in the goroutine that reads the answers.
+	// mu is held while a group's response is split, in the goroutine that reads the responses.
 	mu    sync.Mutex
 	ended bool // the frames are gone
 }
 
+// member is one of the waiting requests.
 type member struct {
 	Request
 	view wire.Produce
@@ -47,6 +48,7 @@ type topic struct {
 
 func topicOf(part *wire.ProducePartition) topic { return topic{string(part.Topic), part.TopicID} }
 
+// place is a partition of a topic.
 type place struct {
 	topic
 	partition int32
@@ -77,12 +79,13 @@ func (w *waiting) add(r Request) {
 		if size := w.tooLarge[topicOf(part)]; size > 0 {
 			b.MaxBytes = min(size/2, maxBytes)
 		}
-		w.batches, w.joining = append(w.batches, b), append(w.joining, w.Pipe.JoiningOf(part))
+		w.batches = append(w.batches, b)
+		w.joining = append(w.joining, w.Pipe.JoiningOf(part))
 	}
 	w.requests = append(w.requests, m)
 }
 
-// chooseBatches says which batches may be joined, once all requests are there. full is as in gather.
+// chooseBatches marks the batches that may be joined, once all requests are there. gather explains full.
 func (w *waiting) chooseBatches(full bool) {
 	w.backlog = full || w.hasBacklog() || w.serial && w.hadBacklog
 	w.hadBacklog = w.hadBacklog || w.backlog
@@ -99,7 +102,7 @@ func (w *waiting) chooseBatches(full bool) {
 }
 
 // hasBacklog reports whether more requests wait than a client with Kafka's usual limit has in flight, and some of them
-// would have to wait for each other: for a slot in their partition, or for the questions that each costs.
+// would have to wait for each other: for a slot in their partition, or for the extra requests that each costs.
 func (w *waiting) hasBacklog() bool {
 	if len(w.requests) <= produce.MaxInFlight {
 		return false
@@ -125,7 +128,7 @@ func (w *waiting) of(batch int) (*member, int) {
 	return m, batch - m.at
 }
 
-// routeAll routes groups until the first request is answered or has to go alone, and so on.
+// routeAll routes all waiting requests in order: in groups where that helps, and alone otherwise.
 func (w *waiting) routeAll() (err error) {
 	tried := false
 	for err == nil && w.done < len(w.requests) {
@@ -144,16 +147,17 @@ func (w *waiting) routeAll() (err error) {
 				parts[n] += at
 			}
 		}
-		tried, err = true, w.routeGroup(g)
+		tried = true
+		err = w.routeGroup(g)
 	}
 	if err == nil && tried && !slices.ContainsFunc(w.batches, func(b joinplan.Batch) bool { return b.Answered }) {
-		w.rests = restFor
+		w.paused = pauseRequests
 	}
 	return err
 }
 
-// isWorthWaitingFor reports whether a group does more in its round trip than its requests would do in flight together.
-// Its indexes count from the batch at.
+// isWorthWaitingFor reports whether a group gets more done in one round trip than its requests would if they were
+// in flight together. The indexes in g are relative to at.
 func (w *waiting) isWorthWaitingFor(g joinplan.Group, at int) bool {
 	last := 0
 	for _, parts := range g {
@@ -166,7 +170,7 @@ func (w *waiting) isWorthWaitingFor(g joinplan.Group, at int) bool {
 	return last-w.done >= produce.MaxInFlight || last == len(w.requests)-1
 }
 
-// routeFirst sends the first request on its own way, with the answers that groups have got for it.
+// routeFirst routes the oldest unfinished request alone, with the responses that its batches got in groups.
 func (w *waiting) routeFirst() error {
 	if err := w.Client.Ctx.Err(); err != nil {
 		return err
@@ -188,10 +192,10 @@ func (w *waiting) routeFirst() error {
 		m.Cost = r.Cost
 		return err
 	}
-	return w.alone(r)
+	return w.routeAlone(r)
 }
 
-// routeGroup routes one request for a group, and waits for its answer.
+// routeGroup routes one request for a group, and waits for its response.
 func (w *waiting) routeGroup(g joinplan.Group) error {
 	began := time.Now()
 	request, chunk, sent := w.join(g)
@@ -210,7 +214,8 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 		for n, i := range parts {
 			j.Counts[n], j.Requests[n] = w.batches[i].Records, w.batches[i].Request
 		}
-		r.Group.Joined, r.Group.Parts = append(r.Group.Joined, j), r.Group.Parts+len(parts)
+		r.Group.Joined = append(r.Group.Joined, j)
+		r.Group.Parts += len(parts)
 		r.Group.Last = max(r.Group.Last, j.Requests[len(parts)-1])
 	}
 	if _, err := w.Pipe.Read(&r.Header, request); err != nil {
@@ -218,24 +223,24 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 		return err
 	}
 	answered := make(chan struct{})
-	r.Group.Split = func(p *step.Request, answer []byte) ([]byte, error) {
+	r.Group.Split = func(p *step.Request, response []byte) ([]byte, error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.ended {
 			return nil, nil
 		}
-		answers, err := w.split(p, sent, answer)
+		responses, err := w.split(p, sent, response)
 		if err == nil {
 			close(answered)
 		}
-		return answers, err
+		return responses, err
 	}
 	if err := w.Route(r); err != nil {
 		return err
 	}
 	if !r.WantsResponse {
 		w.trip = time.Since(began)
-		w.noteUnheard(r.Group, sent)
+		w.splitAcks0(r.Group, sent)
 		return nil
 	}
 	decided := time.Now()
@@ -273,7 +278,8 @@ func (w *waiting) join(g joinplan.Group) (request []byte, chunk *frame.Chunk, se
 			room := frame.NewChunk(bytes + bytes/8)
 			defer room.Release()
 			var err error
-			if joined, err = records.Join(room.Bytes(), raw); err != nil {
+			joined, err = records.Join(room.Bytes(), raw)
+			if err != nil {
 				joinplan.Split.Apply(w.batches, parts)
 				return nil, nil, nil
 			}
@@ -282,11 +288,13 @@ func (w *waiting) join(g joinplan.Group) (request []byte, chunk *frame.Chunk, se
 			return t.Topic == string(part.Topic) && t.TopicID == part.TopicID
 		})
 		if t < 0 {
-			t, byTopic = len(req.Topics), append(byTopic, nil)
+			t = len(req.Topics)
+			byTopic = append(byTopic, nil)
 			req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: string(part.Topic), TopicID: part.TopicID})
 		}
 		req.Topics[t].Partitions = append(req.Topics[t].Partitions, kmsg.ProduceRequestTopicPartition{Partition: part.Index, Records: joined})
-		byTopic[t], size = append(byTopic[t], parts), size+len(joined)+len(part.Topic)+32
+		byTopic[t] = append(byTopic[t], parts)
+		size += len(joined) + len(part.Topic) + 32
 	}
 	chunk = frame.NewChunk(size)
 	request = req.AppendTo(append(chunk.Bytes()[:0], first.Frame[:frame.LengthPrefix+first.Header.Len]...))
@@ -294,15 +302,16 @@ func (w *waiting) join(g joinplan.Group) (request []byte, chunk *frame.Chunk, se
 	return request, chunk, slices.Concat(byTopic...)
 }
 
-// letGo gives the memory back.
-func (w *waiting) letGo() {
-	w.Client.Conn.FlushRequests() // the reader may have let go of the chunks
+// release frees the memory of all requests.
+func (w *waiting) release() {
+	w.Client.Conn.FlushRequests() // the reader may have released the chunks
 	w.mu.Lock()
 	w.ended = true
 	w.mu.Unlock()
-	cost := w.lent
+	cost := w.reserved
 	for _, m := range w.requests {
-		if cost += m.Cost; m.Chunk != nil {
+		cost += m.Cost
+		if m.Chunk != nil {
 			m.Chunk.Release()
 		}
 	}

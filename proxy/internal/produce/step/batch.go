@@ -14,25 +14,25 @@ import (
 // Batch is one partition of a Produce request.
 type Batch struct {
 	Disposition      Disposition
-	Partition        int32 // its number
-	HasLocalResponse bool  // the client gets Answer, not the broker's
-	Retry            bool  // it is known to be a retry, and goes upstream all the same
-	Written          bool  // Local: it is no duplicate; its records were written beside the request
-	Shortened        bool  // some of its records were left out as retries; the next steps see only the others
+	Partition        int32 // the partition's index
+	HasLocalResponse bool  // the client gets Response instead of the broker's
+	Retry            bool  // it is a known retry, but still goes upstream
+	Written          bool  // for Local: it is no duplicate; Oncegate wrote its records in a request of its own
+	Shortened        bool  // some of its records were skipped as retries; the next steps see only the others
 	NotLeader        bool  // asked about its producer, the broker said that it does not lead the partition
 	Messages         int32 // how many the client has sent in it
-	LeftOut          int32 // how many of them are retries that receipts answer
-	Unsure           int32 // for how many of those nothing shows that the first attempt was stored
+	LeftOut          int32 // how many of them are retries that are answered from receipts
+	Unsure           int32 // how many of those have no proof that the first attempt was stored
 	Response         wire.PartitionResponse
-	Tracked          windows.Batch // set if it has come with a sequence
+	Tracked          windows.Batch // set if the client has sent it with a sequence number
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
 	NoIDs *keyed.Rule
 }
 
-// ReplaceResponse replaces the broker's answer for b by one with this code.
+// ReplaceResponse replaces the broker's response for b with one that has this code.
 func (b *Batch) ReplaceResponse(code int16) { b.HasLocalResponse, b.Response = true, Failure(code) }
 
-// RespondLocally gives b an answer of Oncegate's own. It does not go upstream.
+// RespondLocally gives b a response that Oncegate has made. b does not go upstream.
 func (b *Batch) RespondLocally(a wire.PartitionResponse) {
 	b.Disposition, b.HasLocalResponse, b.Response = Local, true, a
 }
@@ -46,22 +46,22 @@ func (b *Batch) IsStampedInFlight() bool {
 type Disposition uint8
 
 const (
-	Untracked Disposition = iota // the broker; Oncegate does not follow the batch
+	Untracked Disposition = iota // the broker; Oncegate does not track the batch
 	Checked                      // the broker, which recognises a copy by its sequence (for example, in a transaction)
-	Tracked                      // the broker; a window of dedup waits for the answer
+	Tracked                      // the broker; a window of dedup waits for the response
 	Stamped                      // the broker; the batch has a stamp, whose outcome is awaited
-	Keyed                        // the same, for a batch whose records have keys
+	Keyed                        // like Stamped, for a batch whose records have ids
 	Settled                      // the broker has answered
 	Local                        // Oncegate itself
 )
 
-// What an answer says if a field is not known.
+// These values in a response mean that a field is unknown.
 const (
 	UnknownOffset    = -1
 	UnknownTimestamp = -1
 )
 
-// Failure returns an answer with a code, and nothing else.
+// Failure returns a response with a code, and nothing else.
 func Failure(code int16) wire.PartitionResponse {
 	return wire.PartitionResponse{ErrorCode: code, BaseOffset: UnknownOffset, LogAppendTime: UnknownTimestamp, LogStartOffset: UnknownOffset}
 }
@@ -75,19 +75,19 @@ const RaisedTimeout = 30_000
 type Stamp struct {
 	receipts.Batch
 	Reservation pidpool.Reservation
-	Keyed       *keyed.Batch // if the fate is Keyed
+	Keyed       *keyed.Batch // set if the disposition is Keyed
 }
 
 // IsCheckedForRetries reports whether the batch has been compared with its client's open copies.
 func (st *Stamp) IsCheckedForRetries() bool { return st.Place.Client != "" }
 
-// WriteStamp writes the slot into a batch of so many records.
+// WriteStamp writes the slot into the header of b, a batch of count records.
 func (st *Stamp) WriteStamp(b []byte, count int32) {
 	wire.StampBatch(b, st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First)
 	st.Reservation.Records = count
 }
 
-// ReleaseSlot gives up a slot that nothing was written into. If keys may be pending in it, it can't be
+// ReleaseSlot gives up a slot that nothing was written into. If ids may be pending in it, it can't be
 // used for other records.
 func (st *Stamp) ReleaseSlot() {
 	if st.Keyed != nil {
@@ -98,7 +98,7 @@ func (st *Stamp) ReleaseSlot() {
 	st.Reservation, st.Slot, st.Keyed = pidpool.Reservation{}, stamp.Slot{}, nil
 }
 
-// ReportsSuccess reports whether the batch's answer tells the client that records are stored.
+// ReportsSuccess reports whether the batch's response tells the client that records are stored.
 func (st *Stamp) ReportsSuccess() bool {
 	return st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil
 }
@@ -106,7 +106,7 @@ func (st *Stamp) ReportsSuccess() bool {
 // IsPartial reports whether only some of the client's records were sent.
 func (st *Stamp) IsPartial() bool { return st.Claims != nil && !st.Refilled() }
 
-// IndexesOf returns the indexes of the records that are claimed, or of those that are not.
+// IndexesOf returns the indexes of the claimed records, or of the others if claimed is false.
 func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {
 	for at, c := range claims {
 		if (c.Copy != nil) == claimed {

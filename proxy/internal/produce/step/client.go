@@ -23,11 +23,11 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Common is what all connections share, and every step needs.
+// Common holds what all connections share and every step needs.
 type Common struct {
 	Dialer   *upstream.Dialer
 	Cluster  *upstream.Cluster
-	Leaders  kafkalog.LeaderClient // the connections over which logs are read and written beside the requests
+	Leaders  kafkalog.LeaderClient // Oncegate's own connections, over which it reads and writes logs
 	Kafka    *endpoint.Kafka
 	GiveUp   time.Duration // see proxy.Config
 	Clock    *clock.Clock
@@ -42,16 +42,16 @@ type Common struct {
 	DeadLetters *deadletter.Writer
 }
 
-// Clients finds the clients that are connected, or whose end is not noted yet, by their links.
+// Clients finds a client by its link. A client stays in it until its disconnect is recorded.
 type Clients struct{ byLink sync.Map }
 
-// Add makes c known.
+// Add registers c.
 func (all *Clients) Add(c *Client) { all.byLink.Store(c.Link, c) }
 
 // Remove undoes Add.
 func (all *Clients) Remove(c *Client) { all.byLink.Delete(c.Link) }
 
-// Find returns nil if there is no such client.
+// Find returns the client of a link, or nil.
 func (all *Clients) Find(l dedup.Link) *Client {
 	found, _ := all.byLink.Load(l)
 	c, _ := found.(*Client)
@@ -83,12 +83,13 @@ type Client struct {
 	// Blocked is set when the goroutine that reads the requests waits for something other than the client. Only
 	// that goroutine may use it.
 	Blocked bool
-	// Round counts how often that goroutine has begun on a Produce request, and on those that had arrived after it.
+	// Round counts the turns of that goroutine. In one turn it handles a Produce request, and those that
+	// are waiting after it.
 	Round atomic.Uint64
 
 	SASLPassthrough atomic.Bool // the client has logged in to the broker itself
 	Gone            atomic.Bool // it has closed its connection
-	// Ended is set once it is noted which answers the client has missed. It is changed under Conn's lock.
+	// Ended is set once the responses that the client has missed are recorded. It is changed under Conn's lock.
 	Ended atomic.Bool
 	// Abandoned is set if it has gone while its broker was late. Most of its backlog is dropped.
 	Abandoned atomic.Bool
@@ -96,11 +97,11 @@ type Client struct {
 	// have been sent twice.
 	Uplinks atomic.Uint32
 
-	who atomic.Pointer[who]
+	identity atomic.Pointer[identity]
 }
 
-// who is how the client has named itself.
-type who struct {
+// identity holds the client id, and what is derived from it.
+type identity struct {
 	name, digest string
 	log          *zap.Logger
 }
@@ -109,17 +110,17 @@ type who struct {
 func (c *Client) SetName(id string) {
 	sum := sha256.Sum256([]byte(c.User + "\x00" + id + "\x00" + c.Host))
 	log := c.Common.Log.WithLazy(zap.String("client_id", id), zap.Stringer("client", c.Addr), zap.Stringer("broker", c.Endpoint))
-	c.who.Store(&who{id, string(sum[:16]), log})
+	c.identity.Store(&identity{id, string(sum[:16]), log})
 }
 
 // Name returns the client id.
-func (c *Client) Name() string { return c.who.Load().name }
+func (c *Client) Name() string { return c.identity.Load().name }
 
 // Digest tells clients apart by user, client id and host. It holds no name, since the journal stores it.
-func (c *Client) Digest() string { return c.who.Load().digest }
+func (c *Client) Digest() string { return c.identity.Load().digest }
 
 // Log returns a log that names the client.
-func (c *Client) Log() *zap.Logger { return c.who.Load().log }
+func (c *Client) Log() *zap.Logger { return c.identity.Load().log }
 
 // Owner returns the client as the status page names it.
 func (c *Client) Owner() roster.Owner { return roster.Owner{Name: c.Name(), Host: c.Host} }
@@ -128,20 +129,21 @@ func (c *Client) Owner() roster.Owner { return roster.Owner{Name: c.Name(), Host
 // producer ids and topics belong to.
 func (c *Client) SameCluster() bool { return c.Topics == c.Common.Kafka.Topics() }
 
-// TopicUnknown handles a broker's answer that it doesn't know a topic. The topic may have been
+// TopicUnknown handles a broker's response that it doesn't know a topic. The topic may have been
 // deleted and created again.
-func (c *Client) TopicUnknown(told *wire.ProduceResponsePartition) {
-	c.Topics.Missing(told.Topic)
+func (c *Client) TopicUnknown(resp *wire.ProduceResponsePartition) {
+	c.Topics.Missing(resp.Topic)
 	c.Common.Cluster.Refresh()
 }
 
-// Notice says once that protection is off or weaker than the user has asked for: in the log and
-// on the status page. A repeat is cheap.
+// Notice reports once that protection is off or weaker than the user has asked for: in the log and
+// on the status page. Further calls are cheap.
 func (c *Client) Notice(n notices.Notice) { c.Common.Notices.Say(c.Log(), n) }
 
-// NoticeOnce is Notice, once for each client. A client without an id is named by its host.
+// NoticeOnce reports n once for each client. A client without a client id is named by its host.
 func (c *Client) NoticeOnce(n notices.Notice) {
-	if n.Client = c.Name(); n.Client == "" {
+	n.Client = c.Name()
+	if n.Client == "" {
 		n.Detail = c.Host
 	}
 	c.Notice(n)
@@ -153,7 +155,7 @@ func (c *Client) NoteStopped(how stats.How, topic []byte, id [16]byte, partition
 	c.Common.Stats.Stopped.Add(stats.Stopped{At: time.Now(), Client: c.Name(), Topic: name, Partition: partition, Offset: offset, How: how})
 }
 
-// CountLocalResponse tells the counters of Oncegate's own answer to a batch.
+// CountLocalResponse counts a batch that Oncegate has answered itself.
 func (c *Client) CountLocalResponse(b *Batch, part *wire.ProducePartition) {
 	if code := b.Response.ErrorCode; code != wire.None {
 		c.Common.Stats.Refused.Add(1)

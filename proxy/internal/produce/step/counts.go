@@ -7,10 +7,10 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// WithLogStart is the first Produce version whose answer has the log start offset.
+// WithLogStart is the first Produce version whose response has the log start offset.
 const WithLogStart = 5
 
-// Success is a broker's answer that a batch is stored.
+// Success is a broker's response that a batch is stored.
 type Success struct {
 	Version, Code           int16
 	LogAppendTime, LogStart int64
@@ -19,22 +19,22 @@ type Success struct {
 // HadBatch reports whether a success shows that the broker had the batch before. newest is the newest
 // timestamp in the batch. The result is for counting only, since not every broker shows it.
 //
-// For a duplicate, Kafka tells a log append time, even if the topic has no such times. Others leave out the
+// For a duplicate, Kafka returns a log append time, even if the topic has no such times. Other brokers omit the
 // log start offset, or answer DUPLICATE_SEQUENCE_NUMBER.
-func (c *Client) HadBatch(at topics.Partition, told Success, newest int64) (had bool) {
-	if told.Code != wire.None || told.Version >= WithLogStart && told.LogStart < 0 {
+func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had bool) {
+	if resp.Code != wire.None || resp.Version >= WithLogStart && resp.LogStart < 0 {
 		return true
 	}
 	c.Topics.WithLog(at, func(l *topics.Log) {
-		had = l.Clock == topics.Producers || l.Clock == topics.UnknownClock && told.LogAppendTime <= newest
+		had = l.Clock == topics.Producers || l.Clock == topics.UnknownClock && resp.LogAppendTime <= newest
 	})
-	return had && told.LogAppendTime >= 0
+	return had && resp.LogAppendTime >= 0
 }
 
 // Counts returns the counters of messages.
 func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
 
-// CountException counts the messages that an exception has hit, and says so once for the client and the topic.
+// CountException counts the messages that an exception affects. It raises one notice for each client and topic.
 func (c *Client) CountException(e counts.Exception, topic []byte, id [16]byte, messages int32) {
 	c.Counts().Hit[e].Add(uint64(max(0, messages)))
 	words := &counts.Exceptions[e]

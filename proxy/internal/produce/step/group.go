@@ -5,42 +5,42 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// Group belongs to a request that was made from several of the client's.
+// Group describes a request that was joined from several requests of the client.
 type Group struct {
-	Joined []*Joined // for each batch
-	Parts  int       // of all batches
+	Joined []*Joined // one for each batch
+	Parts  int       // the number of parts in all batches
 	// Backlog is set if more requests wait than could be in flight one by one. Only then are records without an
-	// id joined: it takes the right to read to settle the retry of a part.
+	// id joined, since resolving the retry of a part needs the right to read the topic.
 	Backlog bool
-	// Last is the number of its last request. Delivered is set when the connection has ended: the client has the
-	// answers to the requests before that one.
+	// Last is the number of the group's last request. Delivered is set when the connection has ended: the client has
+	// the responses to all requests with a number below Delivered.
 	Last, Delivered int
-	// Split turns the answer to the request into the answers to the client's requests, as far as they are
+	// Split turns the response to the request into the responses to the client's requests, as far as they are
 	// complete. It is called once.
-	Split func(p *Request, answer []byte) ([]byte, error)
+	Split func(p *Request, response []byte) ([]byte, error)
 }
 
-// Joined is what is known of a batch that stands for some of the client's, its parts.
+// Joined describes a batch that was joined from several batches of the client, its parts.
 type Joined struct {
-	Counts    []int32 // of the records in each part
-	Remaining []int32 // the same, without the retries that were left out; nil if none were
+	Counts    []int32 // the number of records in each part
+	Remaining []int32 // the same, without the skipped retries; nil if none were skipped
 	Requests  []int   // the number of each part's request
-	// Action is what becomes of the parts, whatever the answer. If it is zero, the answer decides.
+	// Action says what happens to the parts, whatever the response is. If it is zero, the response decides.
 	Action joinplan.Action
-	Code   int16 // the refusal of a batch with acks=0
+	Code   int16 // the error code, if a batch with acks=0 was refused
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool
-	// Keyless is how many of its records are stored without a look at an id. They are counted once its parts have
-	// their answers. NoIDs is set if these are all.
+	// Keyless is how many of its records are stored without a check of an id. They are counted once its parts have
+	// their responses. NoIDs is set if that applies to all its records.
 	Keyless int
 	NoIDs   bool
-	// After a success, these say where each part is stored, and whether nothing of it had to be written.
-	// Known is nil if all was written.
+	// After a success, Offsets says where each part is stored, and Known says which parts were completely stored
+	// before. Known is nil if everything was written.
 	Offsets []int64
 	Known   []bool
 }
 
-// Subset returns the group of a request that has only some of the batches; nil if g is.
+// Subset returns the group of a request that has only some of the batches. It returns nil if g is nil.
 func (g *Group) Subset(indexes []int) *Group {
 	if g == nil {
 		return nil
@@ -58,5 +58,5 @@ func (p *Request) Postpone(i int, then joinplan.Action) {
 	p.Batches[i].RespondLocally(Failure(wire.NotEnoughReplicas))
 }
 
-// HasResponse reports whether batch i has got its answer in a group already.
+// HasResponse reports whether batch i has got its response in a group already.
 func (p *Request) HasResponse(i int) bool { return p.Responses != nil && p.Responses[i] != nil }

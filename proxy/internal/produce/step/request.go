@@ -1,8 +1,8 @@
 // Package step has what the steps of a Produce request share: the request, its batches, its client,
-// and the way back to the connection.
+// and the interface to the connection.
 //
 // A step decides on some of the batches in the goroutine that reads the requests, where it may wait and
-// ask the broker. It settles them in the goroutine that reads the answers.
+// ask the broker. It settles them in the goroutine that reads the responses.
 package step
 
 import (
@@ -16,8 +16,8 @@ type Request struct {
 	Resent     bool  // a copy was sent over an upstream connection that broke
 	AcksRaised bool  // from 1 to all
 	Waited     bool  // it waited for another batch before it went upstream
-	Acks0      bool  // its client wants no answer (acks=0); it is never in the queue
-	Timed      bool  // by the connection's stopwatch
+	Acks0      bool  // its client wants no response (acks=0); it is never in the queue
+	Timed      bool  // the connection's stopwatch measures it
 	Since      int64 // when it came, by Clock.Now
 
 	// Frame is the client's frame with its length prefix. Sent is what goes upstream: the
@@ -39,11 +39,11 @@ type Request struct {
 	Batches []Batch
 	Stamps  []Stamp
 
-	// Group is set if the request stands for several of the client's. Answers is set if some of its batches
-	// were parts of a group: it holds their answers, and nil for the others.
+	// Group is set if the request was joined from several of the client's. Responses is set if some of its
+	// batches were parts of a group: it holds their responses, and nil for the others.
 	Group     *Group
 	Responses []*wire.PartitionResponse
-	// Delivery is set if the request was gathered with others, or stands for some of them.
+	// Delivery is set if package coalesce took the request together with others, or joined it from them.
 	Delivery *Delivery
 
 	records [][]byte // the bytes of each batch; see Records
@@ -113,7 +113,7 @@ func (p *Request) HasClientSequences() bool {
 	return false
 }
 
-// HasIDs reports whether a batch of p has records with keys.
+// HasIDs reports whether a batch of p has records with ids.
 func (p *Request) HasIDs() bool {
 	for i := range p.Batches {
 		if p.Batches[i].Disposition == Keyed {
@@ -123,7 +123,7 @@ func (p *Request) HasIDs() bool {
 	return false
 }
 
-// ReportsStampedSuccess reports whether the answer to p tells the client that stamped batches are
+// ReportsStampedSuccess reports whether the response to p tells the client that stamped batches are
 // stored.
 func (p *Request) ReportsStampedSuccess() bool {
 	for i := range p.Stamps {

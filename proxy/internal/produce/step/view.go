@@ -25,7 +25,7 @@ func (v *View) Read(request []byte) error {
 	return nil
 }
 
-// ReadOnce is Read, unless v has read this frame since the last Forget.
+// ReadOnce calls Read, unless v has read this frame since the last Forget.
 func (v *View) ReadOnce(request []byte) error {
 	if v.frame != nil && &v.frame[0] == &request[0] {
 		return nil
@@ -42,16 +42,16 @@ func (v *View) Body() []byte { return v.frame[frame.LengthPrefix:] }
 // RecordsOf returns the bytes of batch i.
 func (v *View) RecordsOf(i int) []byte { return v.Records(v.Body(), i) }
 
-// IndexOf returns the index in the request of the partition that an answer is for. Brokers
+// IndexOf returns the index in the request of the partition that a response is for. Brokers
 // may order the partitions differently, but mostly they don't.
-func (v *View) IndexOf(told *wire.ProduceResponsePartition, guess int) int {
+func (v *View) IndexOf(resp *wire.ProduceResponsePartition, guess int) int {
 	if guess < len(v.Partitions) {
 		part := &v.Partitions[guess]
-		if part.Index == told.Index && part.TopicID == told.TopicID && string(part.Topic) == string(told.Topic) {
+		if part.Index == resp.Index && part.TopicID == resp.TopicID && string(part.Topic) == string(resp.Topic) {
 			return guess
 		}
 	}
-	return v.Find(told.Topic, told.TopicID, told.Index)
+	return v.Find(resp.Topic, resp.TopicID, resp.Index)
 }
 
 // Replacements holds other records for some batches of a request, by their indexes.
@@ -68,8 +68,8 @@ func (r *Replacements) Add(i int, records []byte) {
 	(*r)[i] = records
 }
 
-// Replace replaces the records of some partitions in p, which v is the view of. Then p has a new
-// frame, and v is the view of that.
+// Replace replaces the records of some partitions in p. v must be the view of p. Afterwards p has a new
+// frame, and v is the view of that frame.
 func (v *View) Replace(p *Request, others Replacements) error {
 	if len(others) == 0 {
 		return nil

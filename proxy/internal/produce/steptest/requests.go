@@ -52,7 +52,7 @@ func Frame(acks int16, all ...[]byte) []byte {
 	return request
 }
 
-// Read does for a request with these batches what is done before the steps.
+// Read builds a request with these batches, and prepares it as the pipeline does before the steps.
 func (c *Conn) Read(all ...[]byte) *step.Request {
 	c.world.t.Helper()
 	request := Frame(-1, all...)
@@ -67,7 +67,7 @@ func (c *Conn) Read(all ...[]byte) *step.Request {
 	return p
 }
 
-// Answer takes the oldest request from the queue, and returns the broker's answer for its first batch.
+// Answer takes the oldest request from the queue, and returns the broker's response for its first batch.
 func (c *Conn) Answer(code int16, offset int64) (*step.Request, *wire.ProduceResponsePartition) {
 	p := c.Queue[0]
 	c.Queue = c.Queue[1:]
@@ -76,7 +76,7 @@ func (c *Conn) Answer(code int16, offset int64) (*step.Request, *wire.ProduceRes
 }
 
 // Outcome describes what becomes of the first batch of p. That is "answer CODE at OFFSET" if Oncegate
-// has an answer of its own. Otherwise it is "send VALUES as PRODUCER/SEQUENCE".
+// has a response of its own. Otherwise it is "send VALUES as PRODUCER/SEQUENCE".
 func Outcome(t *testing.T, p *step.Request) string {
 	t.Helper()
 	if b := &p.Batches[0]; b.HasLocalResponse {

@@ -44,7 +44,7 @@ type World struct {
 	Writers  writers.Table
 	Contact  atomic.Uint64
 	Ends     *peer.Watch
-	// TopicID is the id that the broker tells. Change it to create the topic again.
+	// TopicID is the id that the broker returns. Change it to create the topic again.
 	TopicID [16]byte
 
 	t        *testing.T
@@ -66,7 +66,8 @@ func NewWorld(t *testing.T) *World {
 	w.Windows = windows.New(dedup.Options{}, w.Clients.Wake)
 	w.Receipts = receipts.New(receipts.Config{TTL: time.Minute, Memory: 1 << 20, GiveUp: time.Minute, Dialer: dialer, Log: up.Log})
 	var err error
-	if w.Ends, err = peer.NewWatch(); err != nil {
+	w.Ends, err = peer.NewWatch()
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { w.Ends.Close() })
@@ -83,7 +84,7 @@ func (w *World) Lease(first int64) {
 	}
 }
 
-// Conn is a step.Conn without a socket or a goroutine, and what the steps need beside it.
+// Conn is a step.Conn without a socket or a goroutine. It also holds the other objects that the steps need.
 type Conn struct {
 	sync.Mutex
 	Client      *step.Client
@@ -91,13 +92,13 @@ type Conn struct {
 	Ask         ask.Broker
 	IDs         producerids.Producers
 
-	// Queue holds the requests without an answer.
+	// Queue holds the requests without a response.
 	Queue []*step.Request
-	// Questions holds what the broker was asked.
+	// Questions holds the api keys of Oncegate's own requests to the broker.
 	Questions []kmsg.Key
-	// Broker answers questions. If it is nil or returns nil, the broker knows the topic, and no producer.
+	// Broker answers those requests. If it is nil or returns nil, the broker knows the topic, and no producer.
 	Broker func(kmsg.Request) kmsg.Response
-	// Meanwhile is what happens while a step waits. It is used once. Without it, waiting fails the test.
+	// Meanwhile runs once, while a step waits. Without it, waiting fails the test.
 	Meanwhile func()
 	// What the steps have done to the connection.
 	Killed, Stopped bool
@@ -170,13 +171,13 @@ func (c *Conn) RoundTrip(req kmsg.Request) func() ([]byte, error) {
 		resp = c.Broker(req)
 	}
 	if resp == nil {
-		resp = c.world.usualAnswer(req)
+		resp = c.world.defaultResponse(req)
 	}
 	resp.SetVersion(req.GetVersion())
 	return func() ([]byte, error) { return wire.AppendResponse(nil, wire.OwnCorrelationID, resp), nil }
 }
 
-func (w *World) usualAnswer(req kmsg.Request) kmsg.Response {
+func (w *World) defaultResponse(req kmsg.Request) kmsg.Response {
 	switch resp := req.ResponseKind().(type) {
 	case *kmsg.ApiVersionsResponse:
 		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)}, {ApiKey: int16(kmsg.InitProducerID)}, {ApiKey: int16(kmsg.DescribeConfigs), MaxVersion: 4}}

@@ -7,35 +7,35 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// A success that Oncegate gives by itself also tells where the log starts, and when the records were
-// appended. Both come from the brokers' earlier answers. What those don't tell is asked for. If that
-// fails, the field says "unknown": the success itself is sure.
+// A local success, which Oncegate gives without the broker, also has a log start offset and a log append time.
+// Both come from the brokers' earlier responses. If those lack a value, Oncegate asks the broker. If that
+// fails, the field says "unknown", but the success itself is certain.
 
-// ownSuccess is a batch of a request that is answered as stored, and does not go upstream.
-type ownSuccess struct {
+// localSuccess is a batch of a request that is answered as stored, and does not go upstream.
+type localSuccess struct {
 	i  int
 	at topics.Partition
 }
 
-// completeSuccesses sets the log start offset and the log append time of p's own successes.
+// completeSuccesses sets the log start offset and the log append time of p's local successes.
 func (s *Pipeline) completeSuccesses(p *step.Request) {
 	var topic topics.Cursor
-	var noStart, noTime []ownSuccess
+	var noStart, noTime []localSuccess
 	for i := range p.Batches {
 		b, part := &p.Batches[i], &s.view.Partitions[i]
 		if b.Disposition != step.Local || b.Response.ErrorCode != wire.None || p.HasResponse(i) {
 			continue
 		}
-		one := ownSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
+		one := localSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
 		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsCheckedForRetries()
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
 			a := &b.Response
-			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just told it
+			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just returned it
 				l.Start, l.StartAt, hadCopy = a.LogStartOffset, s.cfg.Clock.Seconds(), false
 			}
 			a.LogStartOffset = l.Start
-			// A retry with sequences costs no round trip. Known keys may come in masses, so the
-			// question is shared by all that come within a second.
+			// A retry with sequence numbers costs no round trip. Repeats may come in large numbers, so all
+			// that come within a second share one request.
 			if p.Version >= step.WithLogStart && !tracked && (hadCopy || l.Start < 0 || l.StartAt != s.cfg.Clock.Seconds()) {
 				noStart = append(noStart, one)
 			}
@@ -58,7 +58,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 }
 
 // askStarts asks where the logs of some batches start, in one request.
-func (s *Pipeline) askStarts(p *step.Request, all []ownSuccess) {
+func (s *Pipeline) askStarts(p *step.Request, all []localSuccess) {
 	if len(all) == 0 {
 		return
 	}
@@ -76,9 +76,9 @@ func (s *Pipeline) askStarts(p *step.Request, all []ownSuccess) {
 	}
 }
 
-// readTimes reads from the logs when some batches were appended. One partition is enough to learn
-// that a topic has no such times, or may not be read.
-func (s *Pipeline) readTimes(p *step.Request, all []ownSuccess) {
+// readTimes reads the log append times of some batches from the logs. One partition is enough to learn
+// that a topic has no such times, or that the user may not read it.
+func (s *Pipeline) readTimes(p *step.Request, all []localSuccess) {
 	var topic uint32
 	var clock topics.Clock
 	var hidden bool
@@ -94,7 +94,8 @@ func (s *Pipeline) readTimes(p *step.Request, all []ownSuccess) {
 			}
 		}
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
-			if l.Hidden = hidden; l.Clock == topics.UnknownClock {
+			l.Hidden = hidden
+			if l.Clock == topics.UnknownClock {
 				l.Clock = clock
 			}
 		})

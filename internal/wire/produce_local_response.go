@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 )
 
-// PartitionResponse is an answer for one partition that Oncegate gives itself.
+// PartitionResponse is a response for one partition that Oncegate makes itself.
 type PartitionResponse struct {
 	ErrorCode      int16
 	BaseOffset     int64
@@ -13,7 +13,7 @@ type PartitionResponse struct {
 	Details        *Details // nil for none
 }
 
-// unanswered is the answer for a partition for which no answer came. Nobody knows whether
+// unanswered is the response for a partition for which no response came. Nobody knows whether
 // its batch is stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it
 // has appended a batch but doesn't know whether the replicas have. After it, every client
 // sends the same batch again.
@@ -21,7 +21,7 @@ var unanswered = PartitionResponse{ErrorCode: RequestTimedOut, BaseOffset: -1, L
 
 // AppendResponse appends a whole response to the peeked request, its header included. The
 // partitions are in the order of the request.
-func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionResponse) []byte {
+func (p *Produce) AppendResponse(dst []byte, responseOf func(i int) PartitionResponse) []byte {
 	flexible := p.Header.Version >= produceFlexible
 	start := len(dst)
 	var details map[int]*Details
@@ -32,8 +32,8 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionRespon
 		topic := &p.topics[t]
 		dst = p.appendTopicHead(dst, topic)
 		for i := topic.first; i < topic.first+topic.n; i++ {
-			a := answers(i)
-			dst = p.appendAnswer(dst, i, a)
+			a := responseOf(i)
+			dst = p.appendPartition(dst, i, a)
 			details = a.collect(details, i)
 		}
 		dst = appendNoTags(dst, flexible)
@@ -45,14 +45,14 @@ func (p *Produce) AppendResponse(dst []byte, answers func(i int) PartitionRespon
 }
 
 // AppendMerged appends a response to the peeked request. It combines the upstream's
-// response to a part of the request with Oncegate's own answers. r is the view of the
+// response to a part of the request with Oncegate's own responses. r is the view of the
 // upstream's response, and frame is its frame. r must have been peeked with the version of
 // the request.
 //
-// Every partition of the request gets one answer, in the order of the request. An own
-// answer takes precedence over the upstream's. A partition without any answer gets
-// REQUEST_TIMED_OUT, never a success. The upstream's answers for other partitions are left
-// out. Its answers, throttle time and tagged fields are copied byte for byte.
+// Every partition of the request gets one response, in the order of the request. Oncegate's
+// response takes precedence over the upstream's. A partition without any response gets
+// REQUEST_TIMED_OUT, never a success. The upstream's responses for other partitions are left
+// out. Its responses, throttle time and tagged fields are copied byte for byte.
 func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own func(i int) (PartitionResponse, bool)) []byte {
 	p.match(r)
 	flexible := p.Header.Version >= produceFlexible
@@ -74,12 +74,12 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 			a, ok := own(i)
 			switch {
 			case ok:
-				dst = p.appendAnswer(dst, i, a)
+				dst = p.appendPartition(dst, i, a)
 				details = a.collect(details, i)
 			case resp != nil:
 				dst = append(dst, frame[resp.start:resp.end]...)
 			default:
-				dst = p.appendAnswer(dst, i, unanswered)
+				dst = p.appendPartition(dst, i, unanswered)
 			}
 		}
 		if tags != nil {
@@ -91,7 +91,7 @@ func (p *Produce) AppendMerged(dst []byte, r *ProduceResponse, frame []byte, own
 	return p.addDetails(append(dst, frame[r.tail:]...), start, details)
 }
 
-// match sets answered. For each partition of the request, it holds the index of the answer
+// match sets responseIndex. For each partition of the request, it holds the index of the response
 // in r, or −1.
 func (p *Produce) match(r *ProduceResponse) {
 	p.responseIndex = p.responseIndex[:0]
@@ -117,7 +117,7 @@ func (p *Produce) appendTopicHead(dst []byte, t *produceTopic) []byte {
 	return appendCount(dst, t.n, flexible)
 }
 
-func (p *Produce) appendAnswer(dst []byte, i int, a PartitionResponse) []byte {
+func (p *Produce) appendPartition(dst []byte, i int, a PartitionResponse) []byte {
 	version := p.Header.Version
 	flexible := version >= produceFlexible
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Partitions[i].Index))

@@ -1,0 +1,194 @@
+package relay
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// responseReader is the half of a session that reads the broker's responses. Only its own goroutine, the
+// response goroutine, uses its fields.
+type responseReader struct {
+	s       *Session
+	resumed int   // attempts to repair the upstream connection since its last response
+	held    int64 // memory that buffered responses hold; see waitForRoom
+}
+
+// errPartialResponse ends a session whose client got only a part of a response.
+var errPartialResponse = errors.New("the client got only a part of an answer")
+
+// read handles the broker's responses until both sides are done. It may use several upstream
+// connections, one after the other.
+func (a *responseReader) read() {
+	defer close(a.s.up.done)
+	for {
+		up := a.s.up.current()
+		f := frame.New(up, math.MaxInt32, 0, a.flushHeld)
+		f.Short = a.tokenAwaited
+		err := a.readFrom(f)
+		a.flushHeld()
+		f.Drop()
+		if err == errPartialResponse || err == step.ErrCopyRefused || !a.resume(up, err) {
+			a.s.halfClose(err)
+			return
+		}
+	}
+}
+
+// maxBufferedResponse is the size of the largest response that is read into memory as a whole, in bytes.
+// Metadata of a million partitions takes some 60 MB.
+const maxBufferedResponse = 256 << 20
+
+// readFrom handles the responses of one upstream connection.
+func (a *responseReader) readFrom(f *frame.Reader) error {
+	for {
+		size, err := f.Head()
+		if err != nil {
+			return err
+		}
+		p, err := a.matchRequest(f.Word(size))
+		if err != nil {
+			return err
+		}
+		now := a.s.cfg.Clock.Now()
+		if p != nil && p.answeredAtOnce() && isLate(p.forwarded, now) {
+			a.s.beforeLateResponse(now)
+		}
+		switch {
+		case p == nil:
+			if err := f.Stream(io.Discard, size); err != nil {
+				return err
+			}
+			continue
+		case p.handling == handlePass && size > frame.ReadChunk:
+			err = a.streamResponse(f, size)
+		case size > maxBufferedResponse:
+			err = &step.ProtocolError{Fault: fmt.Sprintf("the broker announces an answer of %d bytes to %s, but Oncegate has to hold it in memory and accepts at most %d", size, kmsg.NameForKey(p.key), maxBufferedResponse)}
+		default:
+			err = a.bufferedResponse(f, p, size)
+		}
+		if err != nil {
+			return err
+		}
+		a.resumed = 0
+		if a.drained() {
+			a.s.finish()
+		}
+	}
+}
+
+// tokenAwaited reports whether the next response from the broker is a SASL token without a Kafka header.
+func (a *responseReader) tokenAwaited() bool {
+	a.s.mu.Lock()
+	defer a.s.mu.Unlock()
+	return a.s.pending.size > 0 && a.s.pending.at(0).handling == handleToken
+}
+
+// matchRequest returns the request that the next response belongs to. Responses come in the order of
+// the requests, and the correlation id confirms it. It returns nil for a response to a request with
+// acks=0. Kafka sends no such response, but some other services do.
+func (a *responseReader) matchRequest(correlationID int32) (*pending, error) {
+	a.s.mu.Lock()
+	a.s.responseCount++
+	if a.s.pending.size > 0 && a.s.pending.at(0).handling == handleLocal {
+		// A local response has to go first. The request goroutine may not have written it yet.
+		a.s.mu.Unlock()
+		a.s.out.emitReady()
+		a.s.mu.Lock()
+	}
+	defer a.s.mu.Unlock()
+	if a.s.pending.size == 0 {
+		if a.s.up.lastIsAcks0 {
+			return nil, nil
+		}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
+	}
+	p := a.s.pending.at(0)
+	if p.correlationID != correlationID && p.handling != handleToken {
+		if p.afterAcks0 {
+			return nil, nil
+		}
+		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, p.correlationID)}
+	}
+	return p, nil
+}
+
+// drained wakes a renewal that waits for the last response. It reports whether the session is finished.
+func (a *responseReader) drained() bool {
+	a.s.mu.Lock()
+	defer a.s.mu.Unlock()
+	a.s.up.noteQuiet()
+	return a.s.isFinished()
+}
+
+// bufferedResponse reads the whole response to p into memory, handles it, and queues it for the client.
+func (a *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int) error {
+	room := int64(0)
+	if p.handling == handleRewrite {
+		var err error
+		room, err = a.waitForRoom(size)
+		if err != nil {
+			return err
+		}
+	}
+	response, _, err := f.Whole(size)
+	a.noteRoom(room)
+	if err != nil {
+		return err
+	}
+	a.s.watch.Answer(a.s.cfg.Clock, &p.Request)
+	switch p.handling {
+	case handleProduce:
+		response, err = a.s.pipe.Settle(&p.Request, response)
+	case handleRewrite:
+		response, err = a.s.rewrite(p.key, p.Version, response)
+	case handleInternal:
+		if p.key == int16(kmsg.Produce) && wire.CarriesAddresses(p.key, p.Version) { // the client may get a part of it
+			response, err = a.s.rewriteProduced(p.Version, response)
+		}
+		if err == nil {
+			p.internal <- bytes.Clone(response[frame.LengthPrefix:])
+		}
+	}
+	if err != nil {
+		return err
+	}
+	a.s.out.emit(response)
+	return nil
+}
+
+// streamResponse forwards a large response without holding it in memory.
+func (a *responseReader) streamResponse(f *frame.Reader, size int) error {
+	a.s.out.flush()
+	// While this waits for a slow client, nobody notices if the broker closes the connection.
+	a.s.client.Endpoint.Disconnected()
+	defer a.s.client.Endpoint.Connected()
+	a.s.out.mu.Lock()
+	var to io.Writer = a.s.socket
+	if a.s.client.Gone.Load() {
+		to = io.Discard
+	}
+	a.s.out.written.Add(int64(frame.LengthPrefix + size))
+	a.s.out.streaming.Store(true)
+	err := f.Stream(to, size)
+	a.s.out.streaming.Store(false)
+	a.s.out.taken.Store(a.s.out.written.Load())
+	a.s.out.mu.Unlock()
+	if err != nil {
+		// The client has a part of a response, and nothing can complete it. Usually the client
+		// itself has closed the connection.
+		a.s.client.Log().Debug("the client got only a part of a large answer", zap.Error(err))
+		return errPartialResponse
+	}
+	a.s.out.emit(nil)
+	return nil
+}
