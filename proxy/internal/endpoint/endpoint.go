@@ -31,7 +31,6 @@ type Endpoint struct {
 	Asking chan struct{}
 
 	kafka  *Kafka
-	probe  probe
 	addr   atomic.Pointer[string]
 	leader atomic.Uint32
 	open   atomic.Int32  // sessions that are connected to it

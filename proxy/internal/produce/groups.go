@@ -28,7 +28,7 @@ const MaxInFlight = producerids.MaxInFlight
 
 // Joining returns the view of the request, and how its batches may be joined: Never, ByStamp or ByIDs.
 func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
-	if s.view.TransactionalID != nil || s.client.Abandoned.Load() {
+	if s.view.TransactionalID != nil {
 		return nil, Never
 	}
 	for i := range s.view.Partitions {

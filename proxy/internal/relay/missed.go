@@ -18,7 +18,6 @@ func (o *outbox) noteEnd() {
 	o.s.cfg.endings.Go(func() {
 		o.recordDisconnect(o.arrived())
 		ended()
-		o.s.watchLate(o.s.cfg.Clock.Now())
 	})
 }
 

@@ -20,7 +20,6 @@ type outbox struct {
 	taken     atomic.Int64 // how many of those bytes the kernel has accepted; their memory is free
 	wroteAt   atomic.Int64 // when responses were written last
 	early     bool         // the first byte of the next response is written already; see backlog.go
-	probed    bool         // no more probe byte may be written to the client; see late.go
 	produced  atomic.Bool  // a Produce request was answered
 	streaming atomic.Bool  // a large response is being passed on
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
@@ -138,7 +137,6 @@ func (o *outbox) flush() {
 		var taken int64
 		taken, err = o.writer.Write(o.s.socket, o.parts)
 		o.taken.Store(o.written.Add(taken - o.size))
-		o.probed = o.probed || err != nil // one more byte could complete a response
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0

@@ -44,8 +44,7 @@ func (r *requestReader) routeReserved(next coalesce.Request) (err error) {
 		return r.routeAcks0(&next)
 	}
 	begun := next.Responses != nil // a group has stored some of its batches already
-	mustStop := func() bool { return !begun && (s.isDropped(next.Group != nil) || s.isTooLate()) }
-	if mustStop() {
+	if !begun && s.isTooLate() {
 		s.memory.Release(next.Cost)
 		return frame.ErrStopped
 	}
@@ -55,12 +54,10 @@ func (r *requestReader) routeReserved(next coalesce.Request) (err error) {
 	p := s.newPending(&next.Header)
 	p.handling, p.Group, p.Responses, p.Delivery = handleProduce, next.Group, next.Responses, next.Delivery
 	p.keep(next.Frame, next.Chunk, next.Cost)
-	s.deciding.Store(p.Since)
 	err = s.pipe.Decide(&p.Request)
-	s.deciding.Store(0)
 	switch {
 	case err != nil:
-	case p.IsForwarded() && mustStop(): // the decision may have waited
+	case p.IsForwarded() && !begun && s.isTooLate(): // the decision may have waited
 		err = frame.ErrStopped
 	case p.IsForwarded():
 		err = r.forwardProduce(p)
@@ -91,7 +88,6 @@ func (r *requestReader) forwardProduce(p *pending) error {
 		r.in.Memory = s.cfg.Journal
 	}
 	missed := s.push(p)
-	s.allowed--
 	s.watch.Queued(&p.Request)
 	s.up.noteForwarded(p)
 	s.up.unsent = frame.Append(s.up.unsent, p.Sent)

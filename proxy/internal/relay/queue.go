@@ -30,8 +30,6 @@ type pending struct {
 	handling      handling
 	afterAcks0    bool // the request before it gets no response (acks=0)
 
-	forwarded int64 // when it went to the broker; 0 if Oncegate answers it
-
 	cost int64 // bytes taken from the memory budget
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
 	internal chan<- []byte

@@ -59,10 +59,6 @@ func (a *responseReader) readFrom(f *frame.Reader) error {
 		if err != nil {
 			return err
 		}
-		now := a.s.cfg.Clock.Now()
-		if p != nil && p.answeredAtOnce() && isLate(p.forwarded, now) {
-			a.s.beforeLateResponse(now)
-		}
 		switch {
 		case p == nil:
 			if err := f.Stream(io.Discard, size); err != nil {

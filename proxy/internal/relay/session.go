@@ -52,12 +52,10 @@ type Session struct {
 	reads         int64 // how often the session has waited for the next request
 	serving       bool  // a request has arrived at least in part, and may not be in the queue yet
 	quiet         quiet
-	allowed       int  // Produce requests that may still be forwarded, once client.Abandoned is set
 	idledOut      bool // closed for being idle; used by Watch only
 
 	awaitsRoom  atomic.Bool  // a response has arrived, but there is no memory to read it
 	heldSince   atomic.Int64 // since when large responses wait to be written; 0 = none do
-	deciding    atomic.Int64 // since when a Produce request is being decided on; 0 = none is
 	halfClosing atomic.Bool  // the upstream connection has ended, so the session ends; see halfClose
 
 	drain atomic.Pointer[drain] // nil until a shutdown sets a deadline

@@ -43,7 +43,6 @@ func (m chanMutex) Unlock() { <-m }
 // noteForwarded records that p will be written upstream after the earlier requests; the session's mu is held.
 func (u *uplink) noteForwarded(p *pending) {
 	u.renewal.unwritten++
-	p.forwarded = u.s.cfg.Clock.Now()
 	p.afterAcks0, u.lastIsAcks0 = u.lastIsAcks0, false
 }
 

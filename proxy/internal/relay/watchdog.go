@@ -4,7 +4,6 @@ package relay
 // memory of answered requests. scarce says whether others wait for Config.Budget, and crowded says the
 // same for Config.Room.
 func (s *Session) Watch(now int64, scarce, crowded bool) {
-	s.watchLate(now)
 	s.watchBroker(now, scarce)
 	s.watchClient(now, crowded)
 	s.pace.Watch(s.socket, now)

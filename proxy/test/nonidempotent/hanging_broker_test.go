@@ -122,29 +122,29 @@ func after(d time.Duration) func(*Session) bool {
 	return func(*Session) bool { return time.Since(first()) > d }
 }
 
-// longHang is long enough for Oncegate to find out that a broker hangs.
+// longHang is longer than the times after which Oncegate looks at a silent broker or client.
 const longHang = 6 * time.Second
 
-// Kafka drops most of a closed connection's requests. The program may send them again, so Oncegate must
-// not store more of them, and no fewer.
+// Kafka drops most of a closed connection's requests. Oncegate can't tell whether Kafka alone would have had
+// such a backlog, so it must store them all: a duplicate is better than a loss.
 func TestClosedWhileTheBrokerHangs(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		leaving
-		want int64
+		alone int64
 	}{
 		"no producer id": {leaving{requests: 20, acks: -1, end: closeAll}, 2},
-		"equal messages": {leaving{requests: 20, acks: -1, equal: true, end: closeAll}, 2},
 		"acks=1":         {leaving{requests: 20, acks: 1, end: closeAll}, 2},
 		"idempotent":     {leaving{requests: 5, acks: -1, idempotent: true, end: closeAll}, 2},
-		"reset":          {leaving{requests: 20, acks: -1, end: peer.Reset}, 1},
 		"half closed":    {leaving{requests: 20, acks: -1, end: closeHalf}, 20},
+		"equal messages": {leaving{requests: 20, acks: -1, equal: true, end: closeAll}, 2},
+		"reset":          {leaving{requests: 20, acks: -1, end: peer.Reset}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			twin, ours := c.stored(t, newHanging(t, false), after(longHang))
-			Expect(t, "stored by Kafka alone", twin, c.want)
-			Expect(t, "stored through Oncegate", ours, c.want)
+			Expect(t, "stored by Kafka alone", twin, c.alone)
+			Expect(t, "stored through Oncegate", ours, int64(c.requests))
 		})
 	}
 }
@@ -178,7 +178,7 @@ func TestClosedBeforeTheBrokerIsReached(t *testing.T) {
 	time.Sleep(longHang)
 	close(h.resumed)
 	h.AwaitSessions(t, 0)
-	Expect(t, "log", h.Direct(t).Values(), "ab")
+	Expect(t, "log", h.Direct(t).Values(), "abcdefghij")
 }
 
 // unwritable is a connection whose client has exited.

@@ -91,8 +91,6 @@ type Client struct {
 	Gone            atomic.Bool // it has closed its connection
 	// Ended is set once the responses that the client has missed are recorded. It is changed under Conn's lock.
 	Ended atomic.Bool
-	// Abandoned is set if it has gone while its broker was late. Most of its backlog is dropped.
-	Abandoned atomic.Bool
 	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
 	// have been sent twice.
 	Uplinks atomic.Uint32
