@@ -100,7 +100,11 @@ func (l leaving) stored(t *testing.T, h *hanging, resume func(*Session) bool) (t
 		for i, c := range clients {
 			c.Send(next[i](rune('a' + n)))
 		}
-		Eventually(t, "the first requests go one by one", func() bool { return s.Counts().Queued == min(n+1, producerids.MaxInFlight) })
+		Eventually(t, "the first requests go one by one", func() bool {
+			s.Client().Conn.Lock()
+			defer s.Client().Conn.Unlock()
+			return s.Counts().Queued == min(n+1, producerids.MaxInFlight)
+		})
 	}
 	Eventually(t, "the broker has a batch of each", func() bool { return h.stores.Load() == 2 })
 	for _, c := range clients {
