@@ -49,6 +49,8 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 	default:
 		table.Failed(&b.Tracked, resp.ErrorCode, now)
 	}
+	s.conn.Lock() // other steps look at the batches in the queue
+	defer s.conn.Unlock()
 	b.Disposition = step.Settled
 	return nil
 }
