@@ -13,7 +13,7 @@ type Config struct {
 	UpstreamBrokers     Addresses     `env:"UPSTREAM_BROKERS" doc:"bootstrap addresses of the Kafka cluster; required, here or in UPSTREAM_PROPERTIES_FILE"`
 	UpstreamProperties  File          `env:"UPSTREAM_PROPERTIES_FILE" doc:"a client.properties of Java or librdkafka, for the brokers, TLS and the login; variables override it"`
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
-	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate tries to repair a broken connection, or to find a batch in a topic; also how long it waits for a silent broker once the client has gone"`
+	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker fails](#when-oncegate-gives-up)"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
 	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](compatibility.md), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
 	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"only for Kafka without idempotence, if Oncegate can't find out whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
@@ -70,13 +70,13 @@ type Config struct {
 	StatusPage                Choice   `env:"STATUS_PAGE" envDefault:"local" accept:"local,all,off" doc:"who sees the status page: local: callers on this machine; all: everyone who reaches ADMIN_ADDRESS; off: nobody"`
 	QuitAddress               Address  `env:"QUIT_ADDRESS" unset:"off" doc:"a loopback address such as 127.0.0.1:9192; POST /quitquitquit there stops Oncegate, like SIGTERM"`
 
-	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; no other machine may have more than half of them"`
+	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
 	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; at least MAX_FRAME_BYTES"`
 	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 
-	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering idle producers; active ones may take as much again; an idle producer that does not fit is treated as new when it comes back"`
+	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers)"`
 	DedupIdle       time.Duration `env:"DEDUP_IDLE" envDefault:"5m" doc:"a producer that has sent nothing for this long counts as idle"`
 	RaiseAcks       Switch        `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync"`
 

@@ -26,7 +26,7 @@ var messageMetrics = []metric{
 	},
 	{
 		name: "exceptions_total", kind: counter, labels: []string{"why"},
-		help: "Messages that an exception to the guarantees has hit. Probably stored twice: other_partition, other_client, too_late, newer_value, unreadable. Not stored again: deleted. Got an error: too_few_replicas. Stored once, without an offset: unknown_offset.",
+		help: "Messages that an exception to the guarantees has hit, by the exception.",
 		values: func(r *reading, emit emitFunc) {
 			for name, n := range r.messages.Exceptions {
 				emit(float64(n), name)

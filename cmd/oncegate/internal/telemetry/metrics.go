@@ -71,7 +71,7 @@ var metrics = slices.Concat(messageMetrics, proxyMetrics, ruleMetrics)
 var proxyMetrics = []metric{
 	{
 		name: "batches_total", kind: counter, labels: []string{"result"},
-		help: "Batches by result. forwarded: sent to Kafka unchanged; waited: held back until their producer's first batch was stored; stamped: given a producer id by Oncegate; unprotected: sent without protection, as with acks=0; duplicate: a retry that Oncegate answered; refused: the client was told to try again.",
+		help: "Batches, by what Oncegate did with them.",
 		values: func(r *reading, emit emitFunc) {
 			emit(float64(r.stats.Forwarded.Load()), "forwarded")
 			emit(float64(r.stats.Waited.Load()), "waited")
@@ -184,7 +184,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keyed_records_total", kind: counter, labels: []string{"result"},
-		help: "Messages on topics with a rule, except those stored with a new id. left_out: skipped; repeated: a repeat that was only observed; other_value: the rule has `key`, and a known record key came with a new value, which was stored; no_key: stored without using an id; unchecked: perhaps stored twice; rejected: refused by the rule.",
+		help: "Messages on topics with a rule, by what Oncegate did with them. Those stored with a new id are not counted.",
 		values: func(r *reading, emit emitFunc) {
 			emit(float64(r.stats.KeysLeftOut.Load()), "left_out")
 			emit(float64(r.stats.KeysRepeated.Load()), "repeated")

@@ -19,7 +19,7 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_records_total", kind: counter, labels: []string{"rule", "result"},
-		help: "Messages by rule and result. stored: a new id; left_out: skipped; repeated: a repeat that was only observed; no_id: stored without an id; rejected: refused by the rule.",
+		help: "Messages of each rule, by what Oncegate did with them.",
 		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {
 			emit(float64(r.Stored), r.Name, "stored")
 			emit(float64(r.LeftOut), r.Name, "left_out")
