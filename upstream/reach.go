@@ -56,7 +56,8 @@ func (c *Cluster) probe(addr string) error {
 		return err
 	}
 	defer conn.Close()
-	if _, err = dial.RoundTrip(ctx, conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
+	_, err = dial.RoundTrip(ctx, conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
 		return c.dialer.direct.ExplainRequest(addr, err)
 	}
 	return nil

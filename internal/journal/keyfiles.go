@@ -72,7 +72,8 @@ func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWrit
 	w.header(max(k.stored.Whole(), k.failed))
 	k.putRules(w)
 	items(w)
-	if err = w.flush(sync); err == nil {
+	err = w.flush(sync)
+	if err == nil {
 		err = os.Rename(unfinished, name)
 	}
 	if err != nil { // the disk may be full, and there will be many attempts

@@ -88,7 +88,8 @@ func openUnlocked(name string) (*os.File, error) {
 		return nil, err
 	}
 	// The lock is shared, so that nobody takes it for that of an Oncegate.
-	if err = syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); err == nil {
+	err = syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
+	if err == nil {
 		err = syscall.Flock(int(file.Fd()), syscall.LOCK_UN)
 	}
 	if err == nil {

@@ -31,7 +31,8 @@ func lockDir(dir, name string) (*os.File, error) {
 // an Oncegate runs. That must not stop one that starts.
 func lockFile(fd int) (err error) {
 	for range 5000 {
-		if err = syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+		err = syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB)
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return err
 		}
 		if err := syscall.Flock(fd, syscall.LOCK_SH|syscall.LOCK_NB); err != nil { // somebody has the exclusive one

@@ -112,7 +112,10 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			if r := &q.batch.Records[q.i]; r.IsExact() {
 				h.Place = r.At(0, 0)
 			}
-		} else if *h, err = parse(claims.all[n].Val(), q.batch.Slot.Topic); err != nil {
+			continue
+		}
+		*h, err = parse(claims.all[n].Val(), q.batch.Slot.Topic)
+		if err != nil {
 			s.errors.Add(1)
 			s.unreadable.Do(func() {
 				s.cfg.Log.Error("an id in the shared store can't be read; clients get an error for its message", zap.Error(err))

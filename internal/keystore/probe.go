@@ -13,7 +13,8 @@ import (
 // free again. Unlike Open, it does not note since when the store has lost no ids.
 func Probe(ctx context.Context, cfg Config) (err error) {
 	s := &backend{cfg: cfg}
-	if s.near, err = newNear(0); err != nil {
+	s.near, err = newNear(0)
+	if err != nil {
 		return err
 	}
 	s.first = s.newClient(cfg.Cluster, s.onConnectCheckOnly)

@@ -94,7 +94,8 @@ func (s *backend) timeout() time.Duration { return cmp.Or(s.cfg.Patience, defaul
 func openBackend(cfg Config) (*backend, error) {
 	s := &backend{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	var err error
-	if s.near, err = newNear(cfg.Bytes); err != nil {
+	s.near, err = newNear(cfg.Bytes)
+	if err != nil {
 		return nil, err
 	}
 	s.first = s.newClient(cfg.Cluster, s.onConnect)
@@ -147,7 +148,8 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 		if user == "" {
 			user = "default"
 		}
-		if err = conn.AuthACL(ctx, user, password).Err(); err == nil {
+		err = conn.AuthACL(ctx, user, password).Err()
+		if err == nil {
 			text, err = conn.Info(ctx).Result()
 		}
 	}

@@ -80,7 +80,8 @@ func inflateSnappy(src []byte) ([]byte, error) {
 			return nil, errFraming
 		}
 		var err error
-		if out, err = appendSnappy(out, src[:size]); err != nil {
+		out, err = appendSnappy(out, src[:size])
+		if err != nil {
 			return nil, err
 		}
 		src = src[size:]

@@ -33,7 +33,8 @@ func Join(room []byte, batches [][]byte) ([]byte, error) {
 			return nil, errNotJoined
 		}
 		var err error
-		if out, err = appendMoved(out, &h, b[wire.BatchHeaderLen:], h.BaseTimestamp-first.BaseTimestamp, joined.NumRecords); err != nil {
+		out, err = appendMoved(out, &h, b[wire.BatchHeaderLen:], h.BaseTimestamp-first.BaseTimestamp, joined.NumRecords)
+		if err != nil {
 			return nil, err
 		}
 		if joined.Attributes&7 == 0 {
@@ -60,7 +61,8 @@ func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset
 	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
 		inflating <- struct{}{}
 		defer func() { <-inflating }()
-		if raw, err = inflate(raw, codec); err != nil {
+		raw, err = inflate(raw, codec)
+		if err != nil {
 			return nil, err
 		}
 	}

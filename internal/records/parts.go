@@ -87,11 +87,13 @@ func newSource(id *Identity) (s source, err error) {
 	if id.By != ByParts {
 		return s, nil
 	}
-	if s.parts, err = identity.Of(id.Parts); err == nil {
-		s.scratch = scratches.Get().(*scratch)
-		s.reader.Registry, s.reader.Topic = id.Registry, id.Topic
+	s.parts, err = identity.Of(id.Parts)
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	s.scratch = scratches.Get().(*scratch)
+	s.reader.Registry, s.reader.Topic = id.Registry, id.Topic
+	return s, nil
 }
 
 // release gives the buffers back. They must not keep the batch alive.

@@ -79,7 +79,8 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 		inflating <- struct{}{}
 		defer func() { <-inflating }()
 		var err error
-		if raw, err = inflate(raw, codec); err != nil {
+		raw, err = inflate(raw, codec)
+		if err != nil {
 			return nil, fmt.Errorf("the records can't be decompressed: %w", err)
 		}
 	}
@@ -264,7 +265,8 @@ func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
 	}
 	if codec := kgo.CompressionCodecType(b.header.Attributes & 7); codec != 0 {
 		var err error
-		if raw, err = compress(raw, codec); err != nil {
+		raw, err = compress(raw, codec)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -11,7 +11,8 @@ import (
 
 // expectTokens prepares for the tokens of a mechanism.
 func (l *Login) expectTokens(mechanism string) error {
-	if l.tokens = wire.NewTokens(mechanism); l.tokens == nil {
+	l.tokens = wire.NewTokens(mechanism)
+	if l.tokens == nil {
 		return &frame.Error{Reason: fmt.Sprintf("SaslHandshake v0 for %q is not supported; use a client that sends version 1 (Kafka 1.0 or later)", mechanism)}
 	}
 	return nil
