@@ -51,5 +51,5 @@ const (
 	NeverTells // the broker is too old, or the right to ask is missing
 )
 
-// noLeader is a leadership that no batch has. A window under it forwards every batch.
+// noLeader is a value of Batch.Leader that no batch has. A window with it forwards every batch.
 const noLeader = 0

@@ -1,6 +1,6 @@
 package dedup
 
-// View is what a table knows of one producer on one partition, for a person to read.
+// View is what a table knows of one producer on one partition. It is meant for display.
 type View struct {
 	Key
 	Stored  int    // the newest batches that are known to be stored, MaxInFlight at most

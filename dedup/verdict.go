@@ -43,11 +43,10 @@ type Verdict struct {
 	Kind   Kind
 	Code   int16 // Hold: the protocol's error code
 	Offset int64 // Duplicate: the base offset of the original, or −1
-	// Reused reports that the stored batch with these sequences had another CRC. Either the
-	// retry was encoded anew, or the client used the sequences for two different contents. The
-	// broker decides.
+	// Reused reports that the stored batch with these sequences had another CRC. Either the client
+	// has encoded the retry again, or it has used the sequences for other records. The broker decides.
 	Reused bool
-	// Retry reports that the batch was seen stored, perhaps under another leader.
+	// Retry reports that a broker has acknowledged the batch before, perhaps another leader.
 	Retry bool
 	// MayBeStale reports that a Hold may be needless: the broker may know the producer by now,
 	// for example through another replica. Ask it, and if it says Yes, submit the batch again.

@@ -32,7 +32,7 @@ type Cluster struct {
 	refresh   chan struct{}
 	ready     chan struct{}
 	readyOnce sync.Once
-	// life ends with Run. Then all of the cluster's own connections are closed, so that nobody
+	// life is cancelled when Run ends. That closes all of the cluster's own connections, so that nobody
 	// waits for a broker that hangs.
 	life context.Context
 	end  context.CancelFunc
@@ -76,9 +76,9 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 	return c
 }
 
-// Subscribe sets a function that gets the list of brokers, by ascending id, whenever a broker
-// was added, removed or got another address. It gets an empty list when the cluster turns out to be
-// Guarded. It is not called concurrently. Subscribe must be called before Run.
+// Subscribe sets a function that gets the list of brokers, sorted by id, whenever a broker is added,
+// is removed or changes its address. It gets an empty list when the cluster turns out to be Guarded.
+// It is not called concurrently. Subscribe must be called before Run.
 func (c *Cluster) Subscribe(f func([]Broker)) { c.onChange = f }
 
 // OnTopics sets a function that gets the ids of topics (KIP-516), so that a topic that was
@@ -119,8 +119,8 @@ func (c *Cluster) Err() error {
 	return c.err
 }
 
-// Silent returns how long no broker could be asked, and why. It returns zero and nil if the
-// last attempt succeeded.
+// Silent returns for how long no broker has answered, and the last error. It returns zero and nil if
+// the last attempt succeeded.
 func (c *Cluster) Silent() (time.Duration, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +159,7 @@ const (
 	// minGap is how long a refresh is delayed, since many connections notice a broker's death at
 	// the same time.
 	minGap = 50 * time.Millisecond
-	// maxGap is the time between refreshes while they are asked for again and again.
+	// maxGap is the time between refreshes while Refresh is called constantly.
 	maxGap = time.Second
 )
 
@@ -177,7 +177,7 @@ func (c *Cluster) Run(ctx context.Context) {
 		}
 		c.recordResult(err)
 		if err != nil {
-			// A Refresh does not shorten this wait, since every failure asks for one.
+			// Refresh does not shorten this wait, since every failure calls it.
 			sleep(ctx, backoff/2+c.cfg.Jitter(backoff/2))
 			backoff = min(2*backoff, maxBackoff)
 			continue

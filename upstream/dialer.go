@@ -46,10 +46,9 @@ func (d *Dialer) Identifies() bool {
 // Dial connects to the broker at addr (host:port), including TLS and SASL. It resolves the
 // name each time, and reads files again if they have changed.
 //
-// If the broker limits how long the authentication lasts, the connection is a *Session.
-// Otherwise, and inside the Session, it is a *tls.Conn, or without TLS a plain *net.TCPConn.
-// Without SASL, nothing has been sent on it. If Oncegate checks sequences for the brokers, it is the
-// end of a pipe.
+// The connection is a *tls.Conn, or a *net.TCPConn without TLS. If Oncegate checks sequences for the
+// brokers, it is one end of a pipe instead. If the broker limits how long the login lasts, a *Session
+// wraps the connection. Without SASL, nothing has been sent on it.
 //
 // The error is a *DialError.
 func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -67,8 +66,8 @@ func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.emulator.Wrap(conn), nil
 }
 
-// Greet asks the broker at addr for its api versions, which every broker tells without a
-// login. If Config.ClientID is [wire.Checker], it also notices if an Oncegate listens there.
+// Greet sends ApiVersions to the broker at addr. Every broker answers that without a login. If
+// Config.ClientID is [wire.Checker], Greet also detects an Oncegate that listens there.
 // The error is a *DialError.
 func (d *Dialer) Greet(ctx context.Context, addr string) (*kmsg.ApiVersionsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.DialTimeout)
@@ -151,14 +150,14 @@ func LeadsTo(ctx context.Context, addr string, to netip.AddrPort) bool {
 	return dial.LeadsTo(ctx, addr, to)
 }
 
-// Pin returns a context with which Dial uses only one of the IP addresses of addr. Dial fails if
-// addr no longer resolves to it, so that its next owner gets no credentials.
+// Pin returns a context with which Dial connects to addr only at the given IP address. Dial fails if
+// addr no longer resolves to it. So whoever has that IP address next gets no credentials.
 func Pin(ctx context.Context, addr string, to netip.AddrPort) context.Context {
 	return dial.Pin(ctx, addr, to)
 }
 
-// Session is a connection (Conn) with an authentication that ends at a certain time (Ends, KIP-368).
-// The broker closes it at the first request after that.
+// Session is a connection whose login expires (KIP-368). Conn is the connection, and Ends the time of
+// expiry. The broker closes the connection at the first request after that time.
 type Session = dial.Session
 
 // DialError says at which Step connecting to Addr failed, why (Err), and what to do about it (Advice).

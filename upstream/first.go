@@ -11,9 +11,8 @@ import (
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
-// First connects to one of the addresses. It starts with number from and tries the next one
-// when the one before fails or is slow. It returns the first connection, and the index of its
-// address.
+// First connects to one of the addresses, starting at the index from. If an address fails or is slow,
+// it tries the next one. It returns the first connection, and the index of its address.
 func First(ctx context.Context, all []string, from int, reach func(context.Context, string) (net.Conn, error)) (net.Conn, int, error) {
 	conn, n, errs := dial.First(ctx, all, from, reach, func(late net.Conn) { late.Close() })
 	return conn, n, errors.Join(errs...)
@@ -44,8 +43,9 @@ func otherCluster(addr, id, wanted string) error {
 	return fmt.Errorf("%w: %s leads to cluster %s, but clients use cluster %s", ErrOtherCluster, addr, id, wanted)
 }
 
-// askAny asks all brokers, and returns the first response. It is for rare requests, and opens a
-// connection for each: an older broker closes it if it doesn't know the request's version.
+// askAny sends a request to one broker after the other, and returns the first response. It is for rare
+// requests. It opens a new connection, since an older broker closes the connection if it doesn't know
+// the request's version.
 func (c *Cluster) askAny(req kmsg.Request) (kmsg.Response, error) {
 	if c.Guarded() {
 		return nil, errGuarded

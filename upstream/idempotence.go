@@ -74,8 +74,8 @@ func (d *Dialer) askIdempotence(ctx context.Context, addr string) (Idempotence, 
 	return ByBrokers, nil
 }
 
-// tryInitProducerID asks for a producer id over a connection that works. It returns the error code. If
-// the broker doesn't answer, that proves nothing, and the code is 0: it may be stopping.
+// tryInitProducerID sends InitProducerId over a connection that is known to work, and returns the error
+// code. If there is no response, the code is 0. Silence proves nothing, since the broker may be stopping.
 func (d *Dialer) tryInitProducerID(ctx context.Context, addr string) (code int16, err error) {
 	conn, err := d.direct.Dial(ctx, addr)
 	if err != nil {
@@ -92,14 +92,14 @@ func (d *Dialer) tryInitProducerID(ctx context.Context, addr string) (code int16
 	return resp.(*kmsg.InitProducerIDResponse).ErrorCode, nil
 }
 
-// Left records that an earlier process may have stored a batch of this producer with this timestamp.
-// Its retry may have a later one, and a search from there on would miss the batch.
+// Left records the timestamp of a batch that an earlier process may have stored. A search for the
+// batch must start there, since the client's retry may have a later timestamp.
 func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int64) {
 	d.emulator.Left(producerID, topic, index, timestamp)
 }
 
-// SearchesByTime reports whether a retry of a producer's batch may be recognised only if it has
-// kept its timestamps. That is so if Oncegate checks the sequences, and does not know the producer.
+// SearchesByTime reports whether a retry may go unrecognised if the producer changes its timestamps.
+// That is the case if Oncegate checks the sequences, and does not know the producer.
 func (d *Dialer) SearchesByTime(producerID int64) bool {
 	return d.Emulates() && !d.emulator.IsNew(producerID)
 }

@@ -28,8 +28,8 @@ func leadersOf(t *kmsg.MetadataResponseTopic) map[int32]int32 {
 	return leaders
 }
 
-// leaderAddr asks the brokers for the address of a partition's leader. The request often comes
-// after a fault, so it goes to another broker each time. The response renews all known leaders of the topic.
+// leaderAddr asks for the address of a partition's leader. It is often called after a fault, so it asks
+// another broker each time. The response updates all known leaders of the topic.
 func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error) {
 	r, err := askSoon(c, nextBroker, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
 		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))

@@ -18,8 +18,8 @@ import (
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
-// link is one of Oncegate's own connections to a broker. Only one goroutine has it at a time,
-// since sarama's types fail if one goroutine asks while another connects or closes.
+// link is one of Oncegate's own connections to a broker. Only one goroutine uses it at a time, since
+// sarama fails if one goroutine sends a request while another connects or closes.
 type link struct {
 	conn    net.Conn
 	addr    string
@@ -125,7 +125,7 @@ func (l *link) belongsTo(ctx context.Context, wanted string) error {
 // maxLinks is how many links lead to one address at the same time. Further requests wait.
 const maxLinks = 4
 
-// links holds the links that nobody uses just now, and counts the others.
+// links holds the idle links, and counts those in use.
 type links struct {
 	idle pool.Idle[*link]
 
@@ -173,7 +173,7 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 		l.conn = limited.Conn
 		l.loginEnds(limited.Ends)
 	}
-	// Every broker answers this request. So a failure says that something else listens there.
+	// Every broker answers ApiVersions. So a failure means that something else listens there.
 	if _, err := dial.RoundTrip(ctx, l.conn, c.cfg.ClientID, kmsg.NewPtrApiVersionsRequest()); err != nil {
 		l.conn.Close()
 		return nil, c.dialer.direct.ExplainRequest(addr, err)
@@ -184,7 +184,7 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 	return l, nil
 }
 
-// linkCall sends a request over a link. It returns an error if another broker may do better.
+// linkCall sends a request over a link. If it returns an error, another broker is tried.
 type linkCall[T any] func(context.Context, *link) (T, error)
 
 // askAt asks the broker at addr, over an idle link if there is one. The broker must belong to the
@@ -202,7 +202,7 @@ func askAt[T any](ctx context.Context, c *Cluster, wanted, addr string, call lin
 		if err == nil || dial.TimedOut(err) || attempt.Err() != nil {
 			return resp, err
 		}
-		// The broker has ended the idle link, or the address has led elsewhere.
+		// The broker has closed the idle link, or the link leads to another cluster.
 	}
 	l, err := c.open(attempt, addr)
 	if ctx.Err() == nil && !dial.IsAfterConnecting(err) {
@@ -265,7 +265,7 @@ func askSome[T any](ctx context.Context, c *Cluster, wanted string, begin firstB
 	c.links.mu.Unlock()
 	try := func(ctx context.Context, addr string) (T, error) { return askAt(ctx, c, wanted, addr, call) }
 	known := len(all)
-	if known == 1 { // it may be only one connection that hangs
+	if known == 1 { // try it twice, since a second connection may work while the first one hangs
 		all = []string{all[0], all[0]}
 		from = 0
 		try = untilFailure(try)

@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
-// Reached records that a client was connected to the broker at addr. Oncegate's own connections
-// may not try that address again for a long time.
+// Reached records that a client was connected to the broker at addr. This clears an earlier failure,
+// since Oncegate's own connections may not try that address again for a long time.
 func (c *Cluster) Reached(addr string) { c.reach.Connected(addr, nil) }
 
 // Failing returns why addresses can't be reached, by address.
@@ -46,8 +46,7 @@ func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
 
 var errReachable = errors.New("the bootstrap addresses answer, but no broker returned the cluster's metadata")
 
-// probe asks the broker at addr for its api versions, which every broker tells without a
-// login. It returns why that fails.
+// probe sends ApiVersions to the broker at addr, which needs no login. It returns nil if the broker answers.
 func (c *Cluster) probe(addr string) error {
 	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
 	defer cancel()

@@ -31,10 +31,10 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 	return all, nil
 }
 
-// ReadBack reads a partition's log from an offset on, and calls each for every batch that all
-// in-sync replicas have. If the offset is negative, it begins with the records of the time since.
-// It ends once it has read everything that the leader had when ReadBack began. It returns the
-// offset after the last batch, also with an error: the caller can go on from there.
+// ReadBack reads a partition's log from an offset on, and calls each for every batch below the high
+// watermark. If the offset is negative, it starts at the time since. It stops at the log end offset
+// that the leader had when ReadBack began. It returns the offset after the last batch, even with an
+// error, so that the caller can continue from there.
 func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	next = from
 	err = c.logOf(topic, index).Run(ctx, func(log *kafkalog.Reader) (err error) {
@@ -45,7 +45,7 @@ func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from 
 }
 
 func readBack(ctx context.Context, log *kafkalog.Reader, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
-	// Soon after a leader has moved, consumers see less of the log than before. Replicas don't.
+	// Soon after a leader change, the high watermark may be lower than before. So ask as a replica.
 	end, err := log.Offset(ctx, kafkalog.AsReplica, kafkalog.Newest)
 	if err != nil {
 		return from, err

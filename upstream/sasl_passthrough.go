@@ -13,7 +13,7 @@ import (
 // through it. Oncegate can then only ask whether the brokers are there. It learns their
 // addresses from the responses to clients.
 
-// errGuarded is returned for every other request in that case.
+// errGuarded is the error of all other requests that Oncegate would send in that case.
 var errGuarded = errors.New("the brokers ask for SASL, and UPSTREAM_SASL_MECHANISM is not set")
 
 // Guarded reports whether the brokers ask for SASL, and Oncegate has no credentials for them.

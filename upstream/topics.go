@@ -82,8 +82,8 @@ func aboutNoTopic() *kmsg.MetadataRequest {
 	return req
 }
 
-// AcceptsIDs is the first Metadata version that can ask for topics by id. Brokers with Produce by
-// id are newer.
+// AcceptsIDs is the first Metadata version that can ask for topics by id. Every broker that accepts
+// topic ids in Produce supports it.
 const AcceptsIDs = 12
 
 // AboutTopics returns a Metadata request about topics, by name or by id.
@@ -120,13 +120,13 @@ func (c *Cluster) AskName(id [16]byte) error {
 	return nil
 }
 
-// DescribeConfigsRequest returns a request for some settings of topics.
+// AboutSettings returns a DescribeConfigs request for some settings of topics.
 func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsRequest {
 	return kafkalog.DescribeConfigsRequest(topics, names...)
 }
 
-// Compacts reports whether a topic is compacted: then an older value of a record key may replace a
-// newer one that was left out. It needs DESCRIBE_CONFIGS on the topic.
+// Compacts reports whether a topic's cleanup.policy includes compact. In such a topic, skipping a record
+// can leave an older value as the last one of its record key. It needs DESCRIBE_CONFIGS on the topic.
 func (c *Cluster) Compacts(topic string) (bool, error) {
 	const policy = "cleanup.policy"
 	resp, err := c.askAny(AboutSettings([]string{topic}, policy))

@@ -71,7 +71,7 @@ func (c *Cluster) Written(name []byte) {
 	}
 }
 
-// use notes that a topic is needed now. If it was not asked for lately, a refresh follows soon.
+// use records that a topic is needed now. If the recent refreshes have left it out, it asks for a refresh.
 func (c *Cluster) use(t *watched) {
 	now := c.watch.round.Load()
 	if t.used.Load() == now {
@@ -120,8 +120,8 @@ func (w *watchlist) isStale(name string) bool {
 	return t != nil && t.stale
 }
 
-// due begins a refresh, and returns the topics that it has to ask for. The others stay on the list
-// with their last leaders, unless new topics may need the room.
+// due starts a refresh, and returns the topics to ask for. Unused topics stay on the list with their
+// last leaders, unless the list is more than half full.
 func (w *watchlist) due(round int64) (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -27,7 +27,7 @@ func limitMemory(root fs.FS) int64 {
 	return limit
 }
 
-// maxGarbageForIDs limits the garbage that may build up because ids take memory.
+// maxGarbageForIDs limits how much garbage the memory for ids may add; see limitGarbage.
 const maxGarbageForIDs = 32 << 20
 
 // limitGarbage makes the garbage collector run earlier if ids take much memory. By default it waits

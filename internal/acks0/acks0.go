@@ -1,8 +1,8 @@
 // Package acks0 decides when Oncegate retries a batch for a client with acks=0.
 //
-// Such a client gets no answer, and never sends a batch again. But an id counts as stored only on the
-// broker's word. So Oncegate writes a batch with ids as it does for any client, with acks=all, and makes the
-// retries itself. If they fail, it forwards the batch as it came: a duplicate is better than a loss.
+// Such a client gets no response, and never sends a batch again. But an id counts as stored only once a
+// broker has acknowledged it. So Oncegate writes a batch with ids with acks=all, and retries it itself. If
+// the retries fail, it forwards the batch unchanged: a duplicate is better than a loss.
 package acks0
 
 import "github.com/oncegate/oncegate/internal/produceerr"

@@ -1,4 +1,4 @@
-// Package backoff paces the attempts at something that a broker can't do just yet.
+// Package backoff provides the pauses between the retries of a request.
 package backoff
 
 import (
@@ -15,8 +15,8 @@ const (
 // is ready for use.
 type Pauses struct{ last time.Duration }
 
-// Wait pauses. It returns false if ctx ends meanwhile, and at once if the pause would end after the
-// deadline. A zero deadline is none.
+// Wait pauses. It returns false if ctx ends meanwhile. It returns false at once if the pause would end
+// after the deadline. A zero deadline means none.
 func (p *Pauses) Wait(ctx context.Context, deadline time.Time) bool {
 	p.last = min(max(first, 2*p.last), longest)
 	if !deadline.IsZero() && time.Now().Add(p.last).After(deadline) {

@@ -64,7 +64,7 @@ func (f *File) read() (*Users, error) {
 	return users, nil
 }
 
-// Doubts returns a sentence for each line that may be meant in two ways. None has a secret.
+// Doubts returns a warning for each ambiguous line. No warning contains a secret.
 func (u *Users) Doubts() []string { return u.doubts }
 
 // Mechanisms returns the SASL mechanisms that at least one user can use.

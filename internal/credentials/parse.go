@@ -56,8 +56,8 @@ type line struct {
 	text string
 }
 
-// parse reads a file of users. doubts are about lines that may mean two things. They and the errors
-// name the line, and contain no secret.
+// parse reads a file of users. doubts are warnings about ambiguous lines. Doubts and errors name the
+// line, and contain no secret.
 func parse(raw []byte) (users map[string]*user, doubts []string, err error) {
 	lines, err := linesOf(raw)
 	if err != nil {
@@ -138,8 +138,8 @@ func addLine(users map[string]*user, text string) (doubt string, err error) {
 	return doubt, nil
 }
 
-// isExact reports whether a line can be read in one way only. A fault in such a line stops Oncegate.
-// Others have spaces, quotes or a changed hash, and could be an odd name with a plain password.
+// isExact reports whether a line is unambiguous. A mistake in such a line stops Oncegate. A line with
+// spaces, quotes or a changed hash is ambiguous: it could be an odd name with a plain password.
 func isExact(text string) bool {
 	name, secret, _ := strings.Cut(text, ":")
 	if name == "" || secret == "" || exactHash.MatchString(secret) {

@@ -19,9 +19,9 @@ import (
 //	O  it is stored: 1 if the client was answered else 0, id uvarint, offset varint
 //	F  it is forgotten: id uvarint
 //
-// These files give no receipts. This format records the acknowledgement of a retry only after the client
-// has it, up to seconds later. So a receipt that looks unused may have been used already. If it were used
-// again, an equal message would be lost.
+// No receipts are made from these files. The format records that a retry was acknowledged only after the
+// client has the response, up to seconds later. So a receipt that looks unused may have been used already.
+// Using it again would lose an equal message.
 const firstVersion = 1
 
 const (

@@ -46,8 +46,8 @@ import (
 // follows a byte for each record, which is 'o' while the record's receipt is unused.
 //
 // A process may be killed between any two writes. So the state is written last when a note is made,
-// and first when it is removed. A note that replaces another one gets the same order. If both are
-// found, they say the same, and only one is used.
+// and first when it is removed. A note that replaces another one gets the same order number. If a kill
+// leaves both, they describe the same batch, and only one is used.
 const version = 5
 
 // The states of a note. They differ in many bits, so that damage doesn't turn one into another.

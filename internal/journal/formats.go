@@ -20,9 +20,9 @@ func (e errVersion) Error() string {
 	return fmt.Sprintf("its format has version %d, but this Oncegate reads version %d, so it has changed nothing: use the Oncegate that wrote it, or set STATE_DIR to another directory", e.theirs, e.ours)
 }
 
-// checkFormats returns an error if any part of STATE_DIR has a format that this Oncegate must leave
-// alone. It only reads. It runs before any part is opened, because the parts belong together: a
-// newer Oncegate must find all of them as it has left them.
+// checkFormats returns an error if any part of STATE_DIR has a format that this Oncegate must not touch.
+// It only reads. It runs before any part is opened, because the parts belong together: a newer Oncegate
+// must find all of them unchanged.
 //
 // So every later format must keep its version where it is now: after the magic of inflight, and in
 // the second byte of a numbered file's first item. Files that can't be read are left to their readers.

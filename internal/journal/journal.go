@@ -1,10 +1,10 @@
-// Package journal keeps on disk what has to outlive the process: batches that may not be acknowledged to
-// their clients yet, and the ids of records (see Keys).
+// Package journal keeps two things on disk that must outlive the process: batches whose acknowledgement may
+// not have reached their clients, and the ids of records (see Keys).
 //
-// Batches without a producer id are read into a memory-mapped file. So they outlive the process without a
-// write. Each has a note, which names its client, its producer id and its sequence. The next process uses
-// the same file. The kernel writes the file to the disk at any time it chooses, so the file is valid only
-// until the machine stops.
+// Batches without a producer id are read from the socket into a memory-mapped file. So they outlive the
+// process without an extra write. Each has a Note, which names its client, its producer id and its sequence.
+// The next process uses the same file. The kernel writes the file to the disk whenever it chooses, so the
+// file is valid only until the machine stops.
 package journal
 
 import (
@@ -40,7 +40,7 @@ type Journal struct {
 	lock   *os.File
 	memory memory
 	head   *header
-	// Left are the batches that an earlier process has left, in the order in which they were noted.
+	// Left holds the batches that an earlier process has left, oldest first.
 	Left []*Note
 
 	mu    sync.Mutex
@@ -131,15 +131,15 @@ func position(all, part []byte) int {
 	return int(at)
 }
 
-// Trim gives the memory back that was not used since the last call.
+// Trim releases the memory that was not used since the last call.
 func (j *Journal) Trim() {
 	if err := j.memory.trim(); err != nil {
 		j.report(err)
 	}
 }
 
-// Close lets another process use the directory. It erases what that process doesn't need. Notes and
-// chunks must not be used afterwards.
+// Close unlocks the directory, and erases what the next process doesn't need. Notes and chunks must not be
+// used afterwards.
 func (j *Journal) Close() error {
 	if err := errors.Join(j.memory.close(), j.lock.Close()); err != nil {
 		return fmt.Errorf("closing the journal in %s: %w", filepath.Clean(j.cfg.Dir), err)

@@ -11,8 +11,8 @@ import (
 // Each run of stored ids is tagged with the number of its file. The oldest files are removed first, since
 // a later file may settle the claims of an earlier one.
 //
-// A few ids of a quiet rule would keep all the files of a busy one. So if most ids of the first
-// files are forgotten, the others are copied into one file that takes their place.
+// A few long-lived ids of a rule with little traffic could keep all files from being removed. So if most
+// ids in the oldest files are forgotten, the rest are copied into one file that replaces them.
 
 // closedFile is a file that is no longer written.
 type closedFile struct {
@@ -31,8 +31,7 @@ func (k *Keys) switchToFile(number int) {
 	k.stored.SetTag(number)
 }
 
-// begin begins a new file with all pending ids, and removes the files that are not needed any
-// more.
+// begin starts a new file with all pending ids, and removes the files that are no longer needed.
 func (k *Keys) begin() (err error) {
 	if k.file != nil {
 		k.file.Close()
@@ -60,7 +59,7 @@ func (k *Keys) begin() (err error) {
 	return k.compact()
 }
 
-// create makes a file that begins with some items. It gets its name once they are all written.
+// create writes a file with some first items. It renames the file into place once they are all written.
 func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWriter, error) {
 	name := fileName(k.cfg.Dir, number)
 	unfinished := name + ".new"
@@ -83,8 +82,8 @@ func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWrit
 	return w, nil
 }
 
-// known returns for each closed file how many of its ids are still remembered. Ids from before the
-// first file count for that one.
+// known returns for each closed file how many of its ids are still remembered. Ids that are older than
+// the first file are counted with that file.
 func (k *Keys) known() []int {
 	known := make([]int, len(k.closed)+1)
 	for _, r := range k.stored.Runs() {
@@ -94,7 +93,7 @@ func (k *Keys) known() []int {
 	return known[:len(k.closed)]
 }
 
-// removeOld removes the first closed files, as far as their stored ids are all forgotten.
+// removeOld removes the oldest closed files. It stops at the first one with an id that is still remembered.
 func (k *Keys) removeOld() error {
 	known, n := k.known(), 0
 	for n < len(known) && known[n] == 0 {
@@ -114,8 +113,8 @@ func (k *Keys) remove(n int) error {
 	return nil
 }
 
-// compact replaces the first files by one, if that frees at least half of their room, and at least the
-// room of a whole file.
+// compact replaces the oldest files by one. It does so only if that frees at least half of their space, and
+// at least the size of a whole file.
 func (k *Keys) compact() error {
 	last, kept := -1, 0
 	noted, known := 0, 0
@@ -130,7 +129,7 @@ func (k *Keys) compact() error {
 	}
 	number := k.closed[last].number
 	runs := slices.DeleteFunc(k.stored.Runs(), func(r *keys.Run) bool { return r.Tag() > number })
-	// It is always synced: a crash of the machine must not take ids that were safe before.
+	// Always sync this file. Otherwise a crash of the machine could lose ids that were safe on disk before.
 	w, err := k.create(number, true, func(w *itemWriter) { w.runs(k.stored, runs) })
 	if err != nil {
 		return err

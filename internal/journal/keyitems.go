@@ -54,7 +54,7 @@ func newItemWriter(file *os.File) *itemWriter {
 	return w
 }
 
-// begin begins an item with rows.
+// begin starts an item that has rows.
 func (w *itemWriter) begin(kind byte, s keys.Slot, at int64) {
 	w.b = append(w.b[:0], kind)
 	w.b = append(w.b, s.Topic[:]...)
@@ -101,7 +101,7 @@ func (w *itemWriter) header(whole int64) {
 	w.end()
 }
 
-// rules writes the rules. failed is when an item could last not be written.
+// rules writes the rules. failed is the time of the last failed write.
 func (w *itemWriter) rules(all []*keys.Share, failed int64) {
 	w.begin(kindRules, keys.Slot{}, 0)
 	for _, s := range all {
@@ -160,10 +160,10 @@ func (w *itemWriter) settled(slot keys.Slot, of *keys.Topic, at int64, all []key
 	w.end()
 }
 
-// maxCopied is how many ids an item holds at most that were not stored at once.
+// maxCopied limits the number of ids in each item of itemWriter.runs.
 const maxCopied = 1000
 
-// runs writes stored ids, oldest first. Those of one partition look as if they had been in one slot.
+// runs writes stored ids, oldest first. The ids of one partition are written as if they came from one slot.
 func (w *itemWriter) runs(m *keys.Memory, all []*keys.Run) {
 	keys.SortRuns(all)
 	var some []keys.Stored

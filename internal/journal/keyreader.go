@@ -116,7 +116,7 @@ func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.R
 			r.table.Found(c, nil, -1)
 			delete(r.claims, slot)
 		}
-		if at/1000 != r.swept/1000 { // ids that had expired by then must not fill the room
+		if at/1000 != r.swept/1000 { // ids that had expired by then must not take up memory
 			r.stored.Sweep(at)
 			r.swept = at
 		}
@@ -128,8 +128,9 @@ func (r *keyReader) applyRows(kind byte, slot keys.Slot, at int64, rows []keys.R
 	}
 }
 
-// meet adds a topic to the memory. Earlier releases have noted no names. Then a topic may belong to any
-// rule, so its ids get the longest window until a client names it. Ids without a topic never get a name.
+// meet adds a topic to the memory. Files of earlier releases have no topic names. A topic without a name may
+// belong to any rule, so its ids get the longest window until a client names it. That does not apply to the
+// zero topic id, which never gets a name.
 func (r *keyReader) meet(id [16]byte, name string) {
 	window := cmp.Or(r.window, keys.ForEver)
 	if name == "" && id != [16]byte{} {
@@ -140,10 +141,10 @@ func (r *keyReader) meet(id [16]byte, name string) {
 	r.stored.Meet(id, name, window)
 }
 
-// finish sets the time since which no id is missing. complete is false if the last items may be missing.
+// finish records since when the memory has all ids. complete is false if the last items may be missing.
 func (r *keyReader) finish(now int64, complete bool) {
 	if r.whole <= 0 || !complete {
-		return // none is missing since the memory was made
+		return // the memory is complete only from its creation on
 	}
 	for _, s := range r.stored.Shares() {
 		was, known := r.rules[s.ID]

@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Keys notes on disk which ids are pending and stored, so that Oncegate still knows them after
-// it was killed. It is not safe for concurrent use.
+// Keys records on disk which ids are pending and which are stored, so that Oncegate still knows them
+// after a kill. It is not safe for concurrent use.
 //
 // It is a series of files. A new one begins with the ids that are pending then. An old one is
 // removed once all its stored ids are forgotten (see keyfiles.go).
@@ -31,12 +31,12 @@ type Keys struct {
 	refill       bool          // the next file begins with all stored ids
 	settled      []keys.Stored // see Settled
 	failing      bool
-	failed       int64 // when an item could last not be written, in milliseconds
+	failed       int64 // the time of the last failed write, in milliseconds
 	errors       uint64
 }
 
-// keyFileBytes is the largest size of a file of a few ids. With more room for ids, files are
-// larger.
+// keyFileBytes limits the size of a file if the memory holds few ids. With more memory for ids, the files
+// are larger.
 const keyFileBytes = 1 << 20
 
 // OpenKeys reads the ids of an earlier process into table. stored is the table's memory, and its rules
@@ -87,27 +87,27 @@ func (k *Keys) restore() error {
 // Empty reports whether nothing was ever noted in the directory.
 func (k *Keys) Empty() bool { return k.number == 0 }
 
-// Refill notes all stored ids. Nothing may have been noted before. If the process ends meanwhile,
-// the directory stays empty.
+// Refill writes all stored ids to an Empty directory. If the process ends meanwhile, the directory stays
+// empty.
 func (k *Keys) Refill() error {
 	k.refill = true
 	return k.begin()
 }
 
-// RulesChanged notes for each rule the time since which none of its ids is missing.
+// RulesChanged records for each rule since when all of its ids are known.
 func (k *Keys) RulesChanged() {
 	if !k.Empty() {
 		k.write(k.putRules)
 	}
 }
 
-// Claimed notes the ids of a claim. If it returns before the claim's records are sent, their
-// retries go into the same slot even after a restart.
+// Claimed records the ids of a claim. Call it before the claim's records are sent. Then their retries go
+// into the same slot, even after a restart.
 func (k *Keys) Claimed(c *keys.Claim) {
 	k.write(func(w *itemWriter) { w.claim(c, k.stored.Topic(c.Slot.Topic)) })
 }
 
-// Settled notes that it is known what a claim's slot holds.
+// Settled records the outcome of a claim: what its slot holds.
 func (k *Keys) Settled(c *keys.Claim) {
 	k.settled = k.settled[:0]
 	k.table.Settled(c, func(key keys.Key, at keys.Place, stored bool) {
@@ -122,8 +122,8 @@ func (k *Keys) Settled(c *keys.Claim) {
 
 func (k *Keys) putRules(w *itemWriter) { w.rules(k.stored.Shares(), k.failed) }
 
-// write adds items. If that fails, they are only in memory. The next ones go into a new file, which
-// begins with what is pending.
+// write appends items to the file. If that fails, they exist only in memory. The next call then starts a
+// new file, which begins with all pending ids.
 func (k *Keys) write(items func(*itemWriter)) {
 	var err error
 	if k.file == nil {
@@ -158,7 +158,7 @@ func (k *Keys) recordResult(err error) {
 // Errors returns how often writing has failed.
 func (k *Keys) Errors() uint64 { return k.errors }
 
-// Close closes the file. It can be opened again.
+// Close closes the file. The directory can then be opened again.
 func (k *Keys) Close() error {
 	if k.file != nil {
 		k.file.Close()

@@ -19,7 +19,7 @@ type memory struct {
 
 	mu   sync.Mutex
 	free []span // unused parts, in their order; neighbours are joined
-	room int    // up to here the file has room on the disk
+	room int    // disk space is reserved up to here
 	peak int    // the end of what was used since the last trim
 }
 
@@ -27,7 +27,7 @@ type span struct{ from, to int }
 
 const (
 	lineBytes = 64        // a cache line; every chunk takes whole ones
-	stepBytes = 256 << 10 // a file takes room in steps of this size
+	stepBytes = 256 << 10 // disk space is reserved in steps of this size
 )
 
 func roundUp(n, step int) int { return (n + step - 1) / step * step }
@@ -74,7 +74,7 @@ func (m *memory) takeBack(b []byte) {
 	}
 }
 
-// trim gives the room back after what was used since the last call.
+// trim releases the disk space after the last byte that was used since the previous call.
 func (m *memory) trim() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *memory) close() error {
 	return errors.Join(err, m.file.Close())
 }
 
-// cut gives back all room from a position on; mu is held.
+// cut releases all disk space from a position on; mu is held.
 func (m *memory) cut(from int) error {
 	m.room = from
 	return errors.Join(m.file.Truncate(int64(from)), m.file.Truncate(int64(len(m.all))))
@@ -108,8 +108,8 @@ func (m *memory) cut(from int) error {
 
 var zeros [64 << 10]byte
 
-// fill reserves disk space for a part of the file. Unlike fallocate, writing zeros is possible everywhere.
-// It reserves nothing where the file system copies on write.
+// fill reserves disk space for a part of the file by writing zeros. Unlike fallocate, that works on every
+// system. On a copy-on-write file system, it reserves nothing.
 func fill(f *os.File, from, to int) error {
 	for from < to {
 		n, err := f.WriteAt(zeros[:min(to-from, len(zeros))], int64(from))

@@ -8,8 +8,8 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 )
 
-// Note keeps a batch in the journal whose client may have no success yet. It must be used by one
-// goroutine at a time. The methods that change a Note do nothing if it is nil.
+// Note is the journal's entry for a batch whose client may not have got a success yet. Only one goroutine
+// may use it at a time. The methods that change a Note do nothing if it is nil.
 type Note struct {
 	*note
 	of    *Journal
@@ -74,7 +74,7 @@ func (j *Journal) Missed(b *Batch, records []stamp.Record, sent *Note) *Note {
 const frontShare = 32
 
 // Move moves the note's data towards the front of the file, if it is far from there. It returns the
-// note to use from now on. Trim gives back only the end of the file, so a note that stays for
+// note to use from now on. Trim can release only the end of the file, so a note that stays for
 // minutes must not lie there.
 func (n *Note) Move() *Note {
 	if n == nil || int64(n.data) < int64(noteAt(n.of.head.maxNotes))+n.of.cfg.Size/frontShare {
@@ -134,10 +134,10 @@ func (n *Note) publish(state uint32) {
 	}
 }
 
-// stepNotes is how many notes get room on the disk at a time.
+// stepNotes is the number of notes for which disk space is reserved at a time.
 const stepNotes = 128
 
-// unused takes a note that is not used.
+// unused returns a free note, and the next order number.
 func (j *Journal) unused() (n *Note, order uint64, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -173,7 +173,7 @@ func (n *Note) Bytes() []byte { return n.of.memory.all[n.data:][:n.length:n.leng
 // Sends reports whether the next process has to send the batch again.
 func (n *Note) Sends() bool { return n.state.Load() == stateSend }
 
-// Wait notes that only the client may send the batch again.
+// Wait records that only the client may send the batch again, not the next process.
 func (n *Note) Wait() {
 	if n != nil {
 		n.state.CompareAndSwap(stateSend, stateWait)

@@ -19,8 +19,7 @@ import (
 // inflight is the name of the file.
 const inflight = "inflight"
 
-// open uses the file of an earlier process if that has left something in it. Otherwise it makes a
-// new one.
+// open reuses the file if an earlier process has left notes in it. Otherwise it creates a new one.
 func (j *Journal) open() error {
 	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, inflight), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -50,8 +49,8 @@ func (j *Journal) open() error {
 		case bootID() == "":
 			j.cfg.Log.Warn("the journal is not used, since Oncegate can't tell whether the machine was restarted")
 		case j.head.magic.Load() == magic && j.head.boot != boot():
-			// The disk may have missed that clients got their successes. Then their next equal
-			// messages would be taken for retries. Damage may have the same effect.
+			// The file on disk may not show that clients got their successes. Their next equal messages would then be
+			// mistaken for retries. Damage may have the same effect.
 			j.cfg.Log.Info("the journal is not used, since the machine was restarted after it was written")
 		case !ok:
 			j.cfg.Log.Error("the journal is damaged, so it is not used: retries of earlier batches are stored again", zap.String("file", file.Name()))
@@ -125,8 +124,8 @@ func (n *Note) hasValidData() bool {
 	return false
 }
 
-// isIntact reports whether a batch has the right checksum. A client may have sent a wrong one, so
-// that says nothing of the other notes.
+// isIntact reports whether a batch has the right checksum. A client may have sent a wrong one, so a
+// mismatch does not mean that the file is damaged.
 func isIntact(batch []byte) bool {
 	h, problem := wire.PeekBatch(batch)
 	return problem == wire.BatchOK && wire.SumBatch(batch) == h.CRC

@@ -87,7 +87,7 @@ func openUnlocked(name string) (*os.File, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	// The lock is shared, so that nobody takes it for that of an Oncegate.
+	// Take a shared lock, so that nobody mistakes it for the exclusive lock of a running Oncegate.
 	err = syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
 	if err == nil {
 		err = syscall.Flock(int(file.Fd()), syscall.LOCK_UN)
@@ -102,8 +102,8 @@ func openUnlocked(name string) (*os.File, error) {
 	return nil, fmt.Errorf("locking %s: %w", name, err)
 }
 
-// inScratch calls try with a new directory, and removes that again. It lies in dir, or in the
-// directory in which dir would be made.
+// inScratch calls try with a temporary directory, and removes it afterwards. It lies in dir, or in the
+// directory in which dir would be created.
 func inScratch(dir string, try func(scratch string) error) error {
 	for dir != filepath.Dir(dir) {
 		if _, err := os.Lstat(dir); err == nil {

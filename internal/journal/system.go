@@ -27,8 +27,8 @@ func lockDir(dir, name string) (*os.File, error) {
 	return f, nil
 }
 
-// lockFile takes a file's exclusive lock. A check holds the shared one for a moment, to see whether
-// an Oncegate runs. That must not stop one that starts.
+// lockFile takes a file's exclusive lock. Probe holds the shared lock for a moment, to see whether an
+// Oncegate runs. That must not make a start fail, so lockFile waits while the lock is only shared.
 func lockFile(fd int) (err error) {
 	for range 5000 {
 		err = syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB)
@@ -52,7 +52,7 @@ func mapFile(f *os.File, size int) ([]byte, error) {
 	return all, os.NewSyscallError("mmap", err)
 }
 
-// roomFor returns how many bytes a file can take on its disk, with those that it has taken already.
+// roomFor returns how large a file can become on its disk, including the space that it has already.
 func roomFor(f *os.File) (int64, error) {
 	var disk syscall.Statfs_t
 	var file syscall.Stat_t

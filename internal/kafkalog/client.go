@@ -34,8 +34,8 @@ func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
 	return err
 }
 
-// askInTime sends no request once ctx has ended. A request in flight ends only with its response or
-// with the connection.
+// askInTime sends a request, unless ctx has ended. ctx can't cancel a request in flight: that ends with
+// its response, or with the connection.
 func (c *ClientConn) askInTime(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

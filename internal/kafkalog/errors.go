@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafkaerr"
 )
 
-// ErrNotCommitted means that a batch can't be read yet.
+// ErrNotCommitted means that a batch may lie above the high watermark, where it can't be read yet.
 var ErrNotCommitted = errors.New("the leader has batches that not all in-sync replicas have yet")
 
 // ErrWithheld means that a broker has records, and has not sent them in time.
@@ -18,8 +18,8 @@ var ErrWithheld = errors.New("the broker is too slow to return old messages; che
 // ErrTooMuch means that the limit of reads was reached. The batch may come later in the log.
 var ErrTooMuch = errors.New("there are too many records to look through")
 
-// IsTemporary reports whether a broker's error ends by itself, as while brokers restart.
-// upstream.IsTemporary also knows the errors of connecting.
+// IsTemporary reports whether a broker's error is temporary, as during a restart.
+// upstream.IsTemporary also covers the errors of connecting.
 func IsTemporary(err error) bool {
 	return slices.ContainsFunc([]error{
 		ErrNotCommitted, ErrWithheld, sarama.ErrOutOfBrokers, sarama.ErrLeaderNotAvailable, sarama.ErrNotLeaderForPartition,
@@ -27,7 +27,7 @@ func IsTemporary(err error) bool {
 	}, func(one error) bool { return errors.Is(err, one) })
 }
 
-// IsFinal reports whether a broker has refused a request in a way that asking again won't change.
+// IsFinal reports whether a broker has refused a request with an error that is not retriable.
 func IsFinal(err error) bool {
 	var code sarama.KError
 	return errors.As(err, &code) && !kafkaerr.IsRetriable(int16(code))

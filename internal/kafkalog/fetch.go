@@ -14,8 +14,8 @@ import (
 // fetchBytes is how much of a log is read at once.
 const fetchBytes = 1 << 20
 
-// Offered asks which versions of requests the broker knows. It closes the connection if it gets
-// another version.
+// Offered returns the versions of each request that the broker supports (ApiVersions). A broker closes the
+// connection if it gets any other version.
 func (r *Reader) Offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResponseApiKey, error) {
 	resp, err := r.Ask(ctx, kmsg.NewPtrApiVersionsRequest())
 	if err != nil {
@@ -49,7 +49,7 @@ func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.Fet
 }
 
 // fetch reads batches from an offset on, and records the high watermark. The broker may wait for
-// them, but for at most half of the time that ctx leaves.
+// batches, but for at most half of the time until ctx's deadline.
 func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]byte, error) {
 	req, err := r.request(ctx, from, fetchBytes)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // Limits for searching a log.
 const (
 	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
-	searchAttempts = 5    // at the log's end, since the batch may not be on all in-sync replicas yet
+	searchAttempts = 5    // at the log's end, since the batch may still be above the high watermark
 	searchPause    = 100 * time.Millisecond
 )
 
@@ -51,8 +51,8 @@ func (s *Search) matches(h *wire.BatchHeader) bool {
 // fromFollowers is the first version of Fetch that a follower answers (KIP-392, Kafka 2.4).
 const fromFollowers = 11
 
-// Find looks for a batch. It can read only what all in-sync replicas have. If they don't
-// have all that s.Reach asks for, the error is ErrNotCommitted.
+// Find looks for a batch. It can read only below the high watermark. If s.Reach asks for more than that,
+// the error is ErrNotCommitted.
 func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 	if s.From < 0 {
 		s.From, err = r.OffsetSince(ctx, s.Since.Add(-ClockSlack))
@@ -64,7 +64,7 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 	if s.Reach != resolver.Committed || !r.onlyBroker || !IsElsewhere(err) {
 		return found, err
 	}
-	// A follower may lag. So only a batch that it has proves anything.
+	// A follower may lag. So it can prove that a batch is stored, but not that it is missing.
 	follower := Reader{Ask: r.Ask, Topic: r.Topic, Index: r.Index, Versions: Versions{fetch: max(fromFollowers, r.Versions.fetch)}}
 	found, _ = follower.search(ctx, &s)
 	if found.Batch == nil {
@@ -75,7 +75,7 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 
 // search looks for a batch at one broker, from the offset s.From on.
 func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
-	end := int64(-1) // the end of the leader's log; it is asked for once
+	end := int64(-1) // the leader's log end offset; it is requested once
 	if s.Reach == resolver.Written {
 		end, err = r.Offset(ctx, AsReplica, Newest)
 		if err != nil {

@@ -52,8 +52,8 @@ type Brokers interface {
 // Cluster is a type that embeds a ClusterAccess. In the product, it is an *upstream.Cluster.
 type Cluster interface{ clusterBrokers() Brokers }
 
-// ClusterAccess gives this package the Brokers of the type that embeds it. That type is public, and
-// this way it needs no exported method for them.
+// ClusterAccess lets this package get the Brokers of a type that embeds it. That type is public, and
+// needs no exported method for this.
 type ClusterAccess struct{ brokers Brokers }
 
 // NewClusterAccess returns the value that a Cluster embeds.
@@ -86,7 +86,7 @@ type leaderRoute struct {
 	cluster  Cluster
 	topic    string
 	index    int32
-	expected int32 // the broker that the caller takes for the leader; negative for none
+	expected int32 // the broker that the caller expects to be the leader; negative for none
 	uncached bool  // the known leader is not used
 }
 

@@ -23,10 +23,10 @@ type call struct {
 	next  func() (*call, bool) // lets the reader go on until its next request
 }
 
-// Each calls read for several partitions of r's topic, with a reader for each. All use r's connection, and
-// their requests of one kind go out as one. So they need as many round trips as one of them. Only one
-// call of read runs at a time. The partitions must differ. If the connection fails, Each returns its
-// error, and all further requests of the readers fail.
+// Each calls read for several partitions of r's topic, with a reader for each. The readers share r's
+// connection, and their requests of the same kind are merged into one. So all partitions together need no
+// more round trips than one. Only one call of read runs at a time. The partitions must differ. If the
+// connection fails, Each returns its error, and all further requests of the readers fail.
 func (r *Reader) Each(ctx context.Context, indexes []int32, read func(n int, r *Reader)) error {
 	var waiting []*call
 	resume := func(next func() (*call, bool)) {
@@ -77,7 +77,7 @@ func canMerge(a, b kmsg.Request) bool {
 	switch a := a.(type) {
 	case *kmsg.ListOffsetsRequest:
 		return a.ReplicaID == b.(*kmsg.ListOffsetsRequest).ReplicaID
-	case *kmsg.FetchRequest: // the records of one partition would end the wait for another
+	case *kmsg.FetchRequest: // a Fetch that waits would end as soon as any partition has records
 		return a.MinBytes == 0 && b.(*kmsg.FetchRequest).MinBytes == 0
 	case *kmsg.DescribeProducersRequest, *kmsg.ApiVersionsRequest:
 		return true
@@ -150,7 +150,8 @@ func split(resp kmsg.Response, group []*call) {
 	if !slices.ContainsFunc(group, hasBatch) {
 		return
 	}
-	// Other partitions may have filled the response. A reader would take that for compaction.
+	// A partition may have got no batch because the others have filled the response. Its reader would assume
+	// that compaction has removed the records. So its request is sent again.
 	for _, c := range group {
 		if p := fetched(c); p != nil && !hasBatch(c) && c.req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < p.HighWatermark {
 			c.resp = nil

@@ -39,9 +39,8 @@ func ListOffsetsRequest(topic string, replica int32, at int64, indexes ...int32)
 	return req
 }
 
-// Offset returns the offset of the first record with a timestamp not before at, −1 if there is
-// none. With Newest, it returns where the log ends: for a consumer the part that all in-sync
-// replicas have, for a replica all that the leader has.
+// Offset returns the offset of the first record with a timestamp >= at, −1 if there is none. With Newest,
+// it returns the high watermark to a consumer, and the log end offset to a replica.
 func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
 	resp, err := r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, r.Index))
 	if err != nil {
@@ -61,7 +60,7 @@ func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, er
 // OffsetSince returns the offset of the first record with a timestamp not before since, or the end
 // of the log if there is none.
 func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error) {
-	// The end comes first: a batch may be stored between the two requests.
+	// Ask for the end first, since a batch may be stored between the two requests.
 	end, err := r.Offset(ctx, AsConsumer, Newest)
 	if err != nil {
 		return 0, err
@@ -73,13 +72,13 @@ func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error
 	return offset, err
 }
 
-// Start returns the offset of the log's first record. The right to write is enough for this.
+// Start returns the log start offset. WRITE on the topic is enough for this.
 func (r *Reader) Start(ctx context.Context) (int64, error) {
 	return r.Offset(ctx, AsConsumer, Oldest)
 }
 
-// End returns the offset of the log's next record. It counts what only the leader has, if the
-// broker tells that: with acks=1, such records are acknowledged.
+// End returns the log end offset, or the high watermark if the broker tells only that. The records above
+// the high watermark matter, since they are acknowledged with acks=1.
 func (r *Reader) End(ctx context.Context) (int64, error) {
 	end, err := r.Offset(ctx, AsReplica, Newest)
 	if IsFinal(err) {

@@ -98,7 +98,7 @@ func (l Log) End(ctx context.Context) (offset int64, err error) {
 	return offset, err
 }
 
-// MayRead reports whether the leader lets the route's user read the log. It tries that at an offset.
+// MayRead reports whether the route's user has READ on the topic. It finds out by fetching at offset.
 func (l Log) MayRead(ctx context.Context, offset int64) (bool, error) {
 	err := l.Run(ctx, func(r *Reader) error {
 		_, err := r.HeaderAt(ctx, offset)

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// Producer is what a leader knows of a producer's newest batch. Not all in-sync replicas may have it yet.
+// Producer is what a leader knows of a producer's newest batch. That batch may be above the high watermark.
 type Producer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
 // Producer returns what the leader knows of a producer, nil for nothing (DescribeProducers, KIP-664,
@@ -49,9 +49,9 @@ const (
 	stepUp    = 4
 )
 
-// LastBatches returns a producer's last batches, oldest first. It looks back from all that the leader
-// has, until it has enough of them. It stops at the first record with a timestamp not before since,
-// unless that is the zero time, and when the next step would read more than maxBytes.
+// LastBatches returns a producer's last batches, oldest first. It searches backwards from the log end
+// offset until it has enough of them. It also stops if the next step would read more than maxBytes. It
+// goes back no further than the time since, unless that is zero.
 func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.Time, maxBytes int) ([][]byte, error) {
 	batches, logAppendTime, err := r.lastBatches(ctx, producerID, since, maxBytes)
 	if err == nil && logAppendTime && !since.IsZero() { // since may be from another clock
@@ -100,7 +100,7 @@ func (r *Reader) lastBatches(ctx context.Context, producerID int64, since time.T
 }
 
 // MayHaveForgotten reports whether the leader may have forgotten a producer's batch that ends with
-// sequence last. That is so if it remembers a newer batch, or doesn't tell what it remembers.
+// sequence last. That is the case if it remembers a newer batch, or doesn't tell what it remembers.
 func (l Log) MayHaveForgotten(ctx context.Context, producerID int64, epoch int16, last int32) bool {
 	var known *Producer
 	err := l.Run(ctx, func(r *Reader) (err error) {
@@ -116,8 +116,8 @@ func (l Log) MayHaveForgotten(ctx context.Context, producerID int64, epoch int16
 // maxAround is how much of a partition's end FindAround reads in one step, in bytes.
 const maxAround = 64 << 20
 
-// FindAround looks among a producer's last batches for one that has all sequences of the batch with the
-// header h. It also returns the index of the first of these records in it.
+// FindAround searches a producer's last batches for one that contains all sequences of the header h. It
+// also returns the index in that batch of the record with h's first sequence.
 func (l Log) FindAround(ctx context.Context, h *wire.BatchHeader) (found Found, at int, err error) {
 	var since time.Time
 	if h.BaseTimestamp >= 0 {

@@ -1,7 +1,7 @@
 // Package kafkalog reads and writes a partition's log at its leader.
 //
-// A Reader uses one connection. Its Read is the one loop that walks through a log, and decides where it
-// ends. Its Find is the one search for a slot. A Log gets its readers from a Route.
+// A Reader uses one connection. Reader.Read walks through a log, and Reader.Find searches it for a slot.
+// All other reading builds on these two. A Log gets its readers from a Route.
 package kafkalog
 
 import (
@@ -31,8 +31,8 @@ type Reader struct {
 
 	onlyBroker bool // no other broker can be asked, so a search also tries a follower
 
-	highWatermark int64         // the high watermark at the last read: all in-sync replicas have what lies below it
-	wait          time.Duration // how long the broker may take for records below that; see readNext
+	highWatermark int64         // as of the last read
+	wait          time.Duration // how long the broker may take for records below highWatermark; see readNext
 }
 
 // Versions holds the versions of requests for one connection. Each is 0 until the broker was asked.
@@ -52,10 +52,10 @@ type Span struct {
 
 // Values of Span.End.
 const (
-	// ToCommitted is the end of what all in-sync replicas have at the last read.
+	// ToCommitted is the high watermark at the last read.
 	ToCommitted = -1
-	// ToLeadersEnd is the end of what the leader has now. Others may keep writing, and then the followers
-	// never reach a later end.
+	// ToLeadersEnd is the leader's log end offset when the reading starts. It does not move with later
+	// writes, or the high watermark might never reach it.
 	ToLeadersEnd = -2
 )
 
@@ -67,12 +67,12 @@ const (
 )
 
 // Read calls each for the batches of a span (Fetch; needs READ on the topic). It reads at least once,
-// and only what all in-sync replicas have. each may also get batches after the span's end.
+// and only below the high watermark. each may also get batches after the span's end.
 //
-// It returns the offset after the last batch, also with an error: the caller can go on from there.
-// Without an error, and unless Until has ended it, the span has no further batch. The errors include
-// ErrNotCommitted, ErrWithheld, ErrTooMuch, and sarama.ErrOffsetOutOfRange if the log does not have
-// the offset. After an error of the connection, the reader can't be used any more.
+// It returns the offset after the last batch, even with an error, so that the caller can continue from
+// there. If there is no error, the whole span was read, or Until has stopped the reading. The errors
+// include ErrNotCommitted, ErrWithheld, ErrTooMuch, and sarama.ErrOffsetOutOfRange if the log does not
+// have the offset. After an error of the connection, the reader can't be used any more.
 func (r *Reader) Read(ctx context.Context, s Span, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	next, err = r.walk(ctx, s, each)
 	if err != nil {
@@ -109,7 +109,7 @@ func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, 
 				return from, err
 			}
 			end = min(end, current)
-			if from > end { // the log was cut off, or the topic was created again
+			if from > end { // the log was truncated, or the topic was created again
 				return from, sarama.ErrOffsetOutOfRange
 			}
 		}
@@ -162,9 +162,9 @@ const (
 // readNext reads the next batches, and returns the offset after them. It returns from only if there is
 // no batch between from and r.highWatermark.
 //
-// So an empty response below the high watermark is not the end. Kafka 3.6 and 3.7 give one if remote
-// storage takes longer than the request waits, and later versions after a time of their own. The
-// request is then repeated with a longer wait, which the reader keeps.
+// An empty response below the high watermark is not the end of the log. Kafka 3.6 and 3.7 send one if
+// remote storage takes longer than the request waits. Later versions send one after a timeout of their
+// own. The request is then repeated with a longer wait, which the reader keeps.
 func (r *Reader) readNext(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	for checked := false; ; {
 		var wait time.Duration
@@ -192,8 +192,8 @@ func (r *Reader) readNext(ctx context.Context, from int64, each func(*wire.Batch
 	}
 }
 
-// mayBeCompactedAway reports whether compaction explains an empty response: it may remove the last
-// batches of a log. Only what the broker tells can rule that out.
+// mayBeCompactedAway reports whether compaction may explain an empty response, by having removed the last
+// batches of the log. It reports true unless the broker's responses rule that out.
 func (r *Reader) mayBeCompactedAway(ctx context.Context, from int64) (bool, error) {
 	offered, err := r.Offered(ctx)
 	if err != nil {

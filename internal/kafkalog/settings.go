@@ -25,7 +25,7 @@ func DescribeConfigsRequest(topics []string, names ...string) *kmsg.DescribeConf
 
 const policy = "cleanup.policy"
 
-// AboutPolicy returns the request of Compacts.
+// AboutPolicy returns the DescribeConfigs request that Compacts sends.
 func AboutPolicy(topic string) *kmsg.DescribeConfigsRequest {
 	return DescribeConfigsRequest([]string{topic}, policy)
 }

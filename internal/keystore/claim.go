@@ -23,8 +23,8 @@ type Batch struct {
 	Unsure  bool          // Claim has failed, and ids may be pending in the slot
 }
 
-// pendingFor is how much longer than others a pending id is kept. It must outlive the brokers'
-// memory of the slot's producer, which is a day.
+// pendingFor is how much longer a pending id is kept than a stored one. It must be kept for as long as the
+// brokers remember the slot's producer id, which is a day.
 const pendingFor = 24 * time.Hour
 
 // Claim claims the ids of some batches, in one round trip. If it fails, Batch.Unsure says
@@ -39,7 +39,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		size += len(b.Records)
 	}
 	requests := make([]request, 0, size)
-	// An id that comes twice in a batch is claimed only once; the type once explains why. The same holds
+	// An id that comes twice in a batch is claimed only once; see the type once for the reason. The same holds
 	// for records that only look the same: see keys.Shared.
 	type repeat struct{ first, again *keys.Held }
 	var repeats []repeat
@@ -140,7 +140,7 @@ func newFirstMarks(records []keys.Record) firstMarks {
 	return firstMarks{records, make([]int32, 2<<bits.Len(uint(len(records))))}
 }
 
-// meet returns the index of the first record that was met with the Mark of record i.
+// meet adds record i, and returns the index of the first record with the same Mark.
 func (f firstMarks) meet(i int) int {
 	mark := f.records[i].Mark
 	for at := mark * 0x9e3779b97f4a7c15 >> 32; ; at++ {
@@ -160,9 +160,9 @@ func milliseconds(d time.Duration) string { return strconv.FormatInt(max(1, d.Mi
 // window returns the window of a rule, or Config.Window if the rule has none.
 func (s *backend) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
 
-// once is a command that the client library must not retry after a lost response. Meanwhile, another
-// process may have filled the slot with one of the ids, and freed another one. The second response would
-// hide that.
+// once is a command that the client library must not retry after a lost response. Between the two attempts,
+// another process may have stored one of the ids in the slot, and freed another one. The response to the
+// retry would hide that.
 type once struct{ *redis.StatusCmd }
 
 // NoRetry implements redis.Cmder.

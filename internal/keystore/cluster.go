@@ -26,14 +26,14 @@ func (s *backend) closeClients() {
 
 const onlyOneNode = "can't find the other nodes of the shared store's cluster; it works only while the named node has all ids; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
 
-// adoptAgain is the time between two tries of adoptCluster while the store works without it.
+// adoptAgain is the time between two calls of adoptCluster, as long as the single-server client works.
 const adoptAgain = time.Minute
 
 // adoptCluster switches to a cluster client if the one server in the settings is a node of a cluster. It
 // reports whether this call has switched.
 //
-// The user may lack the right to ask for the nodes, or their addresses may not lead to them from here. Then
-// the first client stays. That works as long as its node has all hash slots.
+// The user may lack the right to list the nodes, or their addresses may be unreachable from here. Then the
+// first client stays in use. That works as long as its node has all hash slots.
 func (s *backend) adoptCluster(ctx context.Context) bool {
 	if !s.isNode.Load() || s.found.Load() != nil || s.down.Load() == nil && time.Now().Before(s.adoptAfter) {
 		return false
@@ -59,9 +59,9 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	return false
 }
 
-// checkMasters returns an error unless each announced master is in the cluster of the named node. Behind
-// a port mapping, another server may answer at such an address. Nodes have random ids, so two lists
-// with a common id are of one cluster.
+// checkMasters returns an error unless each announced master is in the same cluster as the node in the
+// settings. Behind a port mapping, another server may answer at an announced address. Node ids are random,
+// so two servers that list a common id are in the same cluster.
 func (s *backend) checkMasters(ctx context.Context, cluster *redis.ClusterClient) error {
 	ours, err := nodeIDs(ctx, s.first)
 	if err != nil {

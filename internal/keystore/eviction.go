@@ -48,8 +48,8 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 	return false, nil
 }
 
-// watchEviction returns an error if a master has begun to allow eviction. If its INFO does not tell that, and
-// CONFIG GET does not rule it out, it looks at the count of evicted ids. info is from INFO memory.
+// watchEviction returns an error if a master has begun to allow eviction. If neither INFO nor CONFIG GET
+// settles that, it checks the count of evicted keys. info is the result of INFO memory.
 func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]string) error {
 	if sh.onDisk {
 		return nil

@@ -9,8 +9,8 @@ import (
 
 // Store is a connection to the store. Its methods may be called by many goroutines.
 //
-// It hides the types of go-redis from the compiler. In each package that can reach them, through
-// fields or inlined methods, the compiler generates thousands of functions, and takes seconds.
+// It hides the types of go-redis from the compiler. Otherwise the compiler generates thousands of functions
+// in each package that can reach those types through fields or inlined methods. That takes seconds.
 type Store struct {
 	hidden any // a *backend
 }
@@ -40,7 +40,7 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Dura
 	s.hidden.(*backend).Settle(t, c, mine, window)
 }
 
-// Free sets the ids free that are pending in the slot of a batch; see backend.Free.
+// Free frees the ids that are pending in the slot of a batch; see backend.Free.
 //
 //go:noinline
 func (s *Store) Free(b *Batch) { s.hidden.(*backend).Free(b) }

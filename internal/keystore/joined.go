@@ -9,15 +9,15 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Joined reports for each slot whether another batch than its owner may have filled it; see backend.Joined.
+// Joined reports for each slot whether a batch other than its owner may have filled it; see backend.Joined.
 //
 //go:noinline
 func (s *Store) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	return s.hidden.(*backend).Joined(ctx, slots)
 }
 
-// Joined reports for each slot whether others than its owner count as its writers. If the store does not
-// answer, it reports true.
+// Joined reports for each slot whether the store counts any writer besides its owner. If the store does not
+// answer, it reports true for all slots.
 func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	responses := make([]*redis.StringCmd, len(slots))
 	answered := s.down.Load() == nil && s.send(ctx, nil, func(pipe redis.Pipeliner) {

@@ -10,9 +10,9 @@ import (
 	"syscall"
 )
 
-// link is a connection to a server. Before the client library uses an idle connection, it asks for
-// SyscallConn, and drops the connection at an error. A claim is never sent twice, so it must not get
-// a broken connection.
+// link is a connection to a server. The client library calls SyscallConn before it reuses an idle
+// connection, and drops the connection if that fails. link uses this to get rid of broken connections. A
+// claim is never sent twice, so it must not be sent over one.
 type link struct {
 	net.Conn
 	socket     syscall.Conn // below TLS
@@ -46,7 +46,7 @@ func (l *link) SyscallConn() (syscall.RawConn, error) {
 }
 
 // dropConnections makes sure that no open connection gets another command. If one has failed, the others may
-// be dead without a sign, or lead to a former master. Each would cost a failure of its own.
+// be broken too, or lead to a former master. Each of them would make another command fail.
 func (s *backend) dropConnections() { s.generation.Add(1) }
 
 func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -13,20 +13,20 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// nearKey is an id that this process has stored. It is forgotten no later than in the store: its
-// time begins when the id was claimed.
+// nearKey is an id that this process has stored. Its window counts from its claim, so it expires no later
+// than in the store.
 type nearKey struct {
 	key   keys.Key
 	at    keys.Place
 	until int64 // in milliseconds
 }
 
-// nearBytes is how much of Config.Bytes each id gets. An id takes less than half of that, even while it is
-// copied for a store that has lost it. But restoring more ids would take too long.
+// nearBytes is how much of Config.Bytes is set aside for each id. An id needs less than half of that, even
+// while it is being restored to a store. But with more ids, restoring would take too long.
 const nearBytes = 300
 
-// nearCache holds the newest ids that this process has stored. Those are the ones that are sent again,
-// and the ones that a replica lacks. It is safe for concurrent use.
+// nearCache holds the newest ids that this process has stored. Clients are most likely to send these again,
+// and a replica is most likely to lack them. It is safe for concurrent use.
 type nearCache struct {
 	mu    sync.Mutex
 	keys  *keys.Window
@@ -44,7 +44,7 @@ func newNear(limit int64) (*nearCache, error) {
 
 func (c *nearCache) untilOf(number uint64) *int64 { return &c.until[number%uint64(len(c.until))] }
 
-// add adds ids that count until a time, in milliseconds.
+// add adds ids that expire at until, in milliseconds.
 func (c *nearCache) add(all []keys.Stored, until int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,7 +99,7 @@ func (s *backend) nearKeys() []nearKey {
 // maxCommands is how many commands are sent at a time.
 const maxCommands = 1000
 
-// restoreNearCache writes the ids of the near cache to a server, where it lacks them.
+// restoreNearCache writes those ids of the near cache to a server that it lacks.
 func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error {
 	all := s.nearKeys()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.timeout()) // there may be many

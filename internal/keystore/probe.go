@@ -9,8 +9,8 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// Probe returns why Oncegate could not use the store. It claims a few random ids, and sets them
-// free again. Unlike Open, it does not note since when the store has lost no ids.
+// Probe returns an error if Oncegate can't use the store. It claims a few random ids, and frees them again.
+// Unlike Open, it does not write sinceName.
 func Probe(ctx context.Context, cfg Config) (err error) {
 	s := &backend{cfg: cfg}
 	s.near, err = newNear(0)
@@ -24,7 +24,7 @@ func Probe(ctx context.Context, cfg Config) (err error) {
 	}
 	s.adoptCluster(ctx)
 
-	// So many ids reach each node of a usual cluster.
+	// With this many ids, each node of a usual cluster gets one.
 	b := &Batch{Records: make([]keys.Record, 64), At: time.Now().UnixMilli(), Window: time.Second}
 	for i := range b.Records {
 		b.Records[i] = keys.Record{Key: keys.Key{rand.Uint64(), rand.Uint64()}, Mark: uint64(i)}

@@ -59,7 +59,7 @@ func temporaryError(cmds []redis.Cmder) error {
 	return nil
 }
 
-// isFinal reports whether the store would refuse a command again, while it takes others.
+// isFinal reports whether the store refuses this command permanently, although it accepts others.
 func isFinal(err error) bool {
 	answer, ok := errors.AsType[redis.Error](err)
 	if !ok {
@@ -75,8 +75,8 @@ func isFinal(err error) bool {
 	return false
 }
 
-// isTooOld reports whether a server does not understand a claim. Its version would not tell: other
-// engines claim to be an old Redis.
+// isTooOld reports whether a server does not understand the command of a claim. Its version number is no
+// help, since other engines report that of an old Redis.
 func isTooOld(err error) bool { return redis.HasErrorPrefix(err, "syntax error") }
 
 // noteRefusal returns the first refusal of a command, if there is one. It logs each kind of command once.

@@ -7,8 +7,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// setList holds the SET commands of one pipeline. Their memory is used again: the two commands of
-// an id would make more garbage than all else that is done for it.
+// setList holds the SET commands of one pipeline, and reuses their memory. Otherwise the two commands for
+// each id would cause most of the garbage.
 type setList struct {
 	all  []*command
 	used int
@@ -20,7 +20,7 @@ type command struct {
 	args [7]any
 }
 
-// maxReleased is the largest number of commands whose memory is used again.
+// maxReleased is the largest number of commands whose memory is reused.
 const maxReleased = 1 << 14
 
 var released = sync.Pool{New: func() any { return new(setList) }}
@@ -39,7 +39,7 @@ func (c *setList) set(ctx context.Context, name string, args ...any) *redis.Stat
 	return &one.StatusCmd
 }
 
-// release lets another pipeline have the memory. The pipeline must have ended.
+// release lets another pipeline reuse the memory. The pipeline must have ended.
 func (c *setList) release() {
 	if len(c.all) <= maxReleased {
 		c.used = 0

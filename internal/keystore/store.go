@@ -1,5 +1,5 @@
-// Package keystore keeps the ids of records in a store that several Oncegates share. It is Redis,
-// Valkey or Kvrocks. dedup/keys has the rules.
+// Package keystore keeps the ids of records in a store that several Oncegates share: Redis, Valkey or
+// Kvrocks. dedup/keys has the rules.
 //
 // The store holds one string for each id (see value.go). Claims take one round trip. Their outcomes
 // are sent with or after the next claims, or within a second.
@@ -42,8 +42,7 @@ type Config struct {
 
 	// Network connects to an address; nil for TCP or TLS. It is set in simulations.
 	Network func(ctx context.Context, addr string) (net.Conn, error)
-	// Pause is the time between two tries of a command; 0 for a random time that grows. It is set
-	// in simulations.
+	// Pause is the time between two attempts of a command; 0 for a random backoff. It is set in simulations.
 	Pause time.Duration
 	// Patience is how long a response may take; 0 for two seconds. It is set in tests.
 	Patience time.Duration
@@ -66,9 +65,9 @@ type backend struct {
 	watches    atomic.Uint64 // connections that the shards have had
 	generation atomic.Uint64 // see dropConnections
 	lost       atomic.Bool   // the store has lost ids, and has not been told so
-	losses     atomic.Uint64 // times that a mark had gone back, or ids were evicted
+	losses     atomic.Uint64 // how often a mark had decreased, or ids were evicted
 
-	isNode     atomic.Bool // first has reached a node of a cluster, but takes it for a single server
+	isNode     atomic.Bool // first is a single-server client, but has reached a node of a cluster
 	adoptAfter time.Time   // for the goroutine that runs checkHealth
 
 	down          atomic.Pointer[error]
@@ -76,7 +75,7 @@ type backend struct {
 	restored      atomic.Uint64 // ids that the store had lost
 	unreadable    sync.Once     // logged
 	policyUnknown sync.Once     // logged: a server does not tell whether it evicts ids
-	mayEvict      sync.Once     // logged: only CONFIG GET tells that it may
+	mayEvict      sync.Once     // logged: only CONFIG GET shows that a server may evict ids
 	evicting      sync.Once     // logged
 	refusals      sync.Map      // the first error of each kind of command that was refused for good
 	since         atomic.Int64  // since when the store has lost no ids; 0 if that must be asked
@@ -175,9 +174,9 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 	return info, nil
 }
 
-// onConnect is called for each new connection. It refuses a server that is not safe for ids. A master
-// that has restarted, or was a replica, gets the ids of the near cache before the first claim. If
-// onConnect can't detect that, watch does within a second.
+// onConnect is called for each new connection. It refuses a server that is not safe for ids. If a master
+// has restarted or was a replica, onConnect restores the ids of the near cache before the first claim.
+// Where onConnect can't detect that, watch does so within a second.
 func (s *backend) onConnect(ctx context.Context, conn *redis.Conn) error {
 	info, err := s.examine(ctx, conn)
 	if info == nil {
@@ -220,7 +219,7 @@ func (s *backend) run(ctx context.Context) {
 	}
 }
 
-// failed records that the store can't be used. Until it answers again, nobody waits for it.
+// failed records that the store is down. Until it answers again, calls fail at once.
 func (s *backend) failed(err error) error {
 	s.errors.Add(1)
 	down := fmt.Errorf("the shared store can't be used: %w", err)
@@ -238,7 +237,7 @@ type Stats struct {
 	Since  int64         // when that time began, in milliseconds; 0 if nobody knows
 	Errors uint64        // times that the store did not answer, or refused
 	Down   bool          // it can't be used now
-	Lost   uint64        // ids that it had lost, and got back
+	Lost   uint64        // ids that it had lost, and that were restored
 	Losses uint64        // times that it had lost writes of any kind
 }
 

@@ -10,14 +10,15 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// update tells the store the outcome of a claim's ids. Another Oncegate may have told it already.
+// update is the outcome of a claim's ids, to be written to the store. Another Oncegate may have written it
+// already.
 type update struct {
 	claim  string // the value of the ids that are still pending in the slot
 	names  []string
 	values []string  // the new values; empty for ids that are free again
 	until  time.Time // the end of their window
 	exact  bool      // their values may also be those of pendingAs
-	// Before this time, the new values are set without a look at the old ones (see Settle).
+	// Until this time, the new values are set without checking the old ones (see Settle).
 	fresh time.Time
 }
 
@@ -61,7 +62,7 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Du
 	s.addUpdate(n)
 }
 
-// Free sets the ids free that are pending in the slot of a batch. The slot must be closed, and empty.
+// Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty.
 func (s *backend) Free(b *Batch) {
 	n := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
@@ -91,8 +92,8 @@ func (s *backend) addUpdate(all update) {
 // Each script uses one Redis key. A cluster refuses a script with Redis keys in several hash slots, and so
 // do proxies that look like a single server.
 
-// settle changes an id that is still pending in the same slot. If the store has lost the id, it
-// learns again that the id is stored.
+// settle changes an id that is still pending in the same slot. It also sets a stored id that the store
+// has lost.
 const settle = `local was = redis.call('GET', KEYS[1])
 if ARGV[3] == '' then
 if was == ARGV[1] then redis.call('DEL', KEYS[1]) end
@@ -154,7 +155,7 @@ func (s *backend) flushSoon() {
 	}
 }
 
-// takeUpdates removes and returns the oldest pending updates, until they hold enough ids.
+// takeUpdates removes and returns the oldest pending updates. It stops once they hold enough ids.
 func (s *backend) takeUpdates(enough int) (some []*update) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

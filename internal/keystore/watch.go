@@ -17,16 +17,16 @@ import (
 // A store loses ids if it restarts, if a replica takes over, or if somebody empties it. It always
 // loses its newest writes. Each process finds that out by itself, once a second and for each master:
 //
-//   - It increments a counter there, called its mark. If the mark has gone back, writes were lost.
-//   - Writes after the last mark can only be lost if the master's life ends (see lifeOf).
+//   - It increments a counter there, called its mark. If the mark has decreased, writes were lost.
+//   - Writes after the last mark can only be lost if the master restarts or is replaced (see lifeOf).
 //
-// In both cases the master gets the ids of the near cache. A mark has the name
+// In both cases the ids of the near cache are restored to the master. A mark has the name
 // "oncegate:mark:PROCESS:N", which no other process reads. N chooses the master in a cluster.
 
 // markFor is how long the store keeps the mark of a process that was killed.
 const markFor = 24 * time.Hour
 
-// shard is a part of the ids that has a master of its own.
+// shard is the part of the ids that one master holds.
 type shard struct {
 	mark    string    // its name
 	count   int64     // the last value of the mark that the master has confirmed
@@ -42,7 +42,7 @@ type shard struct {
 	evicted int64
 
 	mu   sync.Mutex
-	life string // the master's life (see lifeOf) in which it last got the ids of the near cache
+	life string // the result of lifeOf when the near cache was last restored to the master
 }
 
 // lifeOf returns a name that changes when a server restarts, or becomes a master again.
@@ -153,8 +153,8 @@ func (sh *shard) hangUp() {
 	}
 }
 
-// check gives a master the ids that it may have lost. If its old connection is broken, it tries a
-// new one at once.
+// check restores the ids that a master may have lost. If the old connection is broken, it tries a new one
+// at once.
 func (s *backend) check(ctx context.Context, sh *shard) error {
 	for {
 		old := sh.conn != nil
@@ -253,15 +253,15 @@ func (s *backend) noteLoss(sh *shard) {
 	s.cfg.Log.Warn("the shared store has lost its newest data; messages whose ids no running Oncegate remembers may be stored twice")
 }
 
-// has reports whether the master has got the ids of the near cache in a life.
+// has reports whether the near cache was restored to the master in this life; see lifeOf.
 func (sh *shard) has(life string) bool {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	return sh.life == life
 }
 
-// restore gives a master the ids of the near cache, unless it has got them in this life. The master
-// must take writes.
+// restore writes the ids of the near cache to a master, once in each life (see lifeOf). The master must
+// accept writes.
 func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life string) error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -276,7 +276,7 @@ func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life
 	return nil
 }
 
-// removeMarks removes the marks, and closes the connections. It waits for no store that is down.
+// removeMarks removes the marks, and closes the connections. It does not wait for a store that is down.
 func (s *backend) removeMarks() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
 	defer cancel()
@@ -288,7 +288,7 @@ func (s *backend) removeMarks() {
 	}
 }
 
-// sinceName is the name under which the store notes since when it has lost no ids.
+// sinceName is the Redis key that holds the time since which the store has lost no ids.
 const sinceName = prefix + "since"
 
 // ping sends the pending updates, and finds out whether the store answers. If the store was restarted
@@ -298,8 +298,8 @@ func (s *backend) ping(ctx context.Context) {
 	// This command has the options of a claim, so that a server that is too old stays down. They are in
 	// capitals, so that a trace shows that it is not a claim.
 	since := redis.NewStatusCmd(ctx, "set", sinceName, now, "NX", "GET")
-	// A write comes first. The library leaves a master that has become a replica only if that
-	// refuses the first command.
+	// Send a write first. If a master has become a replica, the library drops the connection only if the
+	// first command is refused.
 	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		if lost {
 			pipe.Set(ctx, sinceName, now, 0)

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// HalfCloser is a connection that can end what it sends, and still receive.
+// HalfCloser is a connection that can stop sending, and still receive.
 type HalfCloser interface{ CloseWrite() error }
 
 // EndRequests tells a broker that no more requests come. The broker closes the connection once it has

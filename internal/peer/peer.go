@@ -15,8 +15,8 @@ func inner(conn net.Conn) net.Conn {
 	return conn
 }
 
-// Cut closes a connection without TLS's close_notify. If the other side refused that message,
-// Last would take its bytes for those of a response.
+// Cut closes a connection without TLS's close_notify. If the other side refused that message, Last would
+// count its bytes as those of a response that was not received.
 func Cut(conn net.Conn) { inner(conn).Close() }
 
 // Reset closes a connection so that the other side's next read or write fails. What was written

@@ -55,9 +55,9 @@ func payload(conn net.Conn, waiting int) int64 {
 	return int64(waiting)
 }
 
-// Last returns how many of the bytes written to a connection the other side has received
-// in the end. Call it when the other side has closed the connection, or its half of it:
-// then it may still read. Nothing may be written after the call.
+// Last returns the final number of written bytes that the other side has received. Call it when the other
+// side has closed or half-closed the connection. After a half-close, it may still read. Nothing may be
+// written after the call.
 //
 // The other machine acknowledges the data that it has received, even if the application
 // doesn't read it. If the exact number is unknown, as with TLS or after a reset, the

@@ -7,8 +7,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// Assemble returns a batch of records that are decoded already, so that their ids can be read. The
-// batch has no producer id.
+// Assemble builds a batch from decoded records, so that their ids can be read. The batch has no producer id.
 func Assemble(all []identity.Record) *Batch {
 	b := &Batch{header: wire.BatchHeader{ProducerID: -1}, records: make([]record, len(all))}
 	for i, r := range all {

@@ -14,8 +14,8 @@ var codecs = map[kgo.CompressionCodecType]kgo.CompressionCodec{
 	kgo.CodecLz4: kgo.Lz4Compression(),
 }
 
-// zstdEncoder writes the size of the content into every frame. kgo's leaves it out of small
-// ones, and some consumers of kafkajs can't read these.
+// zstdEncoder writes the content size into every zstd frame. franz-go's encoder omits it from small frames,
+// and some kafkajs consumers can't read those.
 var zstdEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithSingleSegment(true))
 })

@@ -8,8 +8,7 @@ import (
 
 // MakeExact adds the rest of the digest to each Sum in all. The Sum stays the same.
 //
-// The digest need not withstand an attack: a client that makes two contents with one digest loses only
-// its record.
+// The digest need not resist an attack. A client that creates a collision loses only its own record.
 func (b *Batch) MakeExact(all []keys.Record) {
 	for i := range all {
 		if r := &b.records[i]; all[i].Sum != 0 {

@@ -71,8 +71,8 @@ func (r *record) eachHeader(f func(header)) bool {
 	return true
 }
 
-// harmless has, by position, the names of headers that were found not to matter. The records of a
-// batch mostly have the same headers. The names refer to the batch.
+// harmless caches the names of the headers that don't matter for the id, by their position in a record. The
+// records of a batch mostly have the same headers. The names refer to the batch.
 type harmless [16]string
 
 // headerScan finds all headers of a record that matter for its id, in one pass.
@@ -80,7 +80,7 @@ type headerScan struct {
 	id *Identity
 	// Of the last record:
 	value []byte   // of the last header with the name id.Header; nil if there is none
-	marks []header // those that mark a new delivery, by name: some programs keep headers in a map
+	marks []header // the headers that mark a new delivery; sorted by name, since some programs keep headers in a map
 
 	counters bool // a header of some record may look like a retry counter
 	others   harmless
@@ -127,7 +127,7 @@ type Counter struct {
 	Header string
 }
 
-// Counters returns the first such header of each record that has one.
+// Counters returns the first Counter of each record that has one.
 func (b *Batch) Counters(id *Identity) (all []Counter) {
 	if b.noCounters {
 		return nil

@@ -15,11 +15,11 @@ const maxJoined = 4 << 20
 
 var errNotJoined = errors.New("the batches can't be joined")
 
-// Join returns one batch with the records of several. Each record keeps its timestamp. The batches must be
-// BatchOK. The result has the stamp of the first batch. It has the codec of the first compressed batch,
-// since some clients compress only what gets smaller. Join fails if a broker might refuse the framing of
-// one of the batches, because the broker could not see that in the result. The result uses the memory of
-// room, if it fits.
+// Join returns one batch with the records of several, which must be BatchOK. Each record keeps its
+// timestamp. The result has the stamp of the first batch. It has the codec of the first compressed batch,
+// since some clients compress only what gets smaller. It is built in room, if it fits.
+//
+// Join fails if a broker might refuse the framing of one of the batches. Joining would hide that fault.
 func Join(room []byte, batches [][]byte) ([]byte, error) {
 	first, _ := wire.PeekBatch(batches[0])
 	joined := kmsg.RecordBatch{

@@ -22,7 +22,7 @@ type Identity struct {
 	Parts    string             // for ByParts: the canonical text
 	Registry *identity.Registry // for parts that read Avro
 	Topic    string             // its name tells the registry where to look for a schema
-	// OnCompacted says that the identity holds on a compacted topic, whatever its parts are.
+	// OnCompacted applies the identity on a compacted topic too, whatever its parts are.
 	OnCompacted bool
 	// Deliveries are further headers that mark a new delivery. Such headers are part of the id.
 	Deliveries match.Deliveries
@@ -32,16 +32,16 @@ type Identity struct {
 	// from the producer id and the sequence.
 	Sequences bool
 	Partition int32 // for Sequences: each partition has separate sequence numbers
-	// Shared says that other Oncegates share the ids. Then none knows all ids of a slot, and the log
-	// can't tell which of several equal records it holds. So Sequences recognises such records only
-	// in a batch with the same bounds, as a broker does.
+	// Shared is set if other Oncegates share the ids. Then no Oncegate knows all ids of a slot, and the log
+	// does not show which of several equal records it holds. So Sequences recognises such records only in a
+	// batch with the same first and last sequence, as a broker does.
 	Shared bool
 }
 
 // EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.
 const EnforceCompacted = " compacted=enforce"
 
-// By is what a record is recognised by.
+// By says which part of a record is its id.
 type By uint8
 
 const (
@@ -157,8 +157,8 @@ func (r *record) keyAndValue(by By) (what []byte, ok bool) {
 	return r.content[:r.headers], true // with their lengths, so that they can't be confused
 }
 
-// digester makes digests for one topic. SHA-256 makes sure that nobody can find a value with the
-// digest of somebody else's: the second one would be skipped.
+// digester makes digests for one topic. It uses SHA-256, so that nobody can craft a record with the digest
+// of somebody else's. The later of the two would be skipped.
 type digester struct {
 	scope [sha256.Size]byte
 	hash  openHash
@@ -166,7 +166,7 @@ type digester struct {
 	parts []byte
 }
 
-// openHash is a hash that shows its state.
+// openHash is a hash whose internal state can be read.
 type openHash interface {
 	hash.Hash
 	encoding.BinaryAppender
@@ -176,7 +176,7 @@ func newDigester(scope []byte) digester {
 	return digester{scope: sha256.Sum256(scope), hash: sha256.New().(openHash), buf: make([]byte, 0, 2*sha256.BlockSize)}
 }
 
-// kind keeps digests of different things apart.
+// kind is a prefix that gives different kinds of input different digests.
 type kind byte
 
 const (
@@ -187,10 +187,9 @@ const (
 	ofTombstone
 )
 
-// key returns the digest of a record's id. what holds the bytes of the id. A tombstone and a new delivery
-// have the id of an earlier record, but they are not repeats, so they get other digests. tombstone is
-// false if what includes the value, since the digest differs anyway then. marks are the headers of a new
-// delivery.
+// key returns the digest of a record's id. what holds the bytes of the id, and marks the headers of a new
+// delivery. A tombstone and a new delivery have the id of an earlier record, but they are not repeats. So
+// they get other digests. tombstone is false if what includes the value, since the digest then differs anyway.
 func (d *digester) key(r *record, marks []header, what []byte, tombstone bool) keys.Key {
 	d.parts = d.parts[:0]
 	of := ofDelivery
@@ -218,7 +217,7 @@ func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
 		d.buf = append(d.buf, p...)
 	}
 	// sha256.Sum256 spends a third of its time on copies for the padding. So the padding is added here
-	// (FIPS 180-4, 5.1.1). Then the hash's state is the digest. It comes after a tag of four bytes.
+	// (FIPS 180-4, 5.1.1). The digest is then the hash's marshalled state, after a tag of four bytes.
 	var zeros [sha256.BlockSize]byte
 	size := len(d.buf)
 	d.buf = append(append(d.buf, 0x80), zeros[:(sha256.BlockSize-9-size)&(sha256.BlockSize-1)]...)

@@ -2,7 +2,7 @@ package records
 
 import "strings"
 
-// DeadLetter comes last in the text of the parts in a rule that has a dead-letter topic. The topic's name follows.
+// DeadLetter is the last option in the text of a rule's parts. The name of the dead-letter topic follows it.
 const DeadLetter = " dead-letter="
 
 // CutDeadLetter splits the text of a rule's parts. topic is "" if the rule has no dead-letter topic.

@@ -16,8 +16,8 @@ func (id *Identity) parsed() *identity.Identity {
 	return parts
 }
 
-// OnlyKeyOrContent reports whether nothing but record key and content makes a record unique. On a
-// compacted topic, such an identity takes an update for a repeat.
+// OnlyKeyOrContent reports whether the id consists only of record key and content. On a compacted topic,
+// such an identity mistakes an update for a repeat.
 func (id *Identity) OnlyKeyOrContent() bool {
 	if parts := id.parsed(); parts != nil {
 		return parts.OnlyKeyOrContent()
@@ -40,8 +40,8 @@ func (id *Identity) HasContent() bool {
 // IsTombstone reports whether the value of record i is null.
 func (b *Batch) IsTombstone(i int) bool { return b.records[i].tombstone }
 
-// Record fills rec with record i, and reports whether that can be read. rec then refers to the batch.
-// Its list of headers is used again.
+// Record fills rec with record i, and reports whether the record can be read. rec then refers to the
+// batch. The memory of rec's headers is reused.
 func (b *Batch) Record(i int, rec *identity.Record) bool { return b.fill(&b.records[i], rec) }
 
 // maxHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
@@ -49,7 +49,7 @@ func (b *Batch) Record(i int, rec *identity.Record) bool { return b.fill(&b.reco
 const maxHeaders = 1 << 12
 
 func (b *Batch) fill(r *record, rec *identity.Record) bool {
-	// The producer's time stays here if the log sets its own, which is in the batch's header.
+	// This is the producer's time even with LogAppendTime, which only changes the batch's header.
 	rec.Timestamp = b.header.BaseTimestamp + r.timestampDelta
 	var at int
 	rec.Key, at = fieldAt(r.content, 0)

@@ -85,7 +85,7 @@ func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
 		}
 	}
 	batch := released.Get().(*Batch)
-	// A false count must not cost memory.
+	// Don't trust RecordCount for the allocation.
 	*batch = Batch{header: h, records: slices.Grow(batch.records, max(0, min(int(h.RecordCount), len(raw)/minRecord)))}
 	for range h.RecordCount {
 		length, n := varint(raw)
@@ -114,10 +114,10 @@ func offsetDelta(record []byte) int64 {
 
 var released = sync.Pool{New: func() any { return new(Batch) }}
 
-// maxReleased is the largest number of records whose memory is used again.
+// maxReleased is the largest number of records whose memory is reused.
 const maxReleased = 1 << 13
 
-// Release lets another batch have the memory of b, which may be nil. Calling it is optional.
+// Release lets another batch reuse the memory of b, which may be nil. Calling it is optional.
 func (b *Batch) Release() {
 	if b != nil && cap(b.records) <= maxReleased {
 		clear(b.records)
@@ -175,7 +175,7 @@ func (b *Batch) Digests(seed uint64) []stamp.Record {
 	return digests
 }
 
-// StoredDigests returns a digest for each offset of a batch from a log. It is zero where compaction has
+// StoredDigests returns a digest for each offset of a batch from a log. A digest is zero if compaction has
 // removed the record.
 func StoredDigests(b []byte, seed uint64) ([]stamp.Record, error) {
 	batch, whole, err := DecodeStored(b)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Within reports whether the batch logged holds the records of part, from the index at on. Their
-// timestamps must be equal too, unless the broker has set them. It reports false if a batch can't be
+// Within reports whether the stored batch logged contains the records of part, starting at the index at.
+// Their timestamps must be equal too, unless the broker has set them. It reports false if a batch can't be
 // decoded, as after compaction.
 func Within(logged, part []byte, at int) bool {
 	all, err := Decode(logged)

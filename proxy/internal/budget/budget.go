@@ -14,7 +14,7 @@ import (
 // budget. The budget is exceeded by one frame at most, as in Kafka's SimpleMemoryPool.
 //
 // The last quarter is reserved for machines that use less than half of the budget. If another machine's
-// large frames have taken some of that quarter, the budget grows by the same amount.
+// large frames have taken part of that quarter, the budget grows by that part.
 type Budget struct {
 	size int64
 

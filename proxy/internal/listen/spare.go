@@ -18,7 +18,7 @@ import (
 // the rest for a short time.
 
 const (
-	// minSpares is how many of the first ports a sidecar always opens, besides the last one.
+	// minSpares is how many ports at the start of the range a sidecar always opens. It also opens the last port.
 	minSpares = 4
 	// allSparesFor is how long the rest stay open. A client that has lost its connections tries
 	// again within seconds.

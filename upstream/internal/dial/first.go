@@ -10,9 +10,9 @@ import (
 // broker that hangs still accepts connections.
 const nextAddress = 500 * time.Millisecond
 
-// First tries addresses, beginning with number from. It tries the next one when the one before fails
-// or is slow. It returns the first result, and the index of its address. discard gets the results that
-// come too late. If all addresses fail, it returns their errors, in the order of the addresses.
+// First tries addresses, starting at the index from. If an address fails or is slow, it tries the next
+// one. It returns the first result, and the index of its address. discard gets the results that come
+// too late. If all addresses fail, it returns their errors, in the order of the addresses.
 func First[T any](ctx context.Context, all []string, from int, try func(context.Context, string) (T, error), discard func(T)) (value T, n int, errs []error) {
 	if len(all) == 0 {
 		return value, 0, []error{errors.New("no address of a broker is known")}

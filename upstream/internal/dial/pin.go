@@ -22,8 +22,8 @@ func LeadsTo(ctx context.Context, addr string, to netip.AddrPort) bool {
 // pin is the key of a context's value: the address that Pin was called for.
 type pin string
 
-// Pin returns a context with which Dial uses only one of the IP addresses of addr. Dial fails if
-// addr no longer resolves to it, so that its next owner gets no credentials.
+// Pin returns a context with which Dial connects to addr only at the given IP address. Dial fails if
+// addr no longer resolves to it. So whoever has that IP address next gets no credentials.
 func Pin(ctx context.Context, addr string, to netip.AddrPort) context.Context {
 	return context.WithValue(ctx, pin(addr), to)
 }

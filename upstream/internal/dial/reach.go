@@ -63,8 +63,8 @@ func (r *Reach) note(addr string, err error, later bool) {
 	}
 }
 
-// Answered records that a broker has returned the list of brokers. So the failures after
-// connecting are over.
+// Answered records that a broker has returned the list of brokers. It clears the failures of the steps
+// after connecting.
 func (r *Reach) Answered() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -31,7 +31,7 @@ type Emulator struct {
 	cfg     Config
 	started time.Time
 	lastID  atomic.Int64 // the producer id that was given out last
-	// All writes are known of the producers whose ids are above forgotten, up to lastID.
+	// The emulator knows all writes of a producer if forgotten < id <= lastID.
 	forgotten atomic.Int64
 
 	mu         sync.Mutex
@@ -114,8 +114,8 @@ type leftSlot struct {
 	at         place
 }
 
-// Left records that an earlier process may have stored a batch of this producer with this timestamp.
-// Its retry may have a later one, and a search from there on would miss the batch.
+// Left records the timestamp of a batch that an earlier process may have stored. A search for the
+// batch must start there, since the client's retry may have a later timestamp.
 func (e *Emulator) Left(producerID int64, topic string, index int32, timestamp int64) {
 	slot := leftSlot{producerID, place{topic, index}}
 	e.mu.Lock()
@@ -135,8 +135,8 @@ func (e *Emulator) since(c *checked) time.Time {
 	return time.UnixMilli(c.header.BaseTimestamp)
 }
 
-// idleTime returns how long a partition with this number of producers remembers an idle one. If that one
-// comes back later, the log is searched once, and any sequence is accepted.
+// idleTime returns how long a partition with this number of producers remembers an idle producer. If the
+// producer comes back later, the log is searched once, and any sequence is accepted.
 func idleTime(producers int) time.Duration {
 	switch {
 	case producers > 10_000:
@@ -147,7 +147,7 @@ func idleTime(producers int) time.Duration {
 	return 24 * time.Hour // as Kafka's producer.id.expiration.ms
 }
 
-// sweep forgets idle producers of a partition, at most once a second. The caller has the turn.
+// sweep forgets idle producers of a partition, at most once a second. The caller holds the partition's lock.
 func (e *Emulator) sweep(p *partition) {
 	const second = 1000
 	now := e.now()

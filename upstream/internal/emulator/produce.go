@@ -60,7 +60,7 @@ func (s *standIn) produce(request []byte) error {
 			return err
 		}
 		if wait <= 0 {
-			return s.reply(resp) // after the turn, since the client may not read
+			return s.reply(resp) // after the partitions are unlocked, since the client may not read
 		}
 		if err := s.pause(wait); err != nil {
 			return err
@@ -68,8 +68,8 @@ func (s *standIn) produce(request []byte) error {
 	}
 }
 
-// takeTurn decides on the batches and sends them to the broker, while nobody else writes to their
-// partitions. It returns the response for the client, or the time until a log has to be searched again.
+// takeTurn locks the batches' partitions, decides on the batches and sends them to the broker. It
+// returns the response for the client, or the time until a log has to be searched again.
 func (s *standIn) takeTurn(request []byte, batches []checked) (resp []byte, wait time.Duration, err error) {
 	for i := range batches {
 		select {
@@ -145,8 +145,8 @@ func codeForClient(refusal sarama.KError) int16 {
 	return wire.NotLeaderOrFollower // the client looks for the leader, and tries again
 }
 
-// staleEnd is how long the known end of a log is used, in milliseconds. Others write to it,
-// too, and a search for a lost batch can only read so much.
+// staleEnd is how long a known log end offset is used, in milliseconds. Other producers write to the
+// log too, and a search for a lost batch reads only a limited amount.
 const staleEnd = 5000
 
 func (s *standIn) isStale(p *partition) bool { return !p.open || s.now() > p.seen+staleEnd }

@@ -25,8 +25,8 @@ type logReader struct {
 	patience time.Duration // how long it waits for the followers
 }
 
-// maxPatience is how long a search waits for the followers. With too few of them, it would wait for
-// ever, and so would all other partitions on the connection.
+// maxPatience is how long a search waits for the followers. Without a limit, too few in-sync replicas
+// would block it for ever, and with it all other partitions on the connection.
 const maxPatience = 5 * time.Second
 
 // patience returns how long a search may wait for the followers. If such a wait has timed out in the
