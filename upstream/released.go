@@ -30,12 +30,16 @@ func Temporary(err error) bool {
 }
 
 // LeaderAddr asks for the address of a partition's leader.
+//
+// Deprecated: it is a part of the proxy's implementation.
 func (c *Cluster) LeaderAddr(topic string, index int32) (string, error) {
 	return c.leaderAddr(topic, index)
 }
 
 // OffsetSince asks a partition's leader for the offset of the first record with a timestamp not
 // before since. It returns the end of the log if there is none.
+//
+// Deprecated: it is a part of the proxy's implementation.
 func (c *Cluster) OffsetSince(topic string, index int32, since time.Time) (offset int64, err error) {
 	err = c.logOf(topic, index).Run(c.life, func(r *kafkalog.Reader) error {
 		offset, err = r.OffsetSince(c.life, since)
@@ -45,12 +49,16 @@ func (c *Cluster) OffsetSince(topic string, index int32, since time.Time) (offse
 }
 
 // End returns a lower bound for the offset of a partition's next record.
+//
+// Deprecated: it is a part of the proxy's implementation.
 func (c *Cluster) End(topic string, index int32) (int64, error) {
 	return c.logOf(topic, index).End(c.life)
 }
 
 // Append writes a batch with a producer id to a partition's leader, and returns the broker's error code.
 // If that is 0, all in-sync replicas have a batch with these sequences at the offset.
+//
+// Deprecated: it is a part of the proxy's implementation.
 func (c *Cluster) Append(ctx context.Context, topic string, index int32, batch []byte) (code int16, offset int64, err error) {
 	a, err := c.logOf(topic, index).Append(ctx, batch)
 	if err != nil {
@@ -123,6 +131,8 @@ func NewGuest(ask Ask) *Guest { return &Guest{kafkalog.ClientConn{Ask: ask}} }
 func (g *Guest) To(topic string, index int32) Errand { return Errand(g.conn.Log(topic, index)) }
 
 // IsElsewhere reports whether a broker has refused a request because it does not serve the partition.
+//
+// Deprecated: it is a part of the proxy's implementation.
 func IsElsewhere(err error) bool { return kafkalog.IsElsewhere(err) }
 
 // Appended is a broker's response to a batch.
