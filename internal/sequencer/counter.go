@@ -1,6 +1,9 @@
 package sequencer
 
-import "github.com/oncegate/oncegate/internal/produceerr"
+import (
+	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/sequence"
+)
 
 // Partition is a partition of one incarnation of a topic.
 type Partition struct {
@@ -42,7 +45,7 @@ func (l *Counter) Busy() bool { return l.busy }
 
 // advance records that a batch of so many records is stored.
 func (l *Counter) advance(records int32) {
-	l.next = int32((uint32(l.next) + uint32(records)) & (1<<31 - 1))
+	l.next = sequence.Add(l.next, records)
 	l.started = true
 	l.Use.Stored++
 }
