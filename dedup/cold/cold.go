@@ -44,7 +44,7 @@ type page struct {
 	mu        sync.Mutex
 	snapshots []dedup.Snapshot
 	oldest    int  // the snapshot to replace next
-	gone      bool // Ristretto has let go of the page
+	gone      bool // Ristretto has evicted or rejected the page
 }
 
 // Stats counts what a cache has done.
@@ -76,7 +76,7 @@ func New(limit int64) (*Cache, error) {
 	return c, nil
 }
 
-// leave is called forevery page that Ristretto lets go of or never took.
+// leave is called for every page that Ristretto lets go of or never took.
 func (c *Cache) leave(p *page) {
 	if p == nil {
 		return

@@ -48,9 +48,9 @@ const (
 	// Search: wait until the time At. Then search the log for the verdict's Batch, from Offset on. Call
 	// Found or Absent, and submit the batch again.
 	Search
-	// Answer: if the log still has the verdict's Batch at Offset, give the client the verdict's
-	// Code. With code 0, its batch is stored there. Otherwise the log was truncated, or the topic was
-	// created again. Then call Forget, and submit the batch again.
+	// Answer: check that the log still has the verdict's Batch at Offset. If so, give the client the
+	// verdict's Code; 0 means that its batch is stored there. If not, the log was truncated or the topic
+	// was created again. Then call Forget, and submit the batch again.
 	Answer
 	// Refuse: give the client the verdict's Code.
 	Refuse
@@ -250,8 +250,8 @@ func (p *Partition) Absent(b Batch, from, began, now int64) {
 	}
 }
 
-// notStored ends the doubt about b. If batches are missing before b, another process may still have
-// written those.
+// notStored records that b is not in the log. If batches are missing before b, another process may still
+// have written those.
 func (w *producer) notStored(b Batch) {
 	n := len(w.stored)
 	gap := n > 0 && b.isAfter(w.stored[n-1].Batch) && !w.stored[n-1].isFollowedBy(b.First)
@@ -277,7 +277,7 @@ func (p *Partition) GiveUp(b Batch, now int64) {
 	w.notStored(b)
 }
 
-// Forget forgets what is known of b's producer. p then accepts b, or any earlier batch.
+// Forget drops what is known of b's producer. p then accepts b, or any earlier batch.
 func (p *Partition) Forget(b Batch, now int64) {
 	delete(p.producers, b.ProducerID)
 	p.producerOf(b, now).next = &b

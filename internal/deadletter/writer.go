@@ -33,7 +33,7 @@ type Writer struct {
 	end     context.CancelFunc
 	room    *semaphore.Weighted
 	running sync.WaitGroup
-	topics  sync.Map // a *mailbox by its topic's name
+	topics  sync.Map // a *topicWriter by its topic's name
 }
 
 // topicWriter holds the state of one dead-letter topic.

@@ -22,7 +22,7 @@ func WaitsForOthers(key int16) bool {
 	return false
 }
 
-// IsAskedAgain reports whether a client loses nothing if a request gets no response.
+// IsAskedAgain reports whether a request may go without a response, since its client simply sends it again.
 func IsAskedAgain(key int16) bool {
 	switch kmsg.Key(key) {
 	case kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.OffsetFetch:

@@ -24,8 +24,8 @@ func asKafkaReads(name []byte) (read []byte, ok bool) {
 	return read, false
 }
 
-// malformed returns the length of the malformed sequence at the start of b: as many bytes as could
-// begin a character. For Java, those of a surrogate could.
+// malformed returns the length of the malformed sequence at the start of b. That is the longest prefix that
+// could begin a valid character. As in Java, a surrogate counts as valid here.
 func malformed(b []byte) int {
 	size, low, high := 1, byte(0x80), byte(0xbf) // the range of the second byte
 	switch first := b[0]; {

@@ -13,10 +13,9 @@ type PartitionResponse struct {
 	Details        *Details // nil for none
 }
 
-// unanswered is the response for a partition for which no response came. Nobody knows whether
-// its batch is stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it
-// has appended a batch but doesn't know whether the replicas have. After it, every client
-// sends the same batch again.
+// unanswered is used for a partition that the broker has not answered. Nobody knows whether its batch is
+// stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it has appended a batch but
+// doesn't know whether the replicas have it. After it, every client sends the same batch again.
 var unanswered = PartitionResponse{ErrorCode: RequestTimedOut, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: -1}
 
 // AppendResponse appends a whole response to the peeked request, its header included. The

@@ -67,7 +67,7 @@ var (
 )
 
 // An empty partition has six bytes in a request, but takes far more memory in a view. So
-// the number of partitions is limited: to fewPartitions, plus one forevery minPartitionBytes
+// the number of partitions is limited: to fewPartitions, plus one for every minPartitionBytes
 // bytes of the request. The same limit holds for topics. Only hostile requests exceed it,
 // since a partition with records has at least a batch header.
 const (
