@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -38,11 +39,11 @@ func TestNewSecretsFromANamedPipe(t *testing.T) {
 	}
 	for _, token := range []string{"first", "second"} {
 		go os.WriteFile(path, []byte(token), 0o600)
-		wait.Undisturbed(t, func() error {
+		// Virtual time stands still during a system call. So writerTimeout can't pass before the writer comes.
+		synctest.Test(t, func(t *testing.T) {
 			if got, err := ReadSecret(path); got != token {
-				return fmt.Errorf("got %q, %v; want %q", got, err, token)
+				t.Errorf("got %q, %v; want %q", got, err, token)
 			}
-			return nil
 		})
 	}
 }

@@ -3,7 +3,6 @@ package wait
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 )
@@ -36,16 +35,15 @@ func For(limit time.Duration, holds func() bool) bool {
 	}
 }
 
-// Quick fails unless attempt returns a duration of at most limit. It is Undisturbed for a duration,
-// so it suits only code that runs in the test's own process.
-func Quick(tb testing.TB, what string, limit time.Duration, attempt func() time.Duration) {
+// Quick calls measure once, and fails if it returns more than limit. Long pauses of this process don't
+// count, so it suits only code that runs in the test's own process.
+func Quick(tb testing.TB, what string, limit time.Duration, measure func() time.Duration) {
 	tb.Helper()
-	Undisturbed(tb, func() error {
-		if took := attempt(); took > limit {
-			return fmt.Errorf("%s took %v, want at most %v", what, took, limit)
-		}
-		return nil
-	})
+	var took time.Duration
+	stood := standstill(func() { took = measure() })
+	if took-stood > limit {
+		tb.Errorf("%s took %v, want at most %v; the process stood still for %v", what, took, limit, stood)
+	}
 }
 
 // Undisturbed is for a check that a limit of a second or more in the code can spoil. It fails if
