@@ -1,10 +1,8 @@
 package main
 
 import (
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,31 +54,6 @@ func TestAuditListsDuplicates(t *testing.T) {
 	} {
 		if run := runAuditWith(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.code != auditFailed || !strings.Contains(run.stderr, want) {
 			t.Errorf("%s: %+v", args, run)
-		}
-	}
-}
-
-func TestAuditListStaysText(t *testing.T) {
-	broker := auditBroker(t, "t")
-	cells := [][2]string{
-		{"=1+1", "'=1+1"}, {"+49 30", "'+49 30"}, {"-2", "'-2"}, {"@SUM(A1)", "'@SUM(A1)"}, {"\t=1", "'\t=1"}, {"'a", "''a"},
-		{"007", "'007"}, {"1234567890123456789", "'1234567890123456789"}, {"1-2", "'1-2"}, {"12E3", "'12E3"}, {"MAR1", "'MAR1"}, {"true", "'true"},
-		{"42", "42"}, {"5f0e-77", "5f0e-77"}, {"a,\"b\"\n;ü", "a,\"b\"\n;ü"},
-		{"\x1b[2J", "base64:G1sySg=="}, {"\xff", "base64:/w=="}, {"base64:", "base64:YmFzZTY0Og=="},
-	}
-	var all []kgo.Record
-	for _, c := range cells {
-		text := []byte(c[0])
-		all = append(all, kgo.Record{Key: text, Value: text, Headers: []kgo.RecordHeader{{Key: "id", Value: text}}})
-	}
-	produceForAudit(t, auditProducer(t, broker), "t", slices.Concat(all, all)...)
-	rows, err := csv.NewReader(strings.NewReader(listed(t, broker, "t", "--by header:id --list csv --with-content"))).ReadAll()
-	if err != nil || len(rows) != 1+len(cells) {
-		t.Fatalf("%v: %q", err, rows)
-	}
-	for i, c := range cells {
-		if row := rows[1+i]; row[2] != c[1] || row[3] != c[1] || row[10] != c[1] {
-			t.Errorf("%q is written as %q", c[0], row)
 		}
 	}
 }

@@ -1,0 +1,51 @@
+package counts
+
+import (
+	"strconv"
+	"testing"
+)
+
+func TestStoppedCountsOnlyWhatKafkaWouldHaveStoredTwice(t *testing.T) {
+	var m Messages
+	m.ByID.Add(1)
+	m.Retried.Add(2)
+	m.SentAgain.Add(4)
+	m.Idempotent.Add(8)
+	m.Unsure.Add(16)
+	m.Conflicts.Add(32)
+	if got := m.Stopped(); got != 7 {
+		t.Errorf("got %d, want 7", got)
+	}
+}
+
+func TestWhichExceptionsAreDuplicates(t *testing.T) {
+	duplicates := map[string]bool{"other_partition": true, "other_client": true, "too_late": true, "newer_value": true, "unreadable": true}
+	for e, words := range Exceptions {
+		if got := Exception(e).IsDuplicate(); got != duplicates[words.Name] {
+			t.Errorf("%s: IsDuplicate is %v", words.Name, got)
+		}
+	}
+}
+
+func TestUnlistedForgetsNobodyAndIncludesFewOthers(t *testing.T) {
+	const clients = 10_000
+	var u Unlisted
+	for i := range clients {
+		u.Add(Concern{"late", strconv.Itoa(i), "orders"})
+	}
+	others := 0
+	for i := range clients {
+		client := strconv.Itoa(i)
+		if !u.Has(Concern{"late", client, "orders"}) {
+			t.Fatalf("client %s is forgotten", client)
+		}
+		for _, c := range []Concern{{"slow", client, "orders"}, {"late", "other " + client, "orders"}, {"late", client, "payments"}} {
+			if u.Has(c) {
+				others++
+			}
+		}
+	}
+	if others > clients/30 { // about 10 are usual
+		t.Errorf("it includes %d concerns that were not added", others)
+	}
+}
