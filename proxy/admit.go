@@ -20,12 +20,12 @@ import (
 
 // accepted takes over a new connection from a listener. It does not block.
 func (p *Proxy) accepted(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
-	p.writers.Arrives()
+	p.writers.Arrives() // counts the connection until serveConn calls Departs
 	go p.serveConn(conn, e, link)
 }
 
-// serveConn serves a client connection. Its stack frame lives as long as the connection, so it leaves
-// the details to other functions.
+// serveConn serves a client connection. Its stack frame is in memory as long as the connection is open, so the
+// function is kept small.
 func (p *Proxy) serveConn(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) {
 	defer p.writers.Departs()
 	peer.Narrow(conn) // a small receive buffer; the relay widens it if the connection is fast
@@ -44,7 +44,8 @@ func (p *Proxy) serveConn(conn net.Conn, e *endpoint.Endpoint, link dedup.Link) 
 		return
 	}
 	defer p.shares.Leave(host, share)
-	if !p.handshakeTLS(conn, e) {
+	canServe := p.handshakeTLS(conn, e)
+	if !canServe {
 		conn.Close()
 		return
 	}
@@ -100,7 +101,8 @@ func (p *Proxy) handshakeTLS(conn net.Conn, e *endpoint.Endpoint) bool {
 // admit returns a session, or nil if the connection is refused. The caller must call removeSession.
 func (p *Proxy) admit(from relay.Accepted) *relay.Session {
 	s := relay.New(p.ctx, p.relay, from)
-	if !p.addSession(s) {
+	added := p.addSession(s)
+	if !added {
 		s.Refuse()
 		return nil
 	}
@@ -134,7 +136,8 @@ func (p *Proxy) removeSession(s *relay.Session) {
 
 // noteRefused counts a refused connection, and logs the first one.
 func (p *Proxy) noteRefused(log *zap.Logger, why string) {
-	if p.stats.ConnectionsRefused.Add(1) == 1 {
+	refused := p.stats.ConnectionsRefused.Add(1)
+	if refused == 1 {
 		log.Warn("refused a client connection: " + why)
 	}
 }

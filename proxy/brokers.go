@@ -37,8 +37,8 @@ func (p *Proxy) Unbound() error {
 	return err
 }
 
-// Deaf is like Unbound, but returns nil as long as any broker has a listener. Then Oncegate serves
-// clients as Kafka does while some brokers are down.
+// Deaf is like Unbound, but returns an error only if no broker has a listener. If only some lack one, clients
+// see a cluster in which these brokers are down.
 func (p *Proxy) Deaf() error {
 	if all, err := p.listeners.Unbound(); all {
 		return err

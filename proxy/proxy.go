@@ -249,7 +249,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Room:         relay.NewRoom(c.MemoryBudget),
 		Ends:         p.ends,
 		Listeners:    p.listeners,
-		Produce:      steps.Share(),
+		Produce:      steps.InitSteps(),
 		Login:        &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
 	}
 	if c.Journal != nil {

@@ -21,7 +21,7 @@ func (p *Proxy) KeyStats() keyed.Stats { return p.keys.Stats() }
 
 // OpenCopies returns the number of open copies. An open copy is a stamped batch whose client certainly
 // got no acknowledgement, and may send it again.
-func (p *Proxy) OpenCopies() int { return p.receipts.Open() }
+func (p *Proxy) OpenCopies() int { return p.receipts.OpenCopies() }
 
 // UnresolvedCopies returns how many of the open copies are not known to be stored.
 func (p *Proxy) UnresolvedCopies() int { return p.receipts.Unresolved() }

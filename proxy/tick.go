@@ -32,9 +32,9 @@ func (p *Proxy) tick() {
 	}
 }
 
-// sweepWindows moves idle windows to the cache of idle producers. If there are too many windows, a
-// window counts as idle after one second without use. By then, every batch that was sent before the
-// last response has arrived.
+// sweepWindows moves idle windows to the cache of idle producers. If there are too many windows, a window
+// counts as idle after one second without use. That is long enough for the batches that the client sent before
+// its last response.
 func (p *Proxy) sweepWindows(now uint32) {
 	idle := uint32(max(1, p.cfg.Idle/time.Second))
 	switch {
@@ -46,10 +46,10 @@ func (p *Proxy) sweepWindows(now uint32) {
 }
 
 func (p *Proxy) watchSessions() {
-	scarce := p.budget.IsScarce()
-	crowded := p.relay.Room.IsAwaited()
+	budgetAwaited := p.budget.IsScarce()
+	roomAwaited := p.relay.Room.IsAwaited()
 	now := p.clock.Now()
 	for _, s := range p.allSessions() {
-		s.Watch(now, scarce, crowded)
+		s.Watch(now, budgetAwaited, roomAwaited)
 	}
 }

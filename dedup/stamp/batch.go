@@ -2,15 +2,16 @@ package stamp
 
 import "slices"
 
-// Batch follows one batch of a client, from its stamp to what the client was told of it. The
-// zero value is a batch of which nothing was sent.
+// Batch holds the state of one client's batch, from its stamp until the client has its response. The zero
+// value is a batch of which nothing was sent.
 type Batch struct {
 	Place  Place
 	Slot   Slot
 	Sent   bool  // at least one of its records went upstream
 	State  State // what is known of the records that were sent
 	Offset int64
-	// Claims says which records were taken for retries of copies; nil if none were.
+	// Claims has an entry for each record, which says whether it is the retry of a copy. It is nil if no
+	// record is a retry.
 	Claims []Claim
 	// Copy is the batch's own open copy. It is nil while the client may still get a success,
 	// or has one.
@@ -20,8 +21,7 @@ type Batch struct {
 	refill  bool // written into the slot of an older batch
 }
 
-// Refill records that the whole of b is written into the slot of v's copy. v must be a Fill
-// verdict that is Whole.
+// Refill records that all of b is written into the slot of v's copy. v must be a Fill verdict with Whole set.
 func (b *Batch) Refill(v Verdict) {
 	b.Slot, b.Sent, b.Claims, b.Copy, b.refill = v.Copy.Slot, true, v.Claims, v.Copy, true
 }
@@ -29,8 +29,7 @@ func (b *Batch) Refill(v Verdict) {
 // Refilled reports whether b was written into the slot of an older batch.
 func (b *Batch) Refilled() bool { return b.refill }
 
-// Answer records what is known of b after a broker's answer, or after the connection to it
-// broke.
+// Answer records the state of b after a broker's response, or after the connection to the broker broke.
 func (t *Table) Answer(b *Batch, state State, offset int64) {
 	b.State, b.Offset = state, offset
 	if b.Copy != nil {
@@ -51,19 +50,18 @@ func (t *Table) Refuse(b *Batch) {
 	t.Close(b.Copy)
 }
 
-// answered records the outcome of an attempt to write all of a copy's records into its slot.
-// Another attempt with some of the records may be in flight. If this attempt did not store
-// them, that says nothing of the other one.
+// answered records the outcome of an attempt to write all of a copy's records into its slot. Another attempt
+// with only some of the records may be in flight. A failure says nothing about that other attempt, so it is
+// then ignored.
 func (t *Table) answered(c *Copy, state State, offset int64) {
 	if c.refilling != nil && state != Stored {
 		return
 	}
-	c.refilling, c.unsure = nil, false
+	c.refilling, c.ambiguous = nil, false
 	t.Learn(c, state, offset)
 }
 
-// Filled records the outcome of writing the claimed records of a Fill verdict that isn't
-// Whole.
+// Filled records the outcome of the write that a Fill verdict has asked for. It is for verdicts without Whole.
 func (t *Table) Filled(v Verdict, state State, offset int64) {
 	if v.tail != nil {
 		v.tail.filling = slices.DeleteFunc(v.tail.filling, func(c *Copy) bool { return c == v.Copy })
@@ -81,17 +79,16 @@ func (t *Table) Filled(v Verdict, state State, offset int64) {
 	}
 }
 
-// Abandon records that a copy's records were to be written into its slot again, but were not
-// sent.
+// Abandon records that the write of a Fill verdict was not sent after all.
 func (t *Table) Abandon(c *Copy) {
 	if c.State == OnTheWay {
 		t.answered(c, Unknown, -1)
 	}
 }
 
-// Miss records that b's client surely gets no success for it. What b claimed is open again,
-// and so is what was sent of b. If Miss returns true, the caller must pass the records that
-// were sent to Read.
+// Miss records that b's client surely gets no success for it. The receipts that b has claimed are open again.
+// The records of b that were sent become an open copy. If Miss returns true, the caller must pass those
+// records to Read.
 func (t *Table) Miss(b *Batch, now int64) (unread bool) {
 	t.Return(b.Claims)
 	if !b.Sent || b.refused || b.Copy != nil {
@@ -101,29 +98,30 @@ func (t *Table) Miss(b *Batch, now int64) (unread bool) {
 	return true
 }
 
-// Return records that the client surely got no success for these claims. Their copies are open
-// again.
+// Return gives back claimed receipts, since the client surely got no success for them. They are open again.
 func (t *Table) Return(claims []Claim) {
 	for _, one := range claims {
-		if one.Copy != nil && one.Copy.spent[one.At] == spent {
-			one.Copy.spent[one.At] = open
+		if one.Copy != nil && one.Copy.receipts[one.At] == spent {
+			one.Copy.receipts[one.At] = open
 			t.touch(one.Copy)
 		}
 	}
 }
 
-// End ends the receipts for these claims: the client may have its success.
+// End ends the claimed receipts for good, for example because the client may have its success.
 func (t *Table) End(claims []Claim) {
 	for _, one := range claims {
 		if one.Copy == nil || one.Copy.gone {
 			continue
 		}
-		if state := &one.Copy.spent[one.At]; *state != over {
-			*state = over
-			t.touch(one.Copy)
-			if one.Copy.left--; one.Copy.left == 0 {
-				t.Close(one.Copy)
-			}
+		if one.Copy.receipts[one.At] == over {
+			continue
+		}
+		one.Copy.receipts[one.At] = over
+		t.touch(one.Copy)
+		one.Copy.remaining--
+		if one.Copy.remaining == 0 {
+			t.Close(one.Copy)
 		}
 	}
 }

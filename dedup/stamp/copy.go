@@ -1,6 +1,6 @@
 package stamp
 
-// Place is a partition, as one client writes to it.
+// Place identifies a client and a partition that it writes to.
 type Place struct {
 	Client string
 	// Topic is the caller's handle for one incarnation of a topic. A topic that is deleted and
@@ -11,16 +11,16 @@ type Place struct {
 
 // Record identifies a record by its content.
 type Record struct {
-	Sum  uint64 // digest of key, value and headers
-	Key  uint64 // digest of the key; 0 if there is none
+	Sum  uint64 // digest of the record key, the value and the headers
+	Key  uint64 // digest of the record key; 0 if there is none
 	Time int64  // timestamp in milliseconds
 }
 
-// Slot is the place of a batch in its producer's sequence. Kafka lets only one batch fill it.
+// Slot is the position of a batch in its producer's sequence numbers. Kafka lets only one batch fill it.
 type Slot struct {
 	ProducerID int64
 	Epoch      int16
-	First      int32 // sequence of the first record
+	First      int32 // sequence number of the first record
 }
 
 // State is what is known of a copy.
@@ -39,41 +39,45 @@ type Copy struct {
 	Place Place
 	Slot  Slot
 	State State
-	// Offset is the offset of the first record if State is Stored, or −1 if the broker did not
-	// say. If State is Taken, the caller may keep an offset here that the batch can't lie before.
+	// Offset is the offset of the first record if State is Stored, or −1 if the broker did not say. If State
+	// is Taken, the caller may set it to the lowest offset that the batch can have.
 	Offset  int64
 	Records []Record // nil until Read sets them
-	// Searches belongs to the caller. It counts the searches in the log that failed.
+	// Searches counts the failed searches in the log. Only the caller uses it.
 	Searches int
 
-	spent []receiptState // the receipt of each record
-	left  int            // number of receipts that aren't over
-	since int64          // when it was opened, on the caller's clock
-	// refilling lists the records that are being written into the slot once more; nil means all.
-	// partly is set once only some of them were. If that happens a second time, unsure is set:
-	// a broker's success then tells how many records the slot holds, but not which.
-	refilling      []int
-	partly, unsure bool
-	refilled       bool // all records were written into the slot once more
-	// follows has an offset for each record, −1 for none: where the newest value of the
-	// record's key is stored. The record pays for a success only if it is stored behind that.
-	// follows is nil if no record has such an offset.
+	receipts  []receiptState // the state of each record's receipt
+	remaining int            // how many of the receipts have not ended
+	since     int64          // when it was opened, on the caller's clock
+	// refilling lists the records that are being written into the slot again. nil means all of them.
+	refilling []int
+	// partly is set once a retry has written only some of the records into the slot.
+	partly bool
+	// ambiguous is set while a second such retry is in flight. A broker's success then shows how many
+	// records the slot holds, but not which.
+	ambiguous bool
+	// refilled is set once a retry has written all records into the slot.
+	refilled bool
+	// follows holds, for each record, the offset of the newest value of its record key, or −1. The record's
+	// receipt answers a retry only if the record is stored after that offset. follows is nil if no record has
+	// such an offset.
 	follows []int64
-	// outdated is set for a record once its client has sent another value of its key, whether that is
-	// stored or not. The record can then answer a retry only if a later one in the batch sets the key.
+	// outdated is set for a record once its client has sent another value of its record key, whether or not
+	// that value is stored. The receipt then answers a retry only if a later record in the retry's batch has
+	// the same record key.
 	outdated []bool
-	rank     []int32 // position of each record in the batch that fills the slot; nil if that has them all
+	rank     []int32 // each record's index in the batch that fills the slot; nil if that batch has all records
 	gone     bool    // removed from the table
 }
 
-// isRetriedBy reports whether a batch is a retry of the whole copy: it has the same records,
-// none of them is older, and all of them are open.
+// isRetriedBy reports whether a batch is a retry of the whole copy. It must have the same records, with the
+// same or later timestamps, and all receipts must be open.
 func (c *Copy) isRetriedBy(batch []Record) bool {
 	if len(batch) != len(c.Records) {
 		return false
 	}
 	for i, r := range batch {
-		if c.Records[i].Sum != r.Sum || c.Records[i].Time > r.Time || c.spent[i] != open {
+		if c.Records[i].Sum != r.Sum || c.Records[i].Time > r.Time || c.receipts[i] != open {
 			return false
 		}
 	}
@@ -84,8 +88,7 @@ func (c *Copy) isRetriedBy(batch []Record) bool {
 // others.
 func (c *Copy) Partly() bool { return c.partly }
 
-// mustFollow records that a record in flight pays for a success only if it is stored behind
-// offset.
+// mustFollow records that the receipt of a record in flight counts only if the record is stored after offset.
 func (c *Copy) mustFollow(record int, offset int64) {
 	if c.follows == nil {
 		c.follows = make([]int64, len(c.Records))
@@ -96,11 +99,11 @@ func (c *Copy) mustFollow(record int, offset int64) {
 	c.follows[record] = max(c.follows[record], offset)
 }
 
-// Complete reports whether the slot of a stored copy holds all of its records, so that they
-// follow each other from Offset on.
+// Complete reports whether the slot of a stored copy holds all of its records. They then have consecutive
+// offsets, starting at Offset.
 func (c *Copy) Complete() bool { return c.rank == nil }
 
-// Gone reports whether the copy has left the table. It pays for no success any more.
+// Gone reports whether the copy has left the table. It then answers no more retries.
 func (c *Copy) Gone() bool { return c.gone }
 
 // Oldest returns the earliest timestamp of the copy and its records, in milliseconds.
@@ -119,12 +122,12 @@ func (c *Copy) Since() int64 { return c.since }
 type receiptState uint8
 
 const (
-	open  receiptState = iota
-	spent              // it paid for a success, which the client may still miss
-	over               // ended for good
+	open  receiptState = iota // it can answer a retry
+	spent                     // it has answered a retry, but the client may still miss that success
+	over                      // it has ended for good
 )
 
-// Claim connects a record of a batch with the copy's record that it is a retry of.
+// Claim names the receipt that a record of a batch claims. The record is a retry of record At in Copy.
 type Claim struct {
 	Copy *Copy // nil if the record is new
 	At   int   // index of the record in the copy
@@ -141,14 +144,17 @@ func (c Claim) Offset() int64 {
 	return c.Copy.Offset + int64(c.At)
 }
 
-// IsOpen reports whether the record may pay for a success.
-func (c Claim) IsOpen() bool { return c.Copy.spent[c.At] == open }
+// IsOpen reports whether the receipt can answer a retry.
+func (c Claim) IsOpen() bool { return c.Copy.receipts[c.At] == open }
 
-// IsSpent reports whether the record pays for a success that its client may still miss.
-func (c Claim) IsSpent() bool { return c.Copy.spent[c.At] == spent }
+// IsSpent reports whether the receipt has answered a retry whose success the client may still miss.
+func (c Claim) IsSpent() bool { return c.Copy.receipts[c.At] == spent }
 
-// MustFollow reports whether the record pays only if it turns out to be stored behind another value
-// of its key, or if a later value comes with it.
+// MustFollow reports whether the receipt counts only under a condition. Either the record must turn out to be
+// stored after another value of its record key, or its retry must come together with a later value.
 func (c Claim) MustFollow() bool {
-	return c.Copy.outdated[c.At] || c.Copy.follows != nil && c.Copy.follows[c.At] >= 0
+	if c.Copy.outdated[c.At] {
+		return true
+	}
+	return c.Copy.follows != nil && c.Copy.follows[c.At] >= 0
 }

@@ -2,37 +2,39 @@ package stamp
 
 import "slices"
 
-// Kind is what to do with a batch.
+// Kind says what the caller has to do with a batch.
 type Kind uint8
 
 const (
-	// New: stamp the whole batch and send it.
+	// New means that the batch is no retry. Stamp all of it, and send it.
 	New Kind = iota + 1
-	// Wait: the batch may be a retry of something in flight. Submit it again when any copy has
+	// Wait means that the batch may be the retry of a batch in flight. Submit it again when any copy has
 	// changed.
 	Wait
-	// LeaveOut: the claimed records are stored. Stamp and send only the others, and give the
-	// client one answer for all.
+	// LeaveOut means that the claimed records are stored. Stamp and send only the others, and give the client
+	// one response for all.
 	LeaveOut
-	// Fill: write the claimed records, and no others, into the Copy's slot. Report the
-	// broker's answer by Filled, and submit the batch again. If the verdict is Whole, the
-	// batch itself goes into the slot, and need not be submitted again. Otherwise a batch with a
-	// Tail may be submitted before the answer, too. The verdict is then Wait, or Fill for the next
-	// copy. So all its slots are written in one round trip.
+	// Fill means that the outcome of Copy is unknown. Write the claimed records, and no others, into its slot.
+	// Pass the broker's response to Filled, and submit the batch again.
+	//
+	// If Whole is set, the batch itself goes into the slot, and need not be submitted again. Otherwise a batch
+	// with a Tail may be submitted again before the response has come. The verdict is then Wait, or Fill for
+	// the next copy. So all slots of a batch are written in one round trip.
 	Fill
-	// Search: look in the log for what fills the Copy's slot. Report it by Find, and submit
-	// the batch again.
+	// Search means that only the log shows what the slot of Copy holds. Read the slot, pass the result to
+	// Find, and submit the batch again.
 	Search
-	// Confirm: the batch looks like a retry. Make sure that the topic is still the one that
-	// the copies belong to. Then submit the batch again with Sure set.
+	// Confirm means that the batch looks like a retry. Check that the topic was not deleted and created again.
+	// Then submit the batch again with Sure set.
 	Confirm
-	// Drop: the batch is a retry, and its client has closed the connection. Don't send it. The
+	// Drop means that the batch is a retry, and its client has closed the connection. Don't send it. The
 	// copies stay open for the client's next retry.
 	Drop
-	// Ask: a record with a key looks like a retry. Ask whether the topic is compacted, and where
-	// the log ends. Report both by Tail.Asked, and submit the batch again.
+	// Ask means that a record with a record key looks like a retry. Ask whether the topic is compacted, and
+	// where the log ends. Pass both to Tail.Asked, and submit the batch again.
 	Ask
-	// Read: read the log into the question's Tail, beginning at From. Submit the batch again.
+	// Read means that a newer value may follow a copy. Read the log into the question's Tail, starting at
+	// From. Then submit the batch again.
 	Read
 )
 
@@ -40,32 +42,32 @@ const (
 type Question struct {
 	Place
 	Records []Record
-	// Gone is set if the client has closed the connection already. Then it sent the batch
-	// before it could learn what happened to earlier ones.
+	// Gone is set if the client has closed the connection already. Then it sent the batch before it could
+	// learn the outcome of earlier ones.
 	Gone bool
-	// Sure is set if the topic is known to be the one that the place's copies belong to.
+	// Sure is set if the topic is confirmed: it is still the one that the place's copies belong to.
 	Sure bool
-	// Tail is the same for each question about one batch, and empty at first. It is nil if the
-	// topic is known not to be compacted.
+	// Tail must be the same for all questions about one batch, and empty at first. It is nil if the topic is
+	// known not to be compacted.
 	Tail *Tail
 }
 
-// Verdict is the answer to Submit.
+// Verdict is the result of Submit. The comment of a field names the kinds for which it is set.
 type Verdict struct {
 	Kind   Kind
 	Claims []Claim // LeaveOut, Fill: one for each record of the batch
 	Copy   *Copy   // Fill, Search, Drop
 	Whole  bool    // Fill: the batch has exactly the records that the slot was made for
-	From   int64   // Read: an offset
+	From   int64   // Read: the offset at which to start
 
-	tail *Tail // Fill: that of the question
+	tail *Tail // Fill: the question's Tail
 }
 
 // Knows reports whether a place has open copies. If it has none, every batch there is new.
 func (t *Table) Knows(at Place) bool { return t.places[at] != nil }
 
-// Submit decides what to do with a batch. Whatever the verdict, it may end receipts for values
-// that were replaced. Apart from that, only LeaveOut and Fill change something.
+// Submit decides what to do with a batch. With any verdict, it may end the receipts of values that were
+// replaced. Apart from that, only LeaveOut and Fill change the table.
 func (t *Table) Submit(q Question) (v Verdict) {
 	if q.Tail != nil && len(q.Tail.filling) > 0 {
 		v = t.fillNext(q)
@@ -80,8 +82,8 @@ func (t *Table) Submit(q Question) (v Verdict) {
 	return v
 }
 
-// fillNext decides on a batch of which some records are on their way into slots. If one of these slots may turn
-// out to lack a record, the later records must wait for it.
+// fillNext decides on a batch while some of its records are being written into old slots. If one of these
+// slots may turn out to lack a record, the later records must wait for that result.
 func (t *Table) fillNext(q Question) Verdict {
 	p := t.places[q.Place]
 	if p == nil || p.unread > 0 || q.Gone || slices.ContainsFunc(q.Tail.filling, (*Copy).Partly) {
@@ -100,6 +102,7 @@ func (t *Table) fillNext(q Question) Verdict {
 // undecided means that receipts have ended, so the batch has to be matched again.
 const undecided Kind = 0
 
+// decide returns the verdict on a batch that has no write into an old slot in flight.
 func (t *Table) decide(q Question) Verdict {
 	p := t.places[q.Place]
 	switch {
@@ -129,8 +132,8 @@ func (t *Table) decide(q Question) Verdict {
 	case q.Tail != nil && q.Tail.policy == Unasked && hasRecordKey(claims):
 		return Verdict{Kind: Ask}
 	case c.State == OnTheWay:
-		// The copy's broker may hang. Either another broker leads by now, or this one drops
-		// the batch that comes second.
+		// The copy's broker may hang, so the retry does not wait for it. Writing into the same slot is safe:
+		// either another broker leads by now, or this one drops the batch that comes second.
 		return t.fill(c, claims, compacted)
 	case c.State == Taken:
 		return Verdict{Kind: Search, Copy: c}
@@ -150,14 +153,15 @@ func (t *Table) decide(q Question) Verdict {
 	return Verdict{Kind: LeaveOut, Claims: claims}
 }
 
-// match finds the open records that the batch's records are a retry of. They must be equal and
-// no younger, and each is claimed once. first is the first of their copies that isn't known to
-// be stored, else the first of all, or nil if there is none. written holds the batch's last
-// value of each key.
+// match finds the open receipts that the batch's records can claim. A record must be equal to the receipt's
+// record, with the same or a later timestamp. Each receipt is claimed only once.
+//
+// first is the first matching copy that is not known to be stored. If all are stored, it is the first of them,
+// and if none matches, it is nil. written holds the batch's last value of each record key.
 func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[uint64]write) {
 	claims = make([]Claim, len(batch))
 	written = make(map[uint64]write)
-	if c := p.whole(batch); c != nil {
+	if c := p.findWhole(batch); c != nil {
 		for i, r := range batch {
 			claims[i] = Claim{c, i}
 			written[r.Key] = write{sum: r.Sum, at: claims[i].Offset()}
@@ -165,16 +169,16 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 		return claims, c, written
 	}
 	taken := make(map[Claim]struct{})
-	from := make(map[uint64]int) // by Record.Sum: index of the first claim that may be free
+	from := make(map[uint64]int) // by Record.Sum: the index of the first receipt that may be unclaimed
 	for i, r := range batch {
 		c, ok := p.find(r, taken, from)
-		if !ok || !written[r.Key].before(c) {
+		if !ok || !written[r.Key].allows(c) {
 			written[r.Key] = write{sum: r.Sum, at: afterAll}
 			continue
 		}
 		at := c.Offset()
 		if w, ok := written[r.Key]; ok {
-			at = max(at, w.at) // an equal value may lie behind it
+			at = max(at, w.at) // an earlier, equal record of the batch may have a higher offset
 		}
 		taken[c] = struct{}{}
 		claims[i] = c
@@ -189,9 +193,9 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 // maxCompared limits how many equal records are compared with one record.
 const maxCompared = 100
 
-// whole returns the copy that the whole batch is a retry of, nil if there is none. Equal
-// records of other copies are then left for their own retries.
-func (p *place) whole(batch []Record) (best *Copy) {
+// findWhole returns the copy that the whole batch is a retry of, or nil. Equal records of other copies then
+// remain for their own retries.
+func (p *place) findWhole(batch []Record) (best *Copy) {
 	if len(batch) == 0 {
 		return nil
 	}
@@ -204,11 +208,14 @@ func (p *place) whole(batch []Record) (best *Copy) {
 	return best
 }
 
-// find returns an open record that is equal to r and not younger. Of several it returns the
-// youngest, and the first of those that are equally old.
+// find returns an open receipt whose record is equal to r, with the same or an earlier timestamp. If there are
+// several, it returns the first one with the latest timestamp.
 func (p *place) find(r Record, taken map[Claim]struct{}, from map[uint64]int) (best Claim, ok bool) {
 	all := p.byRecord[r.Sum]
-	usedUp := func(c Claim) bool { _, is := taken[c]; return is || !c.IsOpen() }
+	usedUp := func(c Claim) bool {
+		_, isTaken := taken[c]
+		return isTaken || !c.IsOpen()
+	}
 	begin := from[r.Sum]
 	for begin < len(all) && usedUp(all[begin]) {
 		begin++
@@ -228,18 +235,19 @@ func (p *place) find(r Record, taken map[Claim]struct{}, from map[uint64]int) (b
 	return best, ok
 }
 
-// write is the last value of a key in a batch, and its offset in the log.
+// write is the last value of a record key in a batch, and its offset in the log.
 type write struct {
 	sum uint64
 	at  int64
 }
 
-// afterAll is the offset of a record that is still to be written: behind all others.
+// afterAll stands for the offset of a record that is not written yet. It is higher than all others.
 const afterAll = 1<<63 - 1
 
-// before reports whether c lies behind w in the log. The last value that a client writes for a
-// key must be the last one in the log. Where the order doesn't matter, before returns true.
-func (w write) before(c Claim) bool {
+// allows reports whether a record may claim c, if w is the previous value of its record key in the batch. The
+// client's last value must also be the last one in the log. So c must be stored after w, unless the record has
+// no record key, or there is no previous value, or both values are equal.
+func (w write) allows(c Claim) bool {
 	r := c.record()
 	if r.Key == 0 || w.sum == 0 || w.sum == r.Sum {
 		return true
@@ -249,9 +257,9 @@ func (w write) before(c Claim) bool {
 
 func (c Claim) record() *Record { return &c.Copy.Records[c.At] }
 
-// Acknowledge records that a client is about to get a success for a batch that was stored at
-// this offset. It is for batches that were not submitted, because nothing was open when they
-// came. It spares what the batch has claimed: the client may still miss the success.
+// Acknowledge records that a client is about to get a success for a batch that is stored at offset. It ends
+// the receipts for older values of the batch's record keys, even if they were opened after the batch had come.
+// It keeps the receipts that the batch has claimed, since the client may still miss the success.
 func (t *Table) Acknowledge(at Place, batch []Record, offset int64, claims ...Claim) {
 	p := t.places[at]
 	if p == nil {
@@ -264,9 +272,9 @@ func (t *Table) Acknowledge(at Place, batch []Record, offset int64, claims ...Cl
 	t.End(t.superseded(p, written, claims))
 }
 
-// Replace records that a client writes a batch that is not submitted, such as one with a producer
-// id of the client's own. It ends the receipts for older values of the batch's keys. If the batch
-// can't be read, that may be any key, and batch is nil.
+// Replace records that a client writes a batch that is not passed to Submit, such as one with the client's own
+// producer id. It ends the receipts for older values of the batch's record keys. If the batch can't be read,
+// batch is nil, and the receipts of all records with a record key end.
 func (t *Table) Replace(at Place, batch []Record) {
 	p := t.places[at]
 	switch {
@@ -286,11 +294,12 @@ func (t *Table) Replace(at Place, batch []Record) {
 	}
 }
 
-// outdate is for a batch that is about to be written or answered. It may still fail, and then its client
-// sends the older values again before it. So their receipts don't end yet.
+// outdate marks the older values of a batch's record keys as outdated. The batch is about to be written or
+// answered. It may still fail, and then its client sends the older values again first. So their receipts don't
+// end yet.
 //
-// An older value whose retry is in flight is like any batch in flight: only the success of a new value
-// ends it, by Acknowledge.
+// An older value whose retry is in flight is treated like any batch in flight. Its receipt ends only when
+// Acknowledge is called for a new value.
 func (t *Table) outdate(p *place, written map[uint64]write, claims []Claim) {
 	for _, c := range t.superseded(p, written, claims) {
 		if c.IsOpen() || written[c.record().Key].at != afterAll {
@@ -300,8 +309,8 @@ func (t *Table) outdate(p *place, written map[uint64]write, claims []Claim) {
 	}
 }
 
-// outdated returns the outdated records that are equal to a batch's last value of their key. That value
-// has to be stored again.
+// outdated returns the open, outdated receipts whose record is equal to the batch's last value of its record
+// key. That value has to be stored again.
 func (p *place) outdated(batch []Record) (old []Claim) {
 	seen := make(map[uint64]bool)
 	for _, r := range slices.Backward(batch) {
@@ -318,9 +327,9 @@ func (p *place) outdated(batch []Record) (old []Claim) {
 	return old
 }
 
-// superseded returns the receipts for values that are older in the log than what a batch writes
-// for the same keys. It spares the records that the batch itself claims. Nobody knows yet
-// where a copy in flight will be stored, so that is checked later (mustFollow).
+// superseded returns the receipts for values that come earlier in the log than the batch's values of the same
+// record keys. It omits the receipts that the batch itself claims. The offset of a copy in flight is not known
+// yet, so such a copy is checked later; see mustFollow.
 func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (older []Claim) {
 	mine := make(map[Claim]struct{}, len(claims))
 	for _, c := range claims {
@@ -331,12 +340,13 @@ func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (
 			continue
 		}
 		for _, c := range p.byKey[key] {
-			if _, ok := mine[c]; ok || c.record().Sum == w.sum || c.Offset() >= w.at {
+			_, isMine := mine[c]
+			if isMine || c.record().Sum == w.sum || c.Offset() >= w.at {
 				continue
 			}
 			// If the batch is a retry, the retry of a later value may come next.
-			unplaced := c.Copy.State == OnTheWay || c.Copy.State == Unknown && claims != nil
-			if unplaced && w.at != afterAll {
+			withoutOffset := c.Copy.State == OnTheWay || (c.Copy.State == Unknown && claims != nil)
+			if withoutOffset && w.at != afterAll {
 				c.Copy.mustFollow(c.At, w.at)
 				t.touch(c.Copy)
 			} else {
@@ -347,25 +357,27 @@ func (t *Table) superseded(p *place, written map[uint64]write, claims []Claim) (
 	return older
 }
 
-// fill decides which of a copy's claimed records are written into its slot again: those that
-// come in their old order. With needsOffset, the verdict is never Whole.
+// fill returns a Fill verdict for copy c. It picks the claimed records that come in the same order as in the
+// copy. If needsOffset is set, the verdict is never Whole.
 func (t *Table) fill(c *Copy, claims []Claim, needsOffset bool) Verdict {
-	var again []int
+	var indexes []int
 	picked := make([]Claim, len(claims))
 	for i, one := range claims {
-		if one.Copy == c && (len(again) == 0 || one.At > again[len(again)-1]) {
-			again = append(again, one.At)
+		if one.Copy == c && (len(indexes) == 0 || one.At > indexes[len(indexes)-1]) {
+			indexes = append(indexes, one.At)
 			picked[i] = one
 		}
 	}
 	v := Verdict{Kind: Fill, Copy: c, Claims: picked}
 	switch {
-	case len(again) < len(c.Records):
-		c.refilling, c.unsure, c.partly = again, c.partly, true
+	case len(indexes) < len(c.Records):
+		c.refilling = indexes
+		c.ambiguous = c.partly
+		c.partly = true
 		t.touch(c)
-	case needsOffset || t.orderMatters(c): // its offset must be known before anything is answered
+	case needsOffset || t.orderMatters(c): // the copy's offset must be known before the client gets a response
 		c.refilled = true
-	case len(again) == len(claims):
+	case len(indexes) == len(claims):
 		spend(picked)
 		v.Whole, c.refilled = true, true
 	}
@@ -373,11 +385,12 @@ func (t *Table) fill(c *Copy, claims []Claim, needsOffset bool) Verdict {
 	return v
 }
 
-// orderMatters reports whether other values of a copy's keys may lie before or behind it.
+// orderMatters reports whether other values of a copy's record keys may be stored before or after it.
 func (t *Table) orderMatters(c *Copy) bool {
 	byKey := t.places[c.Place].byKey
 	for _, r := range c.Records {
-		// The claims on one copy follow each other.
+		// The entries of one copy are adjacent, so the first and the last entry show whether there is another
+		// copy.
 		if all := byKey[r.Key]; len(all) > 0 && (all[0].Copy != c || all[len(all)-1].Copy != c) {
 			return true
 		}
@@ -385,10 +398,11 @@ func (t *Table) orderMatters(c *Copy) bool {
 	return c.follows != nil
 }
 
+// spend marks the claimed receipts as having answered a retry.
 func spend(claims []Claim) {
 	for _, one := range claims {
 		if one.Copy != nil {
-			one.Copy.spent[one.At] = spent
+			one.Copy.receipts[one.At] = spent
 		}
 	}
 }

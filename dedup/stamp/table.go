@@ -33,6 +33,7 @@ func (t *Table) Changed() []*Copy {
 	return changed
 }
 
+// touch adds a copy to the result of the next call of Changed.
 func (t *Table) touch(c *Copy) {
 	if n := len(t.changed); n == 0 || t.changed[n-1] != c {
 		t.changed = append(t.changed, c)
@@ -42,8 +43,8 @@ func (t *Table) touch(c *Copy) {
 // Unread reports whether a place has copies whose records aren't known yet.
 func (t *Table) Unread(at Place) bool { return t.Knows(at) && t.places[at].unread > 0 }
 
-// Open adds a copy. The caller must then pass its records to Read. Until then, batches that
-// its client sends to the place have to wait. now is the time on the clock that Sweep uses.
+// Open adds a copy. The caller must then pass its records to Read. Until then, its client's batches for that
+// partition have to wait. now is the time on the clock that Sweep uses.
 func (t *Table) Open(at Place, slot Slot, state State, offset, now int64) *Copy {
 	c := &Copy{Place: at, Slot: slot, State: state, Offset: offset, since: now}
 	p := t.places[at]
@@ -72,7 +73,7 @@ func (t *Table) Read(c *Copy, records []Record) {
 	t.touch(c)
 	p.unread--
 	t.size += len(records)
-	c.Records, c.spent, c.left = records, make([]receiptState, len(records)), len(records)
+	c.Records, c.receipts, c.remaining = records, make([]receiptState, len(records)), len(records)
 	c.outdated = make([]bool, len(records))
 	for i, r := range records {
 		p.byRecord[r.Sum] = append(p.byRecord[r.Sum], Claim{c, i})
@@ -82,20 +83,20 @@ func (t *Table) Read(c *Copy, records []Record) {
 	}
 }
 
-// Partly restores what an earlier process knew (see Copy.Partly).
+// Partly makes Copy.Partly return true. It restores a copy of an earlier process.
 func (t *Table) Partly(c *Copy) { c.partly = true }
 
 // Learn records the outcome of a copy in flight: Stored at an offset, Unknown, or Taken.
 func (t *Table) Learn(c *Copy, state State, offset int64) {
-	if c.gone || c.State == Stored { // a late answer to another attempt changes nothing
+	if c.gone || c.State == Stored { // a late response to another attempt changes nothing
 		return
 	}
 	t.touch(c)
 	written := c.refilling
-	if state == Stored && written != nil && c.unsure {
+	if state == Stored && written != nil && c.ambiguous {
 		state = Taken
 	}
-	c.State, c.Offset, c.refilling, c.unsure = state, offset, nil, false
+	c.State, c.Offset, c.refilling, c.ambiguous = state, offset, nil, false
 	if state == Stored && written != nil {
 		rank := slices.Repeat([]int32{absent}, len(c.Records))
 		for i, at := range written {
@@ -106,8 +107,8 @@ func (t *Table) Learn(c *Copy, state State, offset int64) {
 	t.endOvertaken(c)
 }
 
-// endOvertaken ends the receipts for the copy's records that had to be stored behind a newer
-// value, but weren't.
+// endOvertaken ends the receipts of the copy's records that had to be stored after another value, but were
+// stored before it.
 func (t *Table) endOvertaken(c *Copy) {
 	if c.State != Stored {
 		return
@@ -122,8 +123,8 @@ func (t *Table) endOvertaken(c *Copy) {
 	t.End(overtaken)
 }
 
-// Find records what the log holds in a copy's slot, and from which offset on. held is empty if
-// the log holds nothing there. It has a zero Record for each that compaction has removed.
+// Find records what the log holds in a copy's slot. offset is that of the first record. held is empty if the
+// slot holds nothing. It has a zero Record for each record that compaction has removed.
 func (t *Table) Find(c *Copy, held []Record, offset int64) {
 	if c.gone {
 		return
@@ -138,10 +139,11 @@ func (t *Table) Find(c *Copy, held []Record, offset int64) {
 	for at, r := range held {
 		where[r.Sum] = append(where[r.Sum], int32(at))
 	}
-	rank, all := make([]int32, len(c.Records)), len(held) == len(c.Records)
+	rank := make([]int32, len(c.Records))
+	all := len(held) == len(c.Records) // the slot holds all of the copy's records
 	for i, r := range c.Records {
 		at := where[r.Sum]
-		// If compaction has removed this record, an equal one after it is somebody else's.
+		// If compaction has removed this record, an equal record later in the slot must not stand in for it.
 		isRemoved := len(held) == len(c.Records) && held[i] == Record{}
 		if len(at) > 0 && !isRemoved {
 			rank[i], where[r.Sum] = at[0], at[1:]
@@ -171,7 +173,8 @@ func (t *Table) setRanks(c *Copy, rank []int32) {
 	t.End(others)
 }
 
-// Close ends the receipt for a copy, because it is not stored or because nobody can find out.
+// Close removes a copy, and ends all its receipts. It is called if the copy is not stored, or if nobody can
+// find that out.
 func (t *Table) Close(c *Copy) {
 	if c.gone {
 		return
@@ -184,7 +187,8 @@ func (t *Table) Close(c *Copy) {
 		p.unread--
 	}
 	t.copies--
-	if p.copies--; p.copies == 0 {
+	p.copies--
+	if p.copies == 0 {
 		delete(t.places, c.Place)
 		return
 	}
@@ -196,8 +200,8 @@ func (t *Table) Close(c *Copy) {
 	forget(p.byKey, keys, c)
 }
 
-// forget removes the claims on a copy from an index. They follow each other there. Mostly they
-// are at the front, since the oldest copies end first.
+// forget removes a copy's entries from an index. They are adjacent there. Usually they are at the front, since
+// the oldest copies end first.
 func forget(index map[uint64][]Claim, from map[uint64]struct{}, c *Copy) {
 	for at := range from {
 		all := index[at]
@@ -219,14 +223,13 @@ func forget(index map[uint64][]Claim, from map[uint64]struct{}, c *Copy) {
 	}
 }
 
-// Sweep closes the copies that were opened before the given time. While more than most records
-// and copies are held, it also closes the oldest ones, and returns how many of those there
-// were.
+// Sweep closes the copies that were opened before the given time. While the number of records plus copies is
+// above limit, it also closes the oldest copies. It returns how many it has closed for that reason.
 func (t *Table) Sweep(before int64, limit int) (early int) {
 	for _, c := range t.oldest {
 		switch {
 		case c.gone:
-		case c.Records == nil: // it may still be sent, so newer batches have to wait
+		case c.Records == nil: // the copy may still be sent, so it stays and makes newer batches wait
 		case c.since < before:
 			t.Close(c)
 		case t.size > limit:

@@ -5,35 +5,36 @@ import (
 	"slices"
 )
 
-// A compacted topic keeps only the last value of each key. A record that is equal to an open copy
-// may be a new message, meant to replace what somebody else has written since. Not even an equal
-// timestamp rules that out. So there a copy pays only while no other value of its key lies behind it.
+// A compacted topic keeps only the last value of each record key. A record that is equal to an open copy may
+// be a new message, meant to replace what another writer has stored since. Not even an equal timestamp rules
+// that out. So on such a topic, a receipt answers a retry only if no other value of its record key follows it
+// in the log.
 
-// Policy is what a topic does with older values of a key.
+// Policy is a topic's cleanup.policy, as far as it is known.
 type Policy uint8
 
 const (
-	Unasked  Policy = iota
-	Keeps           // it is not compacted
-	Compacts        // also if it deletes old records as well
-	Untold          // the broker does not say
+	Unasked  Policy = iota // the broker has not been asked yet
+	Keeps                  // the topic is not compacted
+	Compacts               // the topic is compacted; it may also delete old records
+	Untold                 // the broker does not say
 )
 
-// Tail is what is known of the end of a partition's log. It serves one batch: it is filled after
-// the batch has come, as the verdicts Ask and Read say.
+// Tail holds what is known of the end of a partition's log. It belongs to one batch. The caller fills it after
+// the batch has come, when it gets the verdicts Ask and Read.
 type Tail struct {
 	policy Policy
-	// end is where the log ended after the batch had come. What lies behind that was written at the
-	// same time as the batch, so either order is right.
+	// end is the log end offset after the batch had come. Later records were written at the same time as the
+	// batch, so either order is right.
 	end    int64
 	from   int64              // the log was read from here on
-	hidden int64              // a record before this offset may be a value of any key
-	values map[uint64][]value // by Record.Key, in the log's order; only the batch's keys
-	room   int                // for more values
+	hidden int64              // some records before this offset were not read, and may have any record key
+	values map[uint64][]value // by Record.Key, in the log's order; only for the batch's record keys
+	room   int                // how many more values may be added
 	read   bool
-	blind  bool // the log may not be read
+	blind  bool // the user is not allowed to read the log
 
-	filling []*Copy // those of the batch's Fill verdicts that Filled has not reported yet
+	filling []*Copy // the copies of the batch's Fill verdicts for which Filled was not called yet
 }
 
 // value is a record in the log.
@@ -45,8 +46,7 @@ type value struct {
 // maxValues limits the memory of a Tail.
 const maxValues = 1 << 19
 
-// Asked records the answer to an Ask verdict. end is the offset of the log's next record. It does
-// not matter if the policy is Keeps.
+// Asked records the result of an Ask verdict. end is the log end offset. It is ignored if the policy is Keeps.
 func (l *Tail) Asked(policy Policy, end int64) { *l = Tail{policy: policy, end: end} }
 
 // Policy returns what Asked has recorded.
@@ -55,8 +55,8 @@ func (l *Tail) Policy() Policy { return l.policy }
 // End returns the offset up to which the log has to be read.
 func (l *Tail) End() int64 { return l.end }
 
-// Begin records that the log is read for a batch, from the offset of a Read verdict on. Each record
-// up to End must then be passed to Add or covered by Hide.
+// Begin records that the caller starts to read the log for a batch. from is the offset in the Read verdict.
+// Each record up to End must then be passed to Add, or be covered by Hide.
 func (l *Tail) Begin(batch []Record, from int64) {
 	l.read, l.from, l.hidden, l.room = true, from, 0, maxValues
 	l.values = make(map[uint64][]value)
@@ -66,7 +66,8 @@ func (l *Tail) Begin(batch []Record, from int64) {
 	delete(l.values, 0)
 }
 
-// Add records the log's next record. Where its offset is not known, a later one in its batch will do.
+// Add records the log's next record. If its exact offset is not known, a later offset in the same batch is
+// good enough.
 func (l *Tail) Add(offset int64, r Record) {
 	switch all, wanted := l.values[r.Key]; {
 	case !wanted || offset >= l.end:
@@ -78,51 +79,51 @@ func (l *Tail) Add(offset int64, r Record) {
 	}
 }
 
-// Hide records that the record before this offset was not read.
+// Hide records that a record just before this offset was not read. So it may have any record key.
 func (l *Tail) Hide(before int64) { l.hidden = max(l.hidden, min(before, l.end)) }
 
-// Forbid records that the log may not be read. start is the offset of its first record.
+// Forbid records that the user is not allowed to read the log. start is the log start offset.
 func (l *Tail) Forbid(start int64) { l.read, l.blind, l.from, l.hidden = true, true, 0, start }
 
-// Blind reports whether the log may not be read.
+// Blind reports whether Forbid was called.
 func (l *Tail) Blind() bool { return l.blind }
 
-// matters reports whether copies have to be checked against the log. Where the broker neither tells
-// the policy nor shows the log, the receipt alone counts.
+// matters reports whether copies have to be checked against the log. If the broker shows neither the policy
+// nor the log, the receipt alone decides.
 func (l *Tail) matters() bool {
 	return l != nil && (l.policy == Compacts || l.policy == Untold && !l.blind)
 }
 
-// hasRecordKey reports whether one of the claimed records has a key.
+// hasRecordKey reports whether one of the claimed records has a record key.
 func hasRecordKey(claims []Claim) bool {
 	return slices.ContainsFunc(claims, func(c Claim) bool { return c.Copy != nil && c.record().Key != 0 })
 }
 
-// nextStep returns the verdict that brings what is still needed to judge claims on stored copies. ok is
-// false if nothing is needed.
+// nextStep returns a Read or Search verdict if more must be known of the log before the claims can be checked.
+// All claimed copies are stored. ok is false if enough is known.
 func (l *Tail) nextStep(claims []Claim) (v Verdict, ok bool) {
-	from, unplaced := l.end, (*Copy)(nil)
+	from, withoutOffset := l.end, (*Copy)(nil)
 	for _, c := range claims {
 		switch {
 		case c.Copy == nil || c.record().Key == 0:
 		case c.Offset() < 0:
-			unplaced = c.Copy
+			withoutOffset = c.Copy
 		default:
 			from = min(from, c.Offset())
 		}
 	}
 	switch {
-	case l.blind || from == l.end && unplaced == nil:
+	case l.blind || from == l.end && withoutOffset == nil:
 		return v, false
 	case !l.read || from < l.from:
 		return Verdict{Kind: Read, From: from}, true
 	}
-	return Verdict{Kind: Search, Copy: unplaced}, unplaced != nil
+	return Verdict{Kind: Search, Copy: withoutOffset}, withoutOffset != nil
 }
 
-// replaced returns the claims that must not pay: another value of their key lies behind them, or
-// may, or the key has left the log. The records that the batch claims don't count as other values,
-// since they come in the log's order.
+// replaced returns the claimed receipts that must not answer a retry. That is the case if another value of the
+// record key follows in the log or may follow, or if the log no longer has the record key. The records that
+// the batch claims don't count as other values, since the batch has them in the log's order.
 func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
 	values, hidden := l.values, l.hidden
 	if l.blind {
@@ -145,7 +146,9 @@ func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
 				later = other
 			}
 			at := c.Offset()
-			if at < l.end && (at < hidden || at < later.offset || len(all) == 0 || all[len(all)-1].offset < at) {
+			mayBeFollowed := at < hidden || at < later.offset
+			isRemoved := len(all) == 0 || all[len(all)-1].offset < at
+			if at < l.end && (mayBeFollowed || isRemoved) {
 				old = append(old, c)
 			}
 		}
@@ -153,8 +156,8 @@ func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
 	return old
 }
 
-// lastTwo returns the last of a key's values, and the last that differs from it. It skips those in
-// own. The offset is −1 if there is none.
+// lastTwo returns the last value of a record key, and the last value that differs from that one. It skips the
+// values in own. If there is no such value, its offset is −1.
 func lastTwo(all []value, own map[value]bool) (last, other value) {
 	last.offset, other.offset = -1, -1
 	for _, v := range all {
@@ -169,8 +172,8 @@ func lastTwo(all []value, own map[value]bool) (last, other value) {
 	return last, other
 }
 
-// lastValues returns what the place's own copies tell of a log: its records from an offset on, up
-// to end.
+// lastValues is used if the log can't be read. It returns the values that the place's own copies have stored
+// before end. The copies cover all offsets between from and end.
 func (p *place) lastValues(end int64) (values map[uint64][]value, from int64) {
 	values = make(map[uint64][]value)
 	known := make(map[int64]bool)

@@ -650,7 +650,7 @@ func (w *world) key() string {
 	}
 	for _, c := range w.table.oldest {
 		if !c.gone {
-			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.spent, c.refilling, c.refilled, c.partly, c.unsure, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
+			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.receipts, c.refilling, c.refilled, c.partly, c.ambiguous, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
 		}
 	}
 	return b.String()

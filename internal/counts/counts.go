@@ -1,5 +1,5 @@
-// Package counts counts the messages that were sent twice, by what became of them, and those that
-// an exception of docs/guarantees.md has hit.
+// Package counts counts the messages that were sent twice, by their outcome. It also counts the messages that
+// are affected by one of the exceptions in docs/guarantees.md.
 package counts
 
 import "sync/atomic"
@@ -11,14 +11,15 @@ type Messages struct {
 	Retried   atomic.Uint64 // a client without idempotence sent them again
 	SentAgain atomic.Uint64 // Oncegate sent them again for such a client, and the broker had them
 
-	// These were sent twice and stored once, too, but that may not be Oncegate's merit.
-	Idempotent atomic.Uint64 // Kafka recognises them by their producer's own sequences
+	// These were also sent twice and stored once, but Kafka alone might have done the same.
+	Idempotent atomic.Uint64 // Kafka recognises them by their producer's own sequence numbers
 	Unsure     atomic.Uint64 // nothing shows that Kafka alone would have stored them twice
 
-	// Conflicts were left out with other content than their id's first message. Nobody knows whether they are repeats.
+	// Conflicts counts the messages that were left out although their content differs from the first message
+	// with their id. Nobody knows whether they were meant as duplicates.
 	Conflicts atomic.Uint64
 
-	Hit [len(Exceptions)]atomic.Uint64 // by Exception
+	Hit [len(Exceptions)]atomic.Uint64 // the messages that each Exception has affected
 
 	DeadLetters Letters
 	Unlisted    Unlisted
@@ -30,7 +31,7 @@ type Letters struct{ Written, Failed atomic.Uint64 }
 // Stopped returns how many duplicates Kafka alone would have stored.
 func (m *Messages) Stopped() uint64 { return m.ByID.Load() + m.Retried.Load() + m.SentAgain.Load() }
 
-// Holder gives counters to a public struct without adding to its API. The struct embeds it under an
+// Holder adds counters to an exported struct without adding to its API. The struct embeds it under an
 // unexported name.
 type Holder struct{ held Messages }
 

@@ -1,9 +1,9 @@
 package counts
 
-// Exception is an exception of docs/guarantees.md that Oncegate can see while it happens.
+// Exception is one of the exceptions in docs/guarantees.md that Oncegate can detect when they happen.
 type Exception uint8
 
-// The exceptions. After the first five, a message is probably stored twice.
+// These are the exceptions. With OtherPartition to Unreadable, the message is probably stored twice.
 const (
 	OtherPartition Exception = iota
 	OtherClient
@@ -18,7 +18,7 @@ const (
 // IsDuplicate reports whether the message is probably stored twice.
 func (e Exception) IsDuplicate() bool { return e <= Unreadable }
 
-// Words are what a user is told of an exception.
+// Words holds the texts that tell a user about an exception.
 type Words struct {
 	Name         string // in metrics and JSON
 	What, Remedy string // the notice

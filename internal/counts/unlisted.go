@@ -5,16 +5,17 @@ import (
 	"sync/atomic"
 )
 
-// Unlisted remembers whom a notice concerns after its list of names is full. It is a Bloom filter: it has a
-// fixed size and forgets nobody, but beyond some ten thousand names it begins to include others.
+// Unlisted remembers the clients and topics that a notice concerns, once the notice's own list is full. It is
+// a Bloom filter of a fixed size. It forgets nothing, but above some ten thousand names it has false
+// positives.
 type Unlisted struct{ words [8192]atomic.Uint64 }
 
-// Concern is a notice's text, and whom it concerns.
+// Concern is a notice's text, with the client and the topic that it concerns.
 type Concern struct{ What, Client, Topic string }
 
 var seed = maphash.MakeSeed()
 
-// bits returns the word of a concern, and its bits there.
+// bits returns the word of the filter that holds a concern, and the concern's bits in that word.
 func (u *Unlisted) bits(c Concern) (word *atomic.Uint64, mask uint64) {
 	const prime = 1099511628211
 	sum := (maphash.String(seed, c.What)*prime+maphash.String(seed, c.Client))*prime + maphash.String(seed, c.Topic)

@@ -113,7 +113,7 @@ func (l Limits) of(b *Batch, compressed bool) int {
 	return b.MaxBytes
 }
 
-// follows reports whether b can be appended to a. Joining must not hide a gap in the sequences, or a retry.
+// follows reports whether b can be appended to a. Joining must not hide a gap in the sequence numbers, or a retry.
 func (b *Batch) follows(a *Batch) bool {
 	if b.Kind != a.Kind {
 		return false

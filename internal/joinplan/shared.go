@@ -10,12 +10,13 @@ type Use struct {
 }
 
 // Apart finds the batches of a group that can't be decided with the others, since they have ids in common. One
-// batch would fill the other one's slot before that is written. uses yields the records of a batch, in their order.
-// The result has Respond for the batches that stay in the group; it is nil if all do.
+// batch would fill the other one's slot before that is written. uses yields the records of a batch, in their
+// order. The result has an action for each batch, which is Respond if the batch stays in the group. It is nil
+// if all stay.
 //
 // The batch that has the id in the earlier request stays. If that leaves no batch, the first one stays, unless
 // the contents differ. Then all are split.
-func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
+func Apart(batches int, uses func(batch int, yield func(Use))) (actions []Action) {
 	type user struct {
 		batch, request int
 		content        uint16
@@ -26,32 +27,32 @@ func Apart(batches int, uses func(batch int, yield func(Use))) (then []Action) {
 			if !again.has(u.Key) {
 				return
 			}
-			first, met := firsts[u.Key]
-			if !met || u.Request < first.request {
+			first, seen := firsts[u.Key]
+			if !seen || u.Request < first.request {
 				firsts[u.Key] = user{batch, u.Request, u.Content}
 			}
-			if !met || first.batch == batch {
+			if !seen || first.batch == batch {
 				return
 			}
-			if then == nil {
-				then = make([]Action, batches)
+			if actions == nil {
+				actions = make([]Action, batches)
 			}
 			differ = differ || u.Content != first.content
 			if u.Request < first.request {
-				then[first.batch] = Postpone
+				actions[first.batch] = Postpone
 			} else {
-				then[batch] = Postpone
+				actions[batch] = Postpone
 			}
 		})
 	}
 	switch {
-	case then == nil || slices.Contains(then, Respond):
+	case actions == nil || slices.Contains(actions, Respond):
 	case differ:
 		return slices.Repeat([]Action{Split}, batches)
 	default:
-		then[0] = Respond
+		actions[0] = Respond
 	}
-	return then
+	return actions
 }
 
 // sieve is a Bloom filter of ids, with one bit for each hash. It may also contain ids that were never added.

@@ -4,15 +4,15 @@ package produceerr
 type Cause uint8
 
 const (
-	Other        Cause = iota // also if there is no error
-	Records                   // they are damaged, invalid or too large
-	Topic                     // its name is invalid, or the user may not write to it
+	Other        Cause = iota // anything else, or no error
+	Records                   // the records are corrupt, invalid or too large
+	Topic                     // the topic's name is invalid, or the user may not write to it
 	NoTopic                   // the broker doesn't know the topic or the partition
 	NotLeader                 // another broker leads the partition
 	SlowReplicas              // the leader has the batch, and its followers took too long
 	LostReplicas              // the leader has the batch, and too few replicas are left
-	Sequence                  // the sequence is not the next one
-	ProducerID                // the broker has forgotten the id, or takes it for that of a transaction
+	Sequence                  // the sequence number is not the next one
+	ProducerID                // the broker has forgotten the producer id, or treats it as transactional
 	UserStamps                // the user may not write batches with a producer id
 	TopicStamps               // the topic's message format has no producer ids
 )
@@ -22,15 +22,16 @@ type Retry uint8
 
 const (
 	Never     Retry = iota
-	Sometimes       // some do, and others give the batch up
+	Sometimes       // some clients retry, and others give up
 	Always
 )
 
 const duplicateSequence = 46
 
-// causeOf returns what an error is about. early is true if a broker gives it before it appends the
-// batch, and whatever the slot holds (Kafka's KafkaApis.handleProduceRequest and UnifiedLog.append).
-func causeOf(code int16) (_ Cause, early bool) {
+// causeOf returns what an error is about. beforeAppend is true if a broker gives the error before it appends
+// the batch, whatever the slot holds. See KafkaApis.handleProduceRequest and UnifiedLog.append in Kafka's
+// source.
+func causeOf(code int16) (_ Cause, beforeAppend bool) {
 	switch code {
 	case 2, // CORRUPT_MESSAGE
 		10, // MESSAGE_TOO_LARGE

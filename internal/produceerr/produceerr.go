@@ -1,24 +1,24 @@
-// Package produceerr says what a broker's answer to a batch means: whether the batch is stored, whether
-// its slot can still be filled, what becomes of its producer id, and whether clients send it again.
+// Package produceerr says what a broker's response to a batch means: whether the batch is stored, whether its
+// slot can still be filled, what happens to its producer id, and whether clients send it again.
 //
-// It is a pure core, and the only place that sorts the error codes of a Produce response. The rules
-// are the dialogues in testdata.
+// It is a pure core, and the only place that classifies the error codes of a Produce response. The rules are
+// the dialogues in testdata.
 package produceerr
 
-// Response is a broker's answer to one write of a batch, with what the writer knows of that write.
+// Response is a broker's response to one write of a batch, together with what the writer knows of that write.
 type Response struct {
 	Code   int16
-	Offset int64 // the base offset in the answer, also if that is an error
-	// LogStart is the offset at which the log starts. It is left 0 if a batch counts as stored
-	// although Kafka has deleted it since.
+	Offset int64 // the base offset in the response, even if it has an error
+	// LogStart is the log start offset. A caller leaves it 0 if a batch should count as stored even after
+	// Kafka has deleted it.
 	LogStart int64
-	// Resent is set if this write went out before, and got no answer. The error for the second copy
-	// says nothing of the first.
+	// Resent is set if this batch was sent before, and got no response. An error for the second copy says
+	// nothing about the first.
 	Resent bool
 	Slot   Slot
 }
 
-// Slot says what else may have been written under the batch's producer id, epoch and sequence.
+// Slot says what else may have been written with the batch's producer id, epoch and sequence number.
 type Slot uint8
 
 const (
@@ -27,43 +27,43 @@ const (
 	Mixed                // other records, or some of the same
 )
 
-// Outcome is what became of a write.
+// Outcome is the result of a write.
 type Outcome uint8
 
 const (
-	// Unknown: the batch may be stored, now or later.
+	// Unknown means that the batch may be stored, now or later.
 	Unknown Outcome = iota
-	// Stored: all in-sync replicas have a batch of this size in the slot. In a Mixed slot, it may
-	// hold other records.
+	// Stored means that all in-sync replicas have a batch of this size in the slot. In a Mixed slot, that
+	// batch may have other records.
 	Stored
-	// Refused: this write has stored nothing, and never will. Other writes may have filled the slot.
+	// Refused means that this write has stored nothing, and never will. Other writes may have filled the slot.
 	Refused
-	// Deleted: an earlier write was stored, and the log no longer holds it.
+	// Deleted means that an earlier write was stored, and the log no longer holds it.
 	Deleted
 )
 
-// SequenceAction says how a producer id may go on in the batch's partition.
+// SequenceAction says which slot a producer id uses next in the batch's partition.
 type SequenceAction uint8
 
 const (
-	RetireProducerID SequenceAction = iota // not at all: the broker refuses it, or nobody knows its next sequence
-	NextSlot                               // behind this batch
-	SameSlot                               // in this slot, unless somebody else may write into it
-	AfterSlotContent                       // behind what the slot holds, once the log has shown that
+	RetireProducerID SequenceAction = iota // none: the broker refuses the producer id, or its next sequence number is unknown
+	NextSlot                               // the slot after this batch
+	SameSlot                               // this slot, unless another writer may fill it
+	AfterSlotContent                       // the slot after this one, once the log has shown what this one holds
 )
 
-// Meaning is what follows from an Answer.
+// Meaning is what follows from a Response.
 type Meaning struct {
 	Outcome Outcome
-	Offset  int64 // of a Stored batch; −1 if the broker did not say, or for another outcome
-	// Taken is set if writing into the slot again is of no use. Only the log shows what it holds.
+	Offset  int64 // the offset of a Stored batch; −1 if the broker did not say, or for another outcome
+	// Taken is set if writing into the slot again would not help. Only the log shows what the slot holds.
 	Taken    bool
 	Producer SequenceAction
 	Cause    Cause
 	Retry    Retry
 }
 
-// Of returns the meaning of an answer. The outcome of a code that it doesn't know is Unknown.
+// Of returns the meaning of a response. For an unknown error code, the outcome is Unknown.
 func Of(resp Response) Meaning {
 	if resp.Code == 0 {
 		if resp.Slot != Fresh && resp.Offset >= 0 && resp.Offset < resp.LogStart {
@@ -71,26 +71,30 @@ func Of(resp Response) Meaning {
 		}
 		return Meaning{Outcome: Stored, Offset: resp.Offset, Producer: NextSlot}
 	}
-	// The broker only says that the sequences are used up. Unlike a success, that doesn't tell the size
-	// of the batch in the slot.
+	// DUPLICATE_SEQUENCE_NUMBER only says that the sequence numbers are used. Unlike a success, it doesn't
+	// confirm the size of the batch in the slot. So it proves nothing for a Mixed slot.
 	if resp.Code == duplicateSequence && resp.Slot != Mixed {
 		return Meaning{Outcome: Stored, Offset: -1, Producer: NextSlot}
 	}
-	cause, early := causeOf(resp.Code)
+	cause, beforeAppend := causeOf(resp.Code)
 	m := Meaning{Offset: -1, Cause: cause, Retry: retryOf(resp.Code)}
 	m.Taken = m.AboutSequences() && (resp.Resent || resp.Slot != Fresh)
-	// Kafka gives an error the offset −1, unless it comes while the leader waits for its followers.
-	// 0 proves nothing: other brokers leave the field unset.
+	// An error has the offset −1, unless the leader has appended the batch and was waiting for its followers.
+	// The offset 0 proves nothing, since brokers other than Kafka leave the field unset.
 	appended := resp.Offset > 0
-	if (early || m.AboutSequences() && !m.Taken) && !resp.Resent && !appended {
+	isRefusal := beforeAppend || (m.AboutSequences() && !m.Taken)
+	if isRefusal && !resp.Resent && !appended {
 		m.Outcome = Refused
 	}
 	switch {
 	case cause == ProducerID, cause == UserStamps:
+		m.Producer = RetireProducerID
 	case cause == Sequence && m.Taken:
 		m.Producer = AfterSlotContent
 	case cause != Sequence && m.Outcome == Refused:
 		m.Producer = SameSlot
+	default:
+		m.Producer = RetireProducerID
 	}
 	return m
 }
@@ -98,12 +102,12 @@ func Of(resp Response) Meaning {
 // OfCode returns the meaning of a code for the first write into a fresh slot.
 func OfCode(code int16) Meaning { return Of(Response{Code: code, Offset: -1}) }
 
-// AboutSequences reports whether the error is about producer ids or sequences. It means nothing to
-// a client that has none.
+// AboutSequences reports whether the error is about producer ids or sequence numbers. A client without
+// idempotence would not understand such an error.
 func (m Meaning) AboutSequences() bool { return m.Cause == Sequence || m.Cause == ProducerID }
 
-// AboutBatch reports whether the error is about the records or their topic. The broker would have
-// given it without a stamp, too, and whatever the acks.
+// AboutBatch reports whether the error is about the records or their topic. The broker would also have given
+// it without a stamp, and with any value of acks.
 func (m Meaning) AboutBatch() bool {
 	return m.Cause == Records || m.Cause == Topic || m.Cause == NoTopic
 }
@@ -111,8 +115,8 @@ func (m Meaning) AboutBatch() bool {
 // Final reports whether the write is refused, and no client sends the batch again.
 func (m Meaning) Final() bool { return m.Outcome == Refused && m.Retry == Never }
 
-// LooksRefusedForNow reports whether clients take the error for "not stored, try again". It need not
-// be true.
+// LooksRefusedForNow reports whether clients understand the error as "not stored, try again". The batch may be
+// stored all the same.
 func (m Meaning) LooksRefusedForNow() bool {
 	return m.Retry != Never && m.Cause != SlowReplicas && m.Cause != LostReplicas
 }

@@ -6,17 +6,20 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 )
 
-// repeatFilter knows the messages that clients send again and again on purpose, such as heartbeats. One more of
-// those is no sign of a retry. It has a fixed size: a newer message may take the place of an older one.
+// repeatFilter remembers the messages that clients send again and again on purpose, such as heartbeats.
+// Another equal message is then no sign of a retry. The filter has a fixed size, so a newer message may
+// replace an older one.
 type repeatFilter struct {
 	once, again [4096]atomic.Uint64
 }
 
 func (c content) id() uint64 { return c.sum ^ uint64(c.topic) }
 
+// see records a message. If it was seen before, see adds it to the filter.
 func (u *repeatFilter) see(c content) {
 	id := c.id()
-	if u.once[id%uint64(len(u.once))].Swap(id) == id {
+	previous := u.once[id%uint64(len(u.once))].Swap(id)
+	if previous == id {
 		u.add(c)
 	}
 }
@@ -27,14 +30,15 @@ func (u *repeatFilter) has(c content) bool {
 	return u.again[c.id()%uint64(len(u.again))].Load() == c.id()
 }
 
-// Sample learns from a batch of new messages which ones are usual. If the batch is passed to Find, that comes first.
+// Sample learns from a batch of new messages which ones are sent repeatedly on purpose. If the batch is also
+// passed to Find, Find must be called first.
 func (w *Watch) Sample(at stamp.Place, batch []stamp.Record) {
 	for _, r := range batch {
 		w.repeated.see(content{at.Topic, r.Sum})
 	}
 }
 
-// Digesting means decoding, so only a few small batches of a connection are samples.
+// A batch must be decoded for its digests. So only a few small batches of each connection are sampled.
 const (
 	samplesPerSecond = 4
 	sampleBytes      = 4 << 10
@@ -46,7 +50,7 @@ type Sampler struct {
 	taken  int
 }
 
-// Takes reports whether a batch of so many bytes is to be passed to Sample.
+// Takes reports whether a batch of this size should be passed to Sample. If so, it counts the batch.
 func (s *Sampler) Takes(bytes int, second uint32) bool {
 	if second != s.second {
 		*s = Sampler{second: second}

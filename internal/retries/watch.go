@@ -1,6 +1,6 @@
-// Package retries notices the retries that no open copy can answer for: they go to another partition,
-// come from another client, or come after their receipt has ended. They must be stored, but the user
-// should know. No decision depends on this package.
+// Package retries detects the retries that Oncegate can't leave out: they go to another partition, come from
+// another client, or come after their receipt has ended. They must be stored, but the user should know. No
+// decision depends on this package.
 package retries
 
 import (
@@ -12,53 +12,57 @@ import (
 )
 
 const (
-	// maxCompared is how many of a client's messages are compared after one was left without a success.
-	// Comparing means decoding, and a retry that never comes must not slow a busy client down for long.
+	// maxCompared is how many of a client's messages are compared after it has missed a success. Comparing
+	// needs decoding, and a retry that never comes must not slow a busy client down for long.
 	maxCompared = 100_000
-	// Records whose receipts have ended are remembered up to this number, and for so many milliseconds.
+	// After its receipt has ended, a record is remembered for endedTTL milliseconds. At most maxEnded such
+	// records are remembered.
 	maxEnded = 10_000
 	endedTTL = 3_600_000
 )
 
-// Watch remembers the records for which a client got no success. Of equal records in a topic, it knows
-// only the last. The zero value is ready for use. Times are in milliseconds.
+// Watch remembers the records for which a client got no success. If a topic has several equal ones, it
+// remembers only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
-	busy     atomic.Bool // it has records
+	busy     atomic.Bool // records is not empty
 	repeated repeatFilter
 
 	mu      sync.Mutex
 	copies  map[*stamp.Copy]bool // true if the log could not be read for the copy
 	records map[content]record
-	writers map[writer]share
-	ended   []content // the oldest first
+	writers map[writer]writerCounts
+	ended   []content // the records whose receipts have ended, oldest first
 	expired int64     // copies that were opened before this time are too old
 }
 
+// content identifies equal records in one topic.
 type content struct {
 	topic uint32
 	sum   uint64
 }
 
+// record is a record for which a client got no success.
 type record struct {
 	place stamp.Place
-	time  int64       // its timestamp
-	copy  *stamp.Copy // nil once its receipt has ended
-	why   counts.Exception
-	ended int64
+	time  int64            // its timestamp
+	copy  *stamp.Copy      // nil once its receipt has ended
+	why   counts.Exception // why the receipt has ended
+	ended int64            // when the receipt has ended
 }
 
-// writer is a client that writes to a topic. Without a client, it stands for all.
+// writer is a client that writes to a topic. An empty client stands for all clients of the topic.
 type writer struct {
 	client string
 	topic  uint32
 }
 
-type share struct {
-	records  int
-	compared int // messages since its records last changed
+// writerCounts holds the counters of one writer.
+type writerCounts struct {
+	records  int // how many of its records are remembered
+	compared int // how many of its messages were compared since those records last changed
 }
 
-// Holder gives a Watch to a public struct, as counts.Holder does with counters.
+// Holder adds a Watch to an exported struct without adding to its API, as counts.Holder does with counters.
 type Holder struct{ held Watch }
 
 func (h *Holder) watch() *Watch { return &h.held }
@@ -66,7 +70,7 @@ func (h *Holder) watch() *Watch { return &h.held }
 // Of returns the Watch of a struct that embeds a Holder.
 func Of(h interface{ watch() *Watch }) *Watch { return h.watch() }
 
-// Follow must be called for each copy that has changed, while nobody else can change it.
+// Follow updates the watch after a copy has changed. The copy must not change during the call.
 func (w *Watch) Follow(c *stamp.Copy, now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,14 +83,15 @@ func (w *Watch) Follow(c *stamp.Copy, now int64) {
 		at, claim := content{c.Place.Topic, r.Sum}, stamp.Claim{Copy: c, At: i}
 		isOver := !claim.IsOpen() && !claim.IsSpent()
 		switch {
-		case !isOver && !c.Gone(), w.records[at].copy != c:
+		case !isOver && !c.Gone(): // the receipt has not ended
+		case w.records[at].copy != c: // the record was forgotten, or an equal one has replaced it
 		case isOver && r.Key != 0 && c.Complete():
 			w.end(at, counts.NewerValue, now)
 		case unreadable:
 			w.end(at, counts.Unreadable, now)
 		case claim.IsOpen() && c.Since() < w.expired:
 			w.end(at, counts.TooLate, now)
-		default: // it is not stored
+		default: // the record is not stored, so its retry is no duplicate
 			w.remove(at)
 		}
 	}
@@ -100,7 +105,7 @@ func (w *Watch) open(c *stamp.Copy) {
 		return
 	}
 	if w.copies == nil {
-		w.copies, w.records, w.writers = make(map[*stamp.Copy]bool), make(map[content]record), make(map[writer]share)
+		w.copies, w.records, w.writers = make(map[*stamp.Copy]bool), make(map[content]record), make(map[writer]writerCounts)
 	}
 	w.copies[c] = false
 	for i, r := range c.Records {
@@ -108,7 +113,7 @@ func (w *Watch) open(c *stamp.Copy) {
 			continue
 		}
 		at := content{c.Place.Topic, r.Sum}
-		if w.records[at].copy != nil { // two equal ones are open
+		if w.records[at].copy != nil { // two equal records are open, so the client repeats this one on purpose
 			w.repeated.add(at)
 		}
 		w.put(at, record{place: c.Place, time: r.Time, copy: c})
@@ -136,7 +141,7 @@ func (w *Watch) put(at content, r record) {
 	w.remove(at)
 	w.records[at] = r
 	for _, by := range [...]writer{{r.place.Client, at.topic}, {"", at.topic}} {
-		w.writers[by] = share{records: w.writers[by].records + 1}
+		w.writers[by] = writerCounts{records: w.writers[by].records + 1}
 	}
 	w.busy.Store(true)
 }
@@ -148,7 +153,7 @@ func (w *Watch) remove(at content) {
 	}
 	delete(w.records, at)
 	for _, by := range [...]writer{{r.place.Client, at.topic}, {"", at.topic}} {
-		left := share{records: w.writers[by].records - 1}
+		left := writerCounts{records: w.writers[by].records - 1}
 		w.writers[by] = left
 		if left.records == 0 {
 			delete(w.writers, by)
@@ -172,7 +177,7 @@ func (w *Watch) NoteRecognised(claims []stamp.Claim) {
 	}
 }
 
-// Unreadable notes that a copy will end because the log could not be read.
+// Unreadable records that a copy will be closed because the log could not be read.
 func (w *Watch) Unreadable(c *stamp.Copy) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -181,7 +186,8 @@ func (w *Watch) Unreadable(c *stamp.Copy) {
 	}
 }
 
-// Sweep notes that the copies which were opened before expired will end, and forgets old records.
+// Sweep forgets old records. It also records that the copies opened before expired are about to be closed for
+// their age.
 func (w *Watch) Sweep(expired, now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -191,8 +197,9 @@ func (w *Watch) Sweep(expired, now int64) {
 	}
 }
 
-// Wants reports whether a batch of so many new messages is to be passed to Find. isNew says that its
-// connection has just begun, so that it may belong to a producer that was made for a retry.
+// Wants reports whether a batch with this number of new messages should be passed to Find. If so, it counts
+// them as compared. isNew says that the batch's connection has just begun, so its producer may have been
+// created for a retry.
 func (w *Watch) Wants(at stamp.Place, messages int, isNew bool) bool {
 	if !w.busy.Load() {
 		return false

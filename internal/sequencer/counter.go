@@ -11,120 +11,127 @@ type Partition struct {
 	Index int32
 }
 
-// Counter numbers the records of one partition. It exists only while the broker may have some of them,
-// since clients can name any number of partitions that don't exist.
+// Counter holds a producer's next sequence number in one partition. It exists only while the broker may have
+// records of that producer there, since clients can name any number of partitions that don't exist.
 //
-// A lane is parked if keys are pending in its next slot, and others may fill it. Once the log shows
-// what the slot holds, the lane goes on behind it. So Oncegates that race for the same keys need no
-// new producer ids.
+// A counter is parked while ids are pending in its next slot, since other writers may fill that slot. Once the
+// log shows what the slot holds, the counter continues after it. So Oncegates that race for the same ids need
+// no new producer ids.
 type Counter struct {
 	Use Use
 
 	at      Partition
-	next    int32 // sequence of the next record
+	next    int32 // the sequence number of the next record
 	busy    bool  // a batch is in flight
 	started bool  // a batch was stored
 	parked  bool
-	from    int64 // if it is parked: the batch in the slot can't lie before this offset
+	from    int64 // while parked, the lowest offset that the slot's batch can have
 }
 
-// Use is for the status page, and no decision depends on it. The lane counts Stored up. All else
-// belongs to the caller.
+// Use is for the status page, and no decision depends on it. The counter increases Stored. The caller sets the
+// other fields.
 type Use struct {
-	By     uint64 // the session that has used the lane last
-	Stored int    // its batches
-	Keyed  bool   // the last one had records with keys
-	At     uint32 // when it came
+	By     uint64 // the session that has used the counter last
+	Stored int    // how many of that session's batches are stored
+	Keyed  bool   // the last batch had ids
+	At     uint32 // when the last batch came
 }
 
-// Next returns the first sequence of the lane's slot.
-func (l *Counter) Next() int32 { return l.next }
+// Next returns the first sequence number of the counter's next slot.
+func (c *Counter) Next() int32 { return c.next }
 
-// Busy reports whether the lane is taken.
-func (l *Counter) Busy() bool { return l.busy }
+// Busy reports whether a batch has reserved the counter's next slot.
+func (c *Counter) Busy() bool { return c.busy }
 
-// advance records that a batch of so many records is stored.
-func (l *Counter) advance(records int32) {
-	l.next = sequence.Add(l.next, records)
-	l.started = true
-	l.Use.Stored++
+// advance records that a batch with this number of records is stored.
+func (c *Counter) advance(records int32) {
+	c.next = sequence.Add(c.next, records)
+	c.started = true
+	c.Use.Stored++
 }
 
-// Counters yields the producer's lanes, in any order.
+// Counters yields the producer's counters, in any order.
 func (p *Producer) Counters(yield func(Partition, *Counter) bool) {
-	for at, l := range p.counters {
-		if !yield(at, l) {
+	for at, c := range p.counters {
+		if !yield(at, c) {
 			return
 		}
 	}
 }
 
-// Take gives a batch the lane of its partition. The producer must suit the batch's request. Take
-// returns nil if another batch has the lane, or the producer is spoiled. If the lane is parked, it
-// spoils the producer, so that nobody waits for it.
+// Take reserves the counter of a partition for one batch. The caller must have checked Suits. Take returns nil
+// if another batch has the counter, or if the producer is retired. If the counter is parked, Take retires the
+// producer and returns nil, so that nobody waits for it.
 func (p *Producer) Take(at Partition) *Counter {
 	if p.retired {
 		return nil
 	}
 	if p.last == nil || p.last.at != at {
-		if p.last = p.counters[at]; p.last == nil {
+		p.last = p.counters[at]
+		if p.last == nil {
 			p.last = &Counter{at: at}
 			p.counters[at] = p.last
 		}
 	}
-	l := p.last
-	if p.retired = l.parked; l.parked || l.busy {
+	c := p.last
+	if c.parked {
+		p.retired = true
 		return nil
 	}
-	l.busy = true
-	return l
+	if c.busy {
+		return nil
+	}
+	c.busy = true
+	return c
 }
 
-// Write is what was written into a lane's slot.
+// Write describes what was written into a counter's slot.
 type Write struct {
 	Records int32
-	// Open is set if the client has missed the answer. Its retry may go into the slot at any time.
+	// Open is set if the client has missed the response. Its retry may go into the slot at any time.
 	Open bool
-	// PendingIDs is set if keys are pending in the slot. Whoever has their records may fill it. The batch
-	// in it can't lie before the offset From.
+	// PendingIDs is set if ids are pending in the slot. Any writer that has their records may fill it. From is
+	// then the lowest offset that the slot's batch can have.
 	PendingIDs bool
 	From       int64
 }
 
-// End gives a lane back. fate follows from the broker's answer, and is Spoiled if there was none. If
-// nothing was sent, it is SameSlot, or AfterSlotContent if keys are pending.
-func (p *Producer) End(l *Counter, w Write, fate produceerr.SequenceAction) {
+// End ends the reservation that Take has made. action follows from the broker's response, and is
+// RetireProducerID if there was none. If nothing was sent, action is SameSlot, or AfterSlotContent if ids are
+// pending.
+func (p *Producer) End(c *Counter, w Write, action produceerr.SequenceAction) {
 	switch {
-	case fate == produceerr.NextSlot:
-		l.busy = false
-		l.advance(w.Records)
-	case fate == produceerr.SameSlot && !w.Open && !w.PendingIDs:
-		if l.busy = false; !l.started {
-			delete(p.counters, l.at)
+	case action == produceerr.NextSlot:
+		c.busy = false
+		c.advance(w.Records)
+	case action == produceerr.SameSlot && !w.Open && !w.PendingIDs:
+		c.busy = false
+		if !c.started {
+			delete(p.counters, c.at)
 			p.last = nil
 		}
-	case fate == produceerr.AfterSlotContent && w.PendingIDs:
-		l.busy, l.parked, l.from = false, true, w.From
+	case action == produceerr.AfterSlotContent && w.PendingIDs:
+		c.busy, c.parked, c.from = false, true, w.From
 	default:
 		p.retired = true
 	}
 }
 
-// Parked returns the first sequence of the slot at which a lane is parked, and the offset from which
-// to look for its batch.
+// Parked returns the first sequence number of the slot at which a counter is parked. from is the lowest offset
+// that the slot's batch can have.
 func (p *Producer) Parked(at Partition) (first int32, from int64, ok bool) {
-	l := p.counters[at]
-	if l == nil || !l.parked || p.retired {
+	c := p.counters[at]
+	if c == nil || !c.parked || p.retired {
 		return 0, 0, false
 	}
-	return l.next, l.from, true
+	return c.next, c.from, true
 }
 
-// Filled records that all in-sync replicas have a batch of so many records in a slot of the producer.
-// It does nothing unless a lane is parked there.
+// Filled records that a slot holds a batch with this number of records, on all in-sync replicas. It does
+// nothing unless the partition's counter is parked at that slot.
 func (p *Producer) Filled(at Partition, first, records int32) {
-	if l := p.counters[at]; l != nil && l.parked && l.next == first {
-		l.parked = false
-		l.advance(records)
+	if c := p.counters[at]; c != nil && c.parked && c.next == first {
+		c.parked = false
+		c.advance(records)
 	}
 }

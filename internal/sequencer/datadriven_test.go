@@ -68,7 +68,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		l := p.Take(at)
 		if l == nil {
-			return "no lane"
+			return "no counter"
 		}
 		d.turns = append(d.turns, turn{l, Write{Records: int32(number("records", 1)), PendingIDs: td.HasArg("keys"), From: int64(number("from", 0))}})
 		return fmt.Sprintf("#%d seq=%d", len(d.turns), l.Next())
@@ -117,7 +117,7 @@ func (d *dialogue) end(t *testing.T, td *datadriven.TestData) string {
 	}
 	one.write.Open = td.HasArg("missed")
 	if d.producer.End(one.counter, one.write, fate); d.producer.IsRetired() {
-		return "spoiled"
+		return "retired"
 	}
 	return "ok"
 }

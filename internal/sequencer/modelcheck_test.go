@@ -65,12 +65,12 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 	t.Parallel()
 	with := func(s small, b bug) small { s.bug = b; return s }
 	bugs := map[string]small{
-		"a lane is free after a broken connection":            with(faulty, lostIsRefused),
+		"a counter is free after a broken connection":         with(faulty, lostIsRefused),
 		"the refusal of a second copy counts for the first":   with(faulty, resentIgnored),
 		"a slot that a retry may fill is used again":          with(faulty, openIgnored),
 		"a slot in which keys are pending is used again":      with(faulty, keysIgnored),
-		"two batches are in flight in one lane":               with(faulty, twoInCounter),
-		"a parked lane goes on at the wrong sequence":         with(faulty, afterOwn),
+		"two batches are in flight in one counter":            with(faulty, twoInCounter),
+		"a parked counter goes on at the wrong sequence":      with(faulty, afterOwn),
 		"an id goes on after its topic got another handle":    with(handles, versionIgnored),
 		"a request is stamped under a handle that has gone":   with(handles, staleHandle),
 		"an id serves topics by name and by id":               with(namings, namingIgnored),

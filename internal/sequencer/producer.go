@@ -2,14 +2,14 @@ package sequencer
 
 // Topics are the topics of one cluster. Those of two clusters must not compare equal.
 type Topics interface {
-	// InUse reports whether a topic still has this handle. A handle never comes back.
+	// InUse reports whether a topic still has this handle. A handle is never used a second time.
 	InUse(handle uint32) bool
 }
 
-// Need says what a producer must suit to stamp a request.
+// Need holds the requirements for a producer that stamps a request.
 type Need struct {
-	Topics         Topics // of the cluster that the request goes to
-	Version        uint64 // of the handles that the request uses; it rises when one goes out of use
+	Topics         Topics // the topics of the cluster that the request goes to
+	Version        uint64 // the version of the request's topic handles; it rises when a topic loses its handle
 	ConnGeneration uint64 // changes when a broker closes one of Oncegate's own connections
 	ByID           bool   // the request names its topics by id
 	// Passthrough is set if the client has logged in to the broker itself, as User. Confirmed then
@@ -21,28 +21,28 @@ type Need struct {
 
 // Producer is a producer id that the brokers gave to Oncegate.
 type Producer struct {
-	topics         Topics // of the cluster that gave the id
-	connGeneration uint64 // Need.Contact at that time
-	// retired is set once nobody knows what the broker has of some lane, or which topic the
-	// lane belongs to. The producer then stamps no more batches.
+	topics         Topics // the topics of the cluster that gave out the producer id
+	connGeneration uint64 // Need.ConnGeneration at that time
+	// retired is set once a counter's next sequence number or its topic is uncertain. The producer then stamps
+	// no more batches.
 	retired bool
-	// byID tells whether clients named the topics of its lanes by id or by name. It may be
-	// unknown which ids and names belong together.
+	// byID says whether the clients have named the counters' topics by topic id or by name. A producer serves
+	// only one of the two, since Oncegate may not know which name belongs to which topic id.
 	byID    bool
-	version uint64 // of the handles that its lanes use
-	// These are set only if a client's own login got the id; see isFor.
-	user    string // the client's user
-	witness uint32 // the handle of a topic that existed at that time
+	version uint64 // the version of the topic handles that its counters use
+	// These are set only if the producer id was requested with a client's own login; see isFor.
+	user       string // the client's user
+	knownTopic uint32 // the handle of a topic that existed at that time
 
 	counters map[Partition]*Counter
-	last     *Counter // the lane that was looked up last; nil for none
+	last     *Counter // the counter that was looked up last; nil for none
 }
 
-// New returns a producer for an id that the brokers have just given. If a client's own login got
-// the id, witness is the handle of a confirmed topic. Otherwise it is 0.
-func New(n *Need, witness uint32) Producer {
+// New returns a producer for a new producer id. If the producer id was requested with a client's own login,
+// knownTopic is the handle of a confirmed topic. Otherwise it is 0.
+func New(n *Need, knownTopic uint32) Producer {
 	return Producer{
-		topics: n.Topics, connGeneration: n.ConnGeneration, byID: n.ByID, version: n.Version, user: n.User, witness: witness,
+		topics: n.Topics, connGeneration: n.ConnGeneration, byID: n.ByID, version: n.Version, user: n.User, knownTopic: knownTopic,
 		counters: make(map[Partition]*Counter),
 	}
 }
@@ -53,9 +53,9 @@ func (p *Producer) Retire() { p.retired = true }
 // IsRetired reports whether the producer stamps no more batches.
 func (p *Producer) IsRetired() bool { return p.retired }
 
-// Suits reports whether the producer can stamp batches for a session's request. If a topic has
-// got another handle since, its partitions would be numbered from 0 again. The broker may have
-// stored batches with those numbers, and would take new ones for duplicates.
+// Suits reports whether the producer can stamp batches for a session's request. It retires the producer if one
+// of its topics has got another handle. That topic's sequence numbers would start at 0 again, and the broker
+// might treat new batches as duplicates of stored ones.
 func (p *Producer) Suits(n *Need) bool {
 	switch {
 	case p.isUnusable(n), p.byID != n.ByID, p.version > n.Version:
@@ -78,31 +78,30 @@ func (p *Producer) isUnusable(n *Need) bool {
 	switch {
 	case p.retired, p.topics != n.Topics:
 		return true
-	case p.witness != 0:
-		return !p.topics.InUse(p.witness)
+	case p.knownTopic != 0:
+		return !p.topics.InUse(p.knownTopic)
 	}
 	return p.connGeneration != n.ConnGeneration
 }
 
 // isFor reports whether a session may take a producer that no session uses.
 //
-// An id that a client's own login got is only for clients of the same user: brokers may allow
-// one user to write with producer ids, and not another one. It also needs a topic that was
-// there before. If that is gone, the cluster may be a new one, which gives out the same ids
-// again.
+// A producer id that was requested with a client's own login is only for clients of the same user. Brokers may
+// allow one user to write with producer ids, but not another. Also, knownTopic must still exist. Otherwise the
+// cluster may be a new one, which gives out the same producer ids again.
 func (p *Producer) isFor(n *Need) bool {
-	if p.witness == 0 {
+	if p.knownTopic == 0 {
 		return !n.Passthrough
 	}
-	_, exists := n.Confirmed[p.witness]
+	_, exists := n.Confirmed[p.knownTopic]
 	return exists && n.Passthrough && p.user == n.User
 }
 
-// Reusable reports whether other sessions may have the producer, now that its own has given it up.
-// Every batch must have been answered.
+// Reusable reports whether other sessions may use a producer that its session has released. That requires a
+// response for each of its batches.
 func (p *Producer) Reusable() bool {
-	for _, l := range p.counters {
-		if l.busy {
+	for _, c := range p.counters {
+		if c.busy {
 			return false
 		}
 	}

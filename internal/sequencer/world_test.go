@@ -81,12 +81,12 @@ type bug int
 
 const (
 	noBug          bug = iota
-	lostIsRefused      // a lane is free again after a broken connection
+	lostIsRefused      // a counter is free again after a broken connection
 	resentIgnored      // the refusal of a second copy counts for the first
 	openIgnored        // a refused slot is used again although a retry may fill it
 	keysIgnored        // a refused slot is used again although keys are pending in it
 	twoInCounter       // two batches of a partition are in flight under one id
-	afterOwn           // a parked lane goes on behind its own batch, not behind what the slot holds
+	afterOwn           // a parked counter goes on behind its own batch, not behind what the slot holds
 	versionIgnored     // an id goes on after its topic has got another handle
 	staleHandle        // a request is stamped under a handle that has gone since it was looked up
 	namingIgnored      // an id serves topics by name and by id
@@ -177,7 +177,7 @@ func (w *world) needOf(r *request, p *owned) *Need {
 	case contactIgnored:
 		n.ConnGeneration = p.connGeneration
 	case witnessIgnored:
-		n.Confirmed = map[uint32]struct{}{p.witness: {}}
+		n.Confirmed = map[uint32]struct{}{p.knownTopic: {}}
 	case userIgnored:
 		n.User = p.Producer.user
 	}
@@ -194,7 +194,7 @@ func (w *world) giveBack(s *session, which func(producer int) bool) {
 	})
 }
 
-// stamp finds a lane for a session's request, as the proxy does, and sends the batch.
+// stamp finds a counter for a session's request, as the proxy does, and sends the batch.
 func (w *world) stamp(s *session) {
 	r := s.request
 	s.request = nil
@@ -327,12 +327,12 @@ func (w *world) end(s *session, fate produceerr.SequenceAction) {
 	f.write.Open = f.write.Open && w.bug != openIgnored
 	f.write.PendingIDs = f.write.PendingIDs && w.bug != keysIgnored
 	p := w.producers[f.producer]
-	if l := p.counters[f.at]; l != nil { // only a bug removes a lane that is taken
+	if l := p.counters[f.at]; l != nil { // only a bug removes a counter that is taken
 		p.End(l, f.write, fate)
 	}
 }
 
-// unparks adds a look into the log for each parked lane.
+// unparks adds a look into the log for each parked counter.
 func (w *world) unparks(add adder) {
 	for _, p := range w.producers {
 		for topic := range w.topics {
@@ -380,7 +380,7 @@ func (w *world) fault() string { return w.wrong }
 func (w *world) key() string {
 	b := fmt.Append(nil, w.batches, w.faults, w.losses, w.wipes, w.recreated, w.cluster, w.version, w.connGeneration, w.handles, w.free, w.log, w.strays)
 	for _, p := range w.producers {
-		b = fmt.Append(b, "p", p.id, p.retired, p.byID, p.version, p.connGeneration, p.user, p.witness, p.topics.(view).cluster)
+		b = fmt.Append(b, "p", p.id, p.retired, p.byID, p.version, p.connGeneration, p.user, p.knownTopic, p.topics.(view).cluster)
 		for _, at := range slices.SortedFunc(maps.Keys(p.counters), func(a, b Partition) int { return int(a.Topic) - int(b.Topic) }) {
 			b = fmt.Append(b, *p.counters[at])
 		}

@@ -22,7 +22,7 @@ type (
 	Batch  = receipts.Batch
 	Config = receipts.Config
 	Finder = receipts.Finder
-	Left   = receipts.Left
+	Left   = receipts.Recovered
 	Topic  = receipts.Topic
 	Unread = receipts.Unread
 	Writer = receipts.Writer
@@ -47,7 +47,7 @@ func (r *Receipts) Ending(client string)                         { r.in().BeginD
 func (r *Receipts) Knows(at stamp.Place) bool                    { return r.in().MayHaveRetries(at) }
 func (r *Receipts) Lapses() uint64                               { return r.in().TimesForgotten() }
 func (r *Receipts) Missed(b *Batch) (u Unread, opened bool)      { return r.in().Missed(b) }
-func (r *Receipts) Open() int                                    { return r.in().Open() }
+func (r *Receipts) Open() int                                    { return r.in().OpenCopies() }
 func (r *Receipts) Read(u Unread, batch []byte)                  { r.in().Read(u, batch) }
 func (r *Receipts) Recover(handle func(Topic) uint32) Left       { return r.in().Recover(handle) }
 func (r *Receipts) Refused(b *Batch)                             { r.in().Refused(b) }

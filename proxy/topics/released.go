@@ -18,8 +18,8 @@ type (
 
 const (
 	UnknownClock = topics.UnknownClock
-	Producers    = topics.Producers
-	Brokers      = topics.Brokers
+	Producers    = topics.CreateTime
+	Brokers      = topics.LogAppendTime
 )
 
 func New() *Table { return topics.New() }

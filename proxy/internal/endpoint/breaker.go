@@ -35,8 +35,8 @@ func (b *Breaker) Note(sentAt time.Time, answered bool) {
 	}
 }
 
-// Is reports whether the breaker is open. The broker should then not be asked.
-func (b *Breaker) Is() bool {
+// IsOpen reports whether the breaker is open. The broker should then not be asked.
+func (b *Breaker) IsOpen() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.failures >= BreakerThreshold && time.Since(b.last) < breakerOpenFor

@@ -23,31 +23,31 @@ type Endpoint struct {
 	// Pinned is set if a redirected client has connected to a bootstrap address. It holds the IP address
 	// and port that the client chose.
 	Pinned                netip.AddrPort
-	Away                  atomic.Bool // the last attempt to connect failed, and that was logged
+	Unreachable           atomic.Bool // the last attempt to connect failed, and that was logged
 	Versions              atomic.Pointer[Versions]
 	InitProducerIDBreaker Breaker
 	// Asking is a semaphore. It limits how many sessions ask for the producers of partitions at the same
 	// time. The responses can be large, and after Oncegate starts, all sessions ask at once.
 	Asking chan struct{}
 
-	kafka  *Kafka
-	addr   atomic.Pointer[string]
-	leader atomic.Uint32
-	open   atomic.Int32  // sessions that are connected to it
-	first  atomic.Uint32 // index of the bootstrap address that worked last
+	kafka      *Kafka
+	addr       atomic.Pointer[string]
+	generation atomic.Uint32
+	open       atomic.Int32  // sessions that are connected to it
+	first      atomic.Uint32 // index of the bootstrap address that worked last
 }
 
 // Versions holds the newest version of each request that a broker accepts.
 type Versions struct {
-	Leader uint32 // the value of Endpoint.Leader when the broker was asked
-	Newest map[kmsg.Key]int16
-	All    []kmsg.ApiVersionsResponseApiKey
+	Generation uint32 // the value of Endpoint.Generation when the broker was asked
+	Newest     map[kmsg.Key]int16
+	All        []kmsg.ApiVersionsResponseApiKey
 }
 
-// NoteVersions records the broker's ApiVersions response, and returns the versions in it. leader is the
-// value of Leader when the request was sent.
-func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *Versions {
-	known := &Versions{Leader: leader, Newest: make(map[kmsg.Key]int16), All: slices.Clone(resp.ApiKeys)}
+// NoteVersions records the broker's ApiVersions response, and returns the versions in it. generation is the
+// value of Generation when the request was sent.
+func (e *Endpoint) NoteVersions(generation uint32, resp *kmsg.ApiVersionsResponse) *Versions {
+	known := &Versions{Generation: generation, Newest: make(map[kmsg.Key]int16), All: slices.Clone(resp.ApiKeys)}
 	for _, k := range resp.ApiKeys {
 		known.Newest[kmsg.Key(k.ApiKey)] = k.MaxVersion
 	}
@@ -55,8 +55,8 @@ func (e *Endpoint) NoteVersions(leader uint32, resp *kmsg.ApiVersionsResponse) *
 	return known
 }
 
-// leaderships counts up for all endpoints, so that no two of them ever return the same Leader.
-var leaderships atomic.Uint32
+// generations counts up for all endpoints, so that no two of them ever return the same Generation.
+var generations atomic.Uint32
 
 // New returns the endpoint of a broker. For the bootstrap addresses, node is −1.
 func New(k *Kafka, node int32, addr string) *Endpoint {
@@ -71,22 +71,23 @@ func (e *Endpoint) Addr() string { return *e.addr.Load() }
 // Move gives the broker another address.
 func (e *Endpoint) Move(addr string) {
 	e.addr.Store(&addr)
-	e.LeadershipDoubtful()
+	e.NewGeneration()
 }
 
-// Leader returns a generation number for what Oncegate knows of the broker's logs. It changes when a
-// connection to the broker breaks, since the broker may come back with other logs.
-func (e *Endpoint) Leader() uint32 { return e.leader.Load() }
+// Generation returns a number that changes whenever the broker may have other logs than before. That is the
+// case when a connection to it breaks, since it may have restarted. The core dedup calls this number Leader.
+func (e *Endpoint) Generation() uint32 { return e.generation.Load() }
 
-// LeadershipDoubtful changes Leader, because the broker's logs may have changed.
-func (e *Endpoint) LeadershipDoubtful() { e.leader.Store(leaderships.Add(1)) }
+// NewGeneration changes Generation, because the broker's logs may have changed.
+func (e *Endpoint) NewGeneration() { e.generation.Store(generations.Add(1)) }
 
-// Connected counts a session's connection, until Disconnected. The first connection changes Leader:
+// Connected counts a session's connection, until Disconnected. The first connection changes Generation:
 // while there was none, the broker may have restarted unnoticed, with other logs.
 func (e *Endpoint) Connected() {
-	e.Away.Store(false)
-	if e.open.Add(1) == 1 {
-		e.LeadershipDoubtful()
+	e.Unreachable.Store(false)
+	open := e.open.Add(1)
+	if open == 1 {
+		e.NewGeneration()
 	}
 }
 

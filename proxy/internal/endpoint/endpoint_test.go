@@ -23,7 +23,7 @@ func TestBreaker(t *testing.T) {
 		var b Breaker
 		expect := func(when string, open bool) {
 			t.Helper()
-			if b.Is() != open {
+			if b.IsOpen() != open {
 				t.Errorf("%s: open is %v", when, !open)
 			}
 		}
@@ -66,9 +66,9 @@ func TestLeaderChangesWhenTheLogsMayHaveChanged(t *testing.T) {
 		{"a connection after that", e.Connected, true},
 		{"a new address", func() { e.Move("other:9092") }, true},
 	} {
-		before := e.Leader()
+		before := e.Generation()
 		c.do()
-		if changed := e.Leader() != before; changed != c.changes {
+		if changed := e.Generation() != before; changed != c.changes {
 			t.Errorf("%s: changed is %v", c.event, changed)
 		}
 	}

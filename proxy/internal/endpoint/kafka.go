@@ -43,7 +43,8 @@ func (k *Kafka) NoteCluster(id string) {
 	next := topics.New()
 	next.BelongTo(id)
 	k.Cluster.Move(id)
-	if k.topics.CompareAndSwap(before, next) {
+	swapped := k.topics.CompareAndSwap(before, next)
+	if swapped {
 		k.Log.Warn("the addresses in UPSTREAM_BROKERS now lead to another cluster; nothing that is known of the previous one is used there", zap.String("cluster_id", id), zap.String("before", before.ClusterID()))
 	}
 }

@@ -24,7 +24,7 @@ type Reader struct {
 	taking bool // the current frame has waited for more memory; see Done
 }
 
-// A frame may take up to stepUp times the memory of what has already arrived of it.
+// A frame may hold up to stepUp times as much memory as the bytes of it that have arrived.
 const stepUp = 8
 
 // A frame of up to 1/smallShare of the budget may take its memory at once.

@@ -37,7 +37,7 @@ func (l *Listeners) Brokers() []Broker {
 			one.Trouble = "no port is left for it: raise BROKER_LISTEN_COUNT"
 		case b.listener == nil:
 			one.Trouble = fmt.Sprintf("Oncegate can't listen on port %d; the log says why", b.port)
-		case b.endpoint.Away.Load():
+		case b.endpoint.Unreachable.Load():
 			one.Trouble = "the last client could not be connected to it"
 		}
 		all = append(all, one)

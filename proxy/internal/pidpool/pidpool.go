@@ -1,5 +1,6 @@
-// Package pidpool holds the producer ids that the brokers gave to Oncegate, and their locks. Package
-// numbering decides which slot a batch gets, and who may use an id. Neither knows a session.
+// Package pidpool holds the producer ids that the brokers gave to Oncegate, and their locks. The core
+// internal/sequencer decides which slot a batch gets, and who may use a producer id. Neither package depends
+// on sessions.
 package pidpool
 
 import (
@@ -12,10 +13,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// Producer is a producer id that the brokers gave to Oncegate. It stamps the batches of one
-// session at a time, and only one batch of each partition at a time. So a refused batch does
-// not block others, and a batch whose outcome is unknown is the last one that the broker has
-// of its producer. For more batches in flight, a session takes more producer ids.
+// Producer is a producer id that the brokers gave to Oncegate. One session uses it at a time, with at most one
+// batch in flight in each partition. So a refused batch does not block others, and no batch follows one whose
+// outcome is unknown. To have more batches in flight, a session takes more producer ids.
 type Producer struct {
 	id    int64
 	epoch int16
@@ -24,10 +24,10 @@ type Producer struct {
 	core sequencer.Producer
 }
 
-// Need says what a producer must suit to stamp a request.
+// Need holds the requirements for a producer that stamps a request.
 type Need struct {
-	Topics         *topics.Table // of the cluster that the request goes to
-	Version        uint64        // of the topics' handles that the request uses
+	Topics         *topics.Table // the topics of the cluster that the request goes to
+	Version        uint64        // topics.Table.Version when the request's topic handles were looked up
 	ConnGeneration uint64        // changes when a broker closes one of Oncegate's own connections
 	ByID           bool          // the request names its topics by id
 	// Passthrough is set if the client has logged in to the broker itself, as User. Confirmed then
@@ -41,10 +41,10 @@ func (n *Need) forCore() *sequencer.Need {
 	return &sequencer.Need{Topics: n.Topics, Version: n.Version, ConnGeneration: n.ConnGeneration, ByID: n.ByID, Passthrough: n.Passthrough, User: n.User, Confirmed: n.Confirmed}
 }
 
-// New returns a producer with an id that the brokers have just given. If a client's own login got
-// the id, witness is the handle of a confirmed topic. Otherwise it is 0.
-func New(id int64, epoch int16, n *Need, witness uint32) *Producer {
-	return &Producer{id: id, epoch: epoch, core: sequencer.New(n.forCore(), witness)}
+// New returns a producer for a new producer id. If the producer id was requested with a client's own login,
+// knownTopic is the handle of a confirmed topic. Otherwise it is 0.
+func New(id int64, epoch int16, n *Need, knownTopic uint32) *Producer {
+	return &Producer{id: id, epoch: epoch, core: sequencer.New(n.forCore(), knownTopic)}
 }
 
 // ID returns the producer id.
@@ -61,9 +61,9 @@ func (p *Producer) Suits(n *Need) bool {
 	return p.core.Suits(n.forCore())
 }
 
-// Reserve gives a batch its slot, unless another one of its partition is in flight, or the producer is
-// spoiled. If the lane is parked, it spoils the producer, so that nobody waits for it. by, now
-// and keyed are only for Look.
+// Reserve reserves the producer's next slot in a partition. It fails if another batch is in flight there, or
+// if the producer is retired. If the partition's sequence counter is parked, Reserve retires the producer, so
+// that nobody waits for it. by, now and keyed are only recorded for Look.
 func (p *Producer) Reserve(at topics.Partition, by dedup.Link, now uint32, keyed bool) (r Reservation, slot stamp.Slot, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,7 +85,8 @@ func (p *Producer) Retire() {
 	p.core.Retire()
 }
 
-// Parked returns the slot at which a lane is parked, and the offset that Park was given.
+// Parked returns the slot at which a partition's sequence counter is parked, and the offset that was passed to
+// Park. See sequencer.Counter for what parked means.
 func (p *Producer) Parked(at topics.Partition) (slot stamp.Slot, from int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,8 +97,8 @@ func (p *Producer) Parked(at topics.Partition) (slot stamp.Slot, from int64, ok 
 	return p.slot(first), from, true
 }
 
-// Filled records that all in-sync replicas have a batch of so many records in a slot. It does
-// nothing unless a lane of the producer is parked there.
+// Filled records that a slot holds a batch with this number of records, on all in-sync replicas. It does
+// nothing unless the producer's sequence counter is parked at that slot.
 func (p *Producer) Filled(at topics.Partition, slot stamp.Slot, records int32) {
 	if slot != p.slot(slot.First) {
 		return
@@ -107,22 +108,22 @@ func (p *Producer) Filled(at topics.Partition, slot stamp.Slot, records int32) {
 	p.core.Filled(sequencer.Partition(at), slot.First, records)
 }
 
-// View is what a connection has done with a lane, for the status page.
+// View describes how a connection has used a producer in one partition, for the status page.
 type View struct {
 	topics.Partition
-	Stored   int    // batches
-	InFlight bool   // a batch waits for its answer
-	Keyed    bool   // the last batch had records with keys
-	Used     uint32 // when it came, on the clock that Take was given
+	Stored   int    // the number of stored batches
+	InFlight bool   // a batch waits for its response
+	Keyed    bool   // the last batch had ids
+	Used     uint32 // when the last batch came; the value of now in Reserve
 }
 
-// Look calls f for each lane that a connection has used last.
+// Look calls f for each partition in which the given connection was the last to use the producer.
 func (p *Producer) Look(by dedup.Link, f func(View)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for at, c := range p.core.Counters {
 		if c.Use.By == uint64(by) {
-			// If the producer is spoiled, the outcome of a batch may stay unknown.
+			// A retired producer's counter may stay busy for ever, so it does not count as in flight.
 			f(View{topics.Partition(at), c.Use.Stored, c.Busy() && !p.core.IsRetired(), c.Use.Keyed, c.Use.At})
 		}
 	}
@@ -135,7 +136,7 @@ type Pool struct {
 	free []*Producer
 }
 
-// Take returns a free producer id that suits a session, nil where there is none.
+// Take removes a producer that meets n from the pool, and returns it. It returns nil if there is none.
 func (ps *Pool) Take(n *Need) *Producer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -154,7 +155,7 @@ func (ps *Pool) Take(n *Need) *Producer {
 	return nil
 }
 
-// Put makes a session's producer free for others, unless it can't be used any more.
+// Put returns a producer to the pool, unless it can't be used any more.
 func (ps *Pool) Put(p *Producer) {
 	p.mu.Lock()
 	reusable := p.core.Reusable()
@@ -167,7 +168,7 @@ func (ps *Pool) Put(p *Producer) {
 	ps.free = append(ps.free, p)
 }
 
-// Sizes returns the number of lanes of each free producer. It is for tests.
+// Sizes returns the number of sequence counters of each free producer. It is for tests.
 func (ps *Pool) Sizes() (all []int) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -6,14 +6,14 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// A partition's first batch is refused, so its lane is removed. The next batch is stored. Its
+// A partition's first batch is refused, so its counter is removed. The next batch is stored. Its
 // slot must not be given out again, since the broker would drop the second batch in it.
 func TestLaneAfterARefusedFirstBatch(r *testing.T) {
 	p := New(7, 0, new(Need), 0)
 	send := func(partition int32, stored bool) (first int32) {
 		turn, slot, ok := p.Reserve(topics.Partition{Index: partition}, 0, 0, false)
 		if !ok {
-			r.Fatal("no lane is free")
+			r.Fatal("no counter is free")
 		}
 		turn.Records = 1
 		turn.Free(stored)
@@ -26,7 +26,7 @@ func TestLaneAfterARefusedFirstBatch(r *testing.T) {
 
 // A batch is refused while the next one is being stamped. Its retry may have gone into its
 // slot. The next batch must not get the same slot, since the broker would drop it.
-func TestSpoiledProducerStampsNothing(r *testing.T) {
+func TestRetiredProducerStampsNothing(r *testing.T) {
 	p := New(7, 0, new(Need), 0)
 	first, _, ok := p.Reserve(topics.Partition{}, 0, 0, false)
 	if !ok {
@@ -46,7 +46,7 @@ func TestTurnAllocatesNothing(r *testing.T) {
 	allocated := testing.AllocsPerRun(100, func() {
 		turn, _, ok := p.Reserve(topics.Partition{}, 1, 0, false)
 		if !ok || !p.Suits(&need) {
-			r.Fatal("no lane is free")
+			r.Fatal("no counter is free")
 		}
 		turn.Records = 1
 		turn.Free(true)

@@ -5,24 +5,24 @@ import (
 	"github.com/oncegate/oncegate/internal/sequencer"
 )
 
-// Reservation is the use of a lane by one batch. The zero value has no lane, and its methods do nothing. It
-// is that of a batch which is written into the slot of an older one.
+// Reservation is one batch's exclusive use of a producer's next slot in a partition. The methods of the zero
+// value do nothing. A batch that is written into the slot of an older one has the zero value.
 //
-// Only one call of End, EndWithIDs, Free or Park may end a turn.
+// End, EndWithIDs, Free, Park and RetireProducerID each end the reservation. Only one of them may be called.
 type Reservation struct {
-	Records  int32 // how many the batch has; the caller must set it before the turn ends
+	Records  int32 // the number of records in the batch; the caller sets it before the reservation ends
 	producer *Producer
 	counter  *sequencer.Counter
 }
 
-// End ends a turn as the broker's answer says. open tells whether the client has missed the answer,
-// so that its retry may go into the slot.
+// End ends the reservation. action follows from the broker's response. open says that the client has missed
+// that response, so its retry may still go into the slot.
 func (r *Reservation) End(action produceerr.SequenceAction, open bool) {
 	r.end(sequencer.Write{Records: r.Records, Open: open}, action)
 }
 
-// EndWithIDs is End for a slot in which keys are pending. The batch in the slot can't lie before the
-// offset from.
+// EndWithIDs works like End, for a slot in which ids are pending. from is the lowest offset that the slot's
+// batch can have.
 func (r *Reservation) EndWithIDs(action produceerr.SequenceAction, from int64) {
 	r.end(sequencer.Write{Records: r.Records, PendingIDs: true, From: from}, action)
 }
@@ -36,8 +36,8 @@ func (r *Reservation) end(w sequencer.Write, action produceerr.SequenceAction) {
 	r.producer.core.End(r.counter, w, action)
 }
 
-// Free ends a turn whose slot nobody else writes into. If the broker has stored the batch, the lane
-// moves on by t.Records.
+// Free ends the reservation of a slot that nobody else writes into. If the broker has stored the batch, the
+// sequence counter advances by r.Records.
 func (r *Reservation) Free(stored bool) {
 	if stored {
 		r.End(produceerr.NextSlot, false)
@@ -46,9 +46,9 @@ func (r *Reservation) Free(stored bool) {
 	}
 }
 
-// Park ends a turn as Free does, but its slot is not used again. The batch in the slot can't lie
-// before the offset from.
+// Park ends the reservation, and keeps the slot from being reserved again. from is the lowest offset that the
+// slot's batch can have.
 func (r *Reservation) Park(from int64) { r.EndWithIDs(produceerr.AfterSlotContent, from) }
 
-// RetireProducerID records that nobody knows what the broker has of the batch's lane.
+// RetireProducerID ends the reservation and retires the producer, since nobody knows its next sequence number.
 func (r *Reservation) RetireProducerID() { r.End(produceerr.RetireProducerID, false) }

@@ -19,7 +19,7 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 	}
 	s.countLeftOut(b)
 	if b.Tracked.Link == 0 {
-		s.list(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, b.LeftOut < b.Messages)
+		s.showOnStatusPage(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, b.LeftOut < b.Messages)
 	}
 	switch offset := b.Response.BaseOffset; {
 	case b.Tracked.Link != 0:
@@ -39,7 +39,7 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, resp *wire.
 		s.client.CountException(counts.TooFewReplicas, resp.Topic, resp.TopicID, b.Messages)
 	}
 	if code != wire.None && sent.stamped {
-		s.list(sent.to, sent.hasIDs)
+		s.showOnStatusPage(sent.to, sent.hasIDs)
 	}
 	if code != wire.None || b.Disposition == step.Untracked {
 		return
@@ -53,8 +53,9 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, resp *wire.
 	}
 }
 
-// list puts the client on the status page for a batch that has stored nothing. No sequence counter would show it.
-func (s *Pipeline) list(at topics.Partition, hasIDs bool) {
+// showOnStatusPage puts the client on the status page for a batch that has stored nothing. No sequence counter
+// would show it.
+func (s *Pipeline) showOnStatusPage(at topics.Partition, hasIDs bool) {
 	line := roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}
 	if hasIDs {
 		line.How = roster.ByKey

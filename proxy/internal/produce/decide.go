@@ -44,7 +44,8 @@ func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 func (s *Pipeline) Decide(p *step.Request) error {
 	s.ask.NextRequest()
 	p.AddBatches(&s.view)
-	if allAnswered := takeResponses(p); allAnswered {
+	allAnswered := takeResponses(p)
+	if allAnswered {
 		return s.dispatch(p)
 	}
 	if err := s.conn.Connect(); err != nil {
@@ -107,9 +108,9 @@ func (s *Pipeline) watchWritten() {
 // confirmTopics makes sure that the topics are still those that Oncegate knew. If the client has logged
 // in to the broker itself, that is needed only for stamps.
 func (s *Pipeline) confirmTopics(p *step.Request) error {
-	ownLogin := s.client.SASLPassthrough.Load()
-	if ownLogin {
-		if !s.stamping.Wants(p) {
+	logsInItself := s.client.SASLPassthrough.Load()
+	if logsInItself {
+		if !s.stamping.NeedsStamps(p) {
 			return nil
 		}
 		if err := s.ask.CheckForStamps(); err != nil && err != ask.ErrUnstampable {
@@ -121,18 +122,21 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 	}
 	s.stamping.AskAhead(p, false)
 	missing, err := s.ask.ConfirmTopics()
-	if missing && ownLogin {
+	if missing && logsInItself {
 		s.stamping.RefuseRetries(p)
 	}
 	return err
 }
 
-// raiseAcks makes all in-sync replicas acknowledge a batch that may be sent again. Brokers
-// accept a producer id with acks=1 (only clients insist on all). Then they lose acknowledged
-// records when the leader dies. Records with ids would be lost for good, since their ids
-// count as stored.
+// raiseAcks changes acks=1 to acks=all for batches that may be sent again. Brokers accept a producer id with
+// acks=1; only clients insist on all. But they can then lose acknowledged records when the leader dies.
+// Records with ids would be lost for good, since their ids count as stored.
 func (s *Pipeline) raiseAcks(p *step.Request) {
-	if s.view.Acks != 1 || !(s.cfg.RaiseAcks && p.Repeatable()) && !p.HasIDs() {
+	if s.view.Acks != 1 {
+		return
+	}
+	needsAll := (s.cfg.RaiseAcks && p.Repeatable()) || p.HasIDs()
+	if !needsAll {
 		return
 	}
 	body := s.view.Body()

@@ -23,8 +23,9 @@ func (s *Pipeline) BeforeDelivery(p *step.Request) { s.stamping.BeforeDelivery(p
 // Delivered is called when the response to p has arrived, or may have.
 func (s *Pipeline) Delivered(p *step.Request) { s.stamping.Delivered(p) }
 
-// Ending is called before the responses that the client has missed are recorded. Call ended afterwards.
-func (s *Pipeline) Ending() (ended func()) { return s.stamping.BeginDisconnect() }
+// BeginDisconnect is called before the responses that the client has missed are recorded. Call ended
+// afterwards.
+func (s *Pipeline) BeginDisconnect() (ended func()) { return s.stamping.BeginDisconnect() }
 
 // Miss is called if the client surely gets no response to p.
 func (s *Pipeline) Miss(p *step.Request, all Missed) Missed { return s.stamping.Miss(p, all) }

@@ -9,8 +9,9 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// A broker answers the batch that it got. That may be shorter than the client's, or a duplicate that
-// the client never sent. The client gets each field as the broker would have set it for its batch.
+// A broker's response is about the batch that it got. That batch may be shorter than the client's, or a second
+// copy that the client never sent. This file sets each field as the broker would have set it for the client's
+// own batch.
 
 // sentAs says how a batch went upstream.
 type sentAs struct {
@@ -18,7 +19,7 @@ type sentAs struct {
 	stamped    bool             // with a producer id of Oncegate's
 	hasIDs     bool             // its slot was chosen by its ids
 	idempotent bool             // stamped, although its client has a producer id
-	once       bool             // as far as Oncegate knows, the broker has not seen its sequences before
+	once       bool             // as far as Oncegate knows, the broker has not seen its sequence numbers before
 	written    []int            // the indexes of the records that were sent; nil if all were, or if the broker names no invalid record
 }
 
@@ -109,17 +110,17 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.
 		}
 		switch {
 		case appended && a.LogAppendTime < 0:
-			l.Clock = topics.Producers
+			l.Clock = topics.CreateTime
 		case appended:
-			l.Clock = topics.Brokers
+			l.Clock = topics.LogAppendTime
 			l.Appended(resp.BaseOffset, a.LogAppendTime)
 		case a.LogAppendTime < 0:
-			if l.Clock == topics.Brokers {
+			if l.Clock == topics.LogAppendTime {
 				a.LogAppendTime = l.TimeOf(a.BaseOffset)
 			}
+		case sent.stamped && (l.Clock == topics.CreateTime || l.Clock == topics.UnknownClock && a.LogAppendTime == s.newestTime(p, i)):
 			// For a duplicate, Kafka returns the newest timestamp of the original, even if the producer has set it.
 			// This client has sent no sequence numbers, so it must not get the response for a duplicate.
-		case sent.stamped && (l.Clock == topics.Producers || l.Clock == topics.UnknownClock && a.LogAppendTime == s.newestTime(p, i)):
 			a.LogAppendTime = step.UnknownTimestamp
 		default:
 			l.Appended(resp.BaseOffset, a.LogAppendTime)

@@ -39,14 +39,14 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			if p.Version >= step.WithLogStart && !tracked && (hadCopy || l.Start < 0 || l.StartAt != s.cfg.Clock.Seconds()) {
 				noStart = append(noStart, one)
 			}
-			if l.Clock != topics.Producers {
+			if l.Clock != topics.CreateTime {
 				a.LogAppendTime = l.TimeOf(a.BaseOffset)
 			}
 			switch {
 			case a.LogAppendTime >= 0:
-			case tracked && l.Clock != topics.Brokers: // as Kafka answers a duplicate
+			case tracked && l.Clock != topics.LogAppendTime: // as Kafka answers a duplicate
 				a.LogAppendTime = part.Batch.MaxTimestamp
-			case l.Clock != topics.Producers && !l.Hidden && a.BaseOffset >= 0:
+			case l.Clock != topics.CreateTime && !l.Hidden && a.BaseOffset >= 0:
 				noTime = append(noTime, one)
 			}
 		})
@@ -84,13 +84,13 @@ func (s *Pipeline) readTimes(p *step.Request, all []localSuccess) {
 	var hidden bool
 	for _, one := range all {
 		a := &p.Batches[one.i].Response
-		if one.at.Topic != topic || clock != topics.Producers && !hidden {
+		if one.at.Topic != topic || clock != topics.CreateTime && !hidden {
 			h, err := s.ask.ViewLog(one.i).HeaderAt(s.client.Ctx, a.BaseOffset)
 			topic, clock, hidden = one.at.Topic, topics.UnknownClock, upstream.IsFinal(err)
 			if h != nil && h.LogAppendTime() {
-				clock, a.LogAppendTime = topics.Brokers, h.MaxTimestamp
+				clock, a.LogAppendTime = topics.LogAppendTime, h.MaxTimestamp
 			} else if h != nil {
-				clock = topics.Producers
+				clock = topics.CreateTime
 			}
 		}
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {

@@ -47,8 +47,8 @@ type Config struct {
 	keying   keying.Config
 }
 
-// Share gives each step its part of c, and returns c. It must be called before the first connection.
-func (c *Config) Share() *Config {
+// InitSteps gives each step its part of c, and returns c. It must be called before the first connection.
+func (c *Config) InitSteps() *Config {
 	c.ask = ask.Config{Common: c.Common}
 	c.pids = producerids.Config{Common: c.Common, Pool: c.Producers, ConnGeneration: c.ConnGeneration}
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
@@ -78,7 +78,7 @@ type Pipeline struct {
 	index    partitionIndex
 	rewrite  Rewriter
 
-	passes atomic.Uint32 // the roster.How of the last request, if it passed without Oncegate's protection
+	unprotected atomic.Uint32 // why the last request was forwarded without protection, as a roster.How; 0 if it was protected
 }
 
 // Rewriter replaces the brokers' addresses in a Produce response.
@@ -95,16 +95,16 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
 	s.keying.Init(&cfg.keying, client, &s.view, &s.sent, &s.ask, &s.pids, replaceValues)
 }
 
-// Join is called before the first request of a client, and again after Leave.
-func (s *Pipeline) Join() { s.stamping.Join() }
+// Register is called before the first request of a client, and again after Unregister.
+func (s *Pipeline) Register() { s.stamping.Register() }
 
-// Leave is called before the client gets another name or user.
-func (s *Pipeline) Leave() { s.stamping.Leave() }
+// Unregister is called before the client's user or client id changes.
+func (s *Pipeline) Unregister() { s.stamping.Unregister() }
 
 // Close is called when the connection is over, and all its requests are settled or lost.
 func (s *Pipeline) Close() {
 	s.keying.LeaderChange.Leave()
-	s.stamping.Leave()
+	s.stamping.Unregister()
 	s.pids.Close()
 	s.noteDeparture()
 }

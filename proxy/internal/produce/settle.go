@@ -32,13 +32,16 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	if p.Resent && p.HasClientSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, step.ErrCopyRefused
 	}
-	if s.keying.KeepReplaced(p, r, &s.sent) != nil {
+	if err := s.keying.KeepReplaced(p, r, &s.sent); err != nil {
 		return nil, step.ErrCopyRefused
 	}
 	if !p.Resent {
 		s.stamping.ForgetResent()
 	}
-	byNumber := sameSingleTopic(p, r) && s.index.note(p.Batches)
+	byNumber := false // the batches can be found by their partition numbers alone
+	if sameSingleTopic(p, r) {
+		byNumber = s.index.note(p.Batches)
+	}
 	if !byNumber {
 		if err := s.sent.ReadOnce(p.Frame); err != nil {
 			return nil, &step.ProtocolError{Fault: err.Error()}
@@ -149,7 +152,7 @@ func (s *Pipeline) Lost(p *step.Request) {
 // GiveUp returns a response with a retriable error for a request that the broker will not answer. Nobody
 // knows whether its batches are stored.
 //
-// An idempotent client could take any error for "not stored", and use the sequences for other records.
+// An idempotent client could take any error for "not stored", and use the sequence numbers for other records.
 // So GiveUp returns nil for such a client's request. The client only sees its connection end, as without Oncegate.
 func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
 	if s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
@@ -171,10 +174,9 @@ func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
 	return response
 }
 
-// LeaderMoved reports whether another broker now leads a partition that this session waits
-// for. The client then has to go there. It sends its retry to the listener
-// of that broker, which knows whether it has the batch. If Oncegate can't tell who leads, the
-// client has to find out itself.
+// LeaderMoved refreshes the metadata, and reports whether another broker now leads a partition that this
+// session waits for. The client then has to send its retry to that broker, which knows whether it has the
+// batch. LeaderMoved also returns true if Oncegate can't tell who leads, so that the client finds out itself.
 func (s *Pipeline) LeaderMoved() bool {
 	s.cfg.Cluster.Refresh()
 	if s.client.Endpoint.Node < 0 {

@@ -15,7 +15,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 		switch p.Batches[i].Disposition {
 		case step.Tracked:
 			unchanged++
-		case step.Checked:
+		case step.Transactional:
 			unchanged++
 			how = roster.InTransaction
 		case step.Stamped, step.Keyed:
@@ -63,8 +63,8 @@ func (s *Pipeline) unstamped() roster.How {
 // notePassing records why Oncegate does not protect a request; how is 0 if it does. When the reason
 // changes, it calls noticePassing.
 func (s *Pipeline) notePassing(how roster.How) {
-	if s.passes.Load() != uint32(how) {
-		s.passes.Store(uint32(how))
+	if s.unprotected.Load() != uint32(how) {
+		s.unprotected.Store(uint32(how))
 		s.noticePassing(how)
 	}
 }
@@ -104,7 +104,7 @@ func (s *Pipeline) Look(v *roster.View) {
 	if id := s.tracking.ProducerID(); id >= 0 {
 		v.Owners[id], v.InUse[id] = owner, v.InUse[id] || connected
 	}
-	if how := roster.How(s.passes.Load()); how != 0 {
+	if how := roster.How(s.unprotected.Load()); how != 0 {
 		v.Lines[roster.Anywhere(owner, how)] = roster.Entry{}
 	}
 	s.countAwaited(v.InFlight)
@@ -113,7 +113,7 @@ func (s *Pipeline) Look(v *roster.View) {
 
 // noteDeparture keeps a client that has disconnected on the status page.
 func (s *Pipeline) noteDeparture() {
-	if how := roster.How(s.passes.Load()); how != 0 {
+	if how := roster.How(s.unprotected.Load()); how != 0 {
 		s.cfg.Departed.Note(roster.Anywhere(s.client.Owner(), how), roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
 	}
 	if id := s.tracking.ProducerID(); id >= 0 {
@@ -159,7 +159,7 @@ func (s *Pipeline) InFlight() (requests, batches int) {
 		requests++
 		for j := range p.Batches {
 			// The disposition of a tracked batch changes without the lock, so it is not read.
-			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Checked || b.Disposition == step.Stamped || b.Disposition == step.Keyed {
+			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Transactional || b.Disposition == step.Stamped || b.Disposition == step.Keyed {
 				batches++
 			}
 		}

@@ -9,11 +9,11 @@ import (
 	"github.com/oncegate/oncegate/internal/retries"
 )
 
-// The journal must never say that a record is open when its client may have a success for it.
-// After a restart, the record would pay for a second success.
+// The journal must never say that a record is open while its client may have a success for it. After a
+// restart, the record's receipt would answer an equal, new message, and that message would be lost.
 
-// Topic names a topic for the next process, which has other handles. Its name or its id may be
-// unknown.
+// Topic identifies a topic in the journal. A handle would not do, since the next process has other handles.
+// The name or the topic id may be unknown.
 type Topic struct {
 	Name    string
 	ID      [16]byte
@@ -27,17 +27,17 @@ func journalEntry(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journ
 	return b
 }
 
-// Sending notes in the journal that a batch is about to be sent. Its bytes lie in chunk. now is in
-// milliseconds since 1970. If again is set, the next process sends the batch again, provided that
-// it can tell whether the topic is still the same.
-func (r *Table) Sending(b *Batch, topic Topic, now int64, again bool, bytes []byte, chunk *frame.Chunk) {
-	about := journalEntry(b.Place, topic, b.Slot, now)
-	again = again && topic.Name != "" && topic.ID != [16]byte{}
-	b.topic, b.note = topic, r.cfg.Journal.Sent(&about, again, bytes, chunk)
+// Sending records in the journal that a batch is about to be sent. Its bytes are in chunk. now is in
+// milliseconds since 1970. If mayResend is set, the next process sends the batch again after a kill. That also
+// needs the topic's name and topic id, to check that the topic is still the same.
+func (r *Table) Sending(b *Batch, topic Topic, now int64, mayResend bool, bytes []byte, chunk *frame.Chunk) {
+	entry := journalEntry(b.Place, topic, b.Slot, now)
+	mayResend = mayResend && topic.Name != "" && topic.ID != [16]byte{}
+	b.topic, b.note = topic, r.cfg.Journal.Sent(&entry, mayResend, bytes, chunk)
 }
 
-// BeforeDelivery notes in the journal that the client may have the success for a batch from now on. It
-// must be called before the success is written.
+// BeforeDelivery records in the journal that the client may now have the success for a batch. It must be
+// called before the success is written.
 func (r *Table) BeforeDelivery(b *Batch) {
 	b.forget()
 	if b.Claims == nil {
@@ -50,7 +50,7 @@ func (r *Table) BeforeDelivery(b *Batch) {
 	}
 }
 
-// LeaveToClient notes in the journal that the next process must not send the batch again.
+// LeaveToClient records in the journal that the next process must not send the batch again.
 func (b *Batch) LeaveToClient() { b.note.Wait() }
 
 // forget removes the batch's note from the journal.
@@ -59,7 +59,8 @@ func (b *Batch) forget() {
 	b.note = nil
 }
 
-// syncChanged brings the journal and the watch for retries up to date about the copies that have changed; mu is held.
+// syncChanged passes the copies that have changed to the journal and to the retries.Watch. The caller holds
+// mu.
 func (r *Table) syncChanged() {
 	for _, c := range r.table.Changed() {
 		retries.Of(r).Follow(c, time.Now().UnixMilli())
@@ -72,12 +73,12 @@ func (r *Table) syncChanged() {
 	}
 }
 
-// updateNote makes a note say what is known of its copy. Records that are missing in the slot end
-// before the copy counts as stored.
+// updateNote writes the state of a copy into its note. The order matters, since a kill may come at any time:
+// the records that are missing from the slot are ended before the copy is marked as stored.
 func updateNote(n *journal.Note, c *stamp.Copy) {
 	for i := range c.Records {
-		// A claimed record stays open in the journal until its success is about to be written.
-		// The next process would not know which value a record must follow.
+		// A claimed record stays open in the journal until its success is about to be written. But a record
+		// for which MustFollow is true is not open there, since the journal can't hold that condition.
 		if one := (stamp.Claim{Copy: c, At: i}); one.MustFollow() {
 			n.SetOpen(i, false)
 		} else if !one.IsSpent() {
@@ -96,7 +97,7 @@ func updateNote(n *journal.Note, c *stamp.Copy) {
 	}
 }
 
-// Trim makes the journal give back the memory that was not used since the last call.
+// Trim makes the journal release the memory that was not used since the last call.
 func (r *Table) Trim() {
 	r.mu.Lock()
 	for c, n := range r.notes {

@@ -1,8 +1,9 @@
-// Package receipts follows what becomes of stamped batches. It knows no session.
+// Package receipts is the table around the core dedup/stamp. It holds the open copies of all clients, and
+// their lock. It does not depend on sessions.
 //
-// receipts.go connects the pure core dedup/stamp with the proxy. If a batch's outcome is unknown,
-// slot.go finds it out: it writes into the batch's slot, and reads what is there. notes.go keeps
-// the journal up to date, and recover.go sends again what a killed process has left in it.
+// If a batch's outcome is unknown, slot.go finds it out: it writes into the batch's slot, and reads what the
+// slot holds. notes.go keeps the journal up to date. After a kill, recover.go sends the journal's batches
+// again.
 package receipts
 
 import (
@@ -22,28 +23,28 @@ import (
 
 const unknownOffset = -1
 
-// Config holds the settings of Receipts.
+// Config holds the settings of a Table.
 type Config struct {
 	TTL     time.Duration    // how long a copy stays open
 	Memory  int64            // bytes for open copies
 	GiveUp  time.Duration    // how long an unanswered batch is sent again
 	Journal *journal.Journal // nil for none
-	Dialer  *upstream.Dialer // is told what an earlier process has left; nil for none
+	Dialer  *upstream.Dialer // Recover tells it about the previous process's batches; nil for none
 	Log     *zap.Logger
 }
 
-// Table holds the open copies of all clients, and wakes those that wait for one. It is safe for
-// concurrent use. If no copies are open, it costs a batch only a look at a counter.
+// Table holds the open copies of all clients, and wakes the sessions that wait for a change. It is safe for
+// concurrent use. While no copy is open, a batch only has to read one counter.
 type Table struct {
 	cfg  Config
 	seed uint64 // for the digests of records
 
-	activeCount    atomic.Int64  // number of open copies, plus connections whose end is being recorded
-	timesForgotten atomic.Uint64 // see Lapses
+	activeCount    atomic.Int64  // open copies, plus the entries in disconnecting
+	timesForgotten atomic.Uint64 // see TimesForgotten
 
 	mu            sync.Mutex
 	table         *stamp.Table
-	disconnecting map[string]int // connections whose end is being recorded, by Place.Client
+	disconnecting map[string]int // for each Place.Client, the closed connections whose copies are not all open yet
 	changed       chan struct{}  // closed at the next change
 	notes         map[*stamp.Copy]*journal.Note
 
@@ -60,10 +61,10 @@ type Batch struct {
 	Records []stamp.Record // the records that were sent; nil if nobody needed them
 
 	topic Topic
-	note  *journal.Note // while it is in flight; nil without one
+	note  *journal.Note // its entry in the journal while it is in flight; nil if it has none
 }
 
-// New returns Receipts without open copies.
+// New returns a table without open copies.
 func New(cfg Config) *Table {
 	r := &Table{
 		cfg: cfg, seed: rand.Uint64(),
@@ -75,17 +76,17 @@ func New(cfg Config) *Table {
 	return r
 }
 
-// TimesForgotten returns how often copies were given up although their clients may still send them again.
+// TimesForgotten returns how often copies were forgotten although their clients may still retry them.
 func (r *Table) TimesForgotten() uint64 { return r.timesForgotten.Load() }
 
-// Open returns the number of open copies.
-func (r *Table) Open() int {
+// OpenCopies returns the number of open copies.
+func (r *Table) OpenCopies() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.table.Len()
 }
 
-// change runs f with the table, and wakes all that wait for a change.
+// change calls f under the lock. It then updates the journal, and wakes all sessions that wait for a change.
 func (r *Table) change(f func(*stamp.Table)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,10 +97,10 @@ func (r *Table) change(f func(*stamp.Table)) {
 	r.changed = make(chan struct{})
 }
 
-// Empty reports whether no batch at all can be a retry.
+// Empty reports whether no copy is open or about to be opened. Then no batch can be a retry.
 func (r *Table) Empty() bool { return r.activeCount.Load() == 0 }
 
-// MayHaveRetries reports whether a batch of the place may be a retry.
+// MayHaveRetries reports whether a client's next batch for a partition may be a retry.
 func (r *Table) MayHaveRetries(at stamp.Place) bool {
 	if r.Empty() {
 		return false
@@ -121,8 +122,8 @@ func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct
 	return v, r.changed
 }
 
-// BeginDisconnect records that a client's connection has ended. Until Ended is called, nobody knows which
-// copies the connection leaves open.
+// BeginDisconnect records that a client's connection has ended. Its open copies are not known yet, so the
+// client's batches wait until EndDisconnect is called.
 func (r *Table) BeginDisconnect(client string) {
 	r.change(func(*stamp.Table) { r.disconnecting[client]++ })
 }
@@ -130,14 +131,15 @@ func (r *Table) BeginDisconnect(client string) {
 // EndDisconnect records that all copies of the connection are open now.
 func (r *Table) EndDisconnect(client string) {
 	r.change(func(*stamp.Table) {
-		if r.disconnecting[client]--; r.disconnecting[client] == 0 {
+		r.disconnecting[client]--
+		if r.disconnecting[client] == 0 {
 			delete(r.disconnecting, client)
 		}
 	})
 }
 
-// PendingChange returns nil if all open records of a place are known. Otherwise the channel is closed
-// at the next change.
+// PendingChange returns nil if the records of all open copies of a place are known. Otherwise it returns a
+// channel that is closed at the next change.
 func (r *Table) PendingChange(at stamp.Place) (changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,17 +149,18 @@ func (r *Table) PendingChange(at stamp.Place) (changed <-chan struct{}) {
 	return r.changed
 }
 
-// Replace ends the receipts for older values of the keys in a batch that is not submitted.
+// Replace ends the receipts for older values of a batch's record keys. It is for a batch that is not passed to
+// Submit.
 func (r *Table) Replace(at stamp.Place, batch []stamp.Record) {
 	r.change(func(t *stamp.Table) { t.Replace(at, batch) })
 }
 
-// Acknowledge ends the receipts for older values of the keys in a batch that is stored at offset.
+// Acknowledge ends the receipts for older values of a batch's record keys. The batch is stored at offset.
 func (r *Table) Acknowledge(at stamp.Place, batch []stamp.Record, offset int64, claims ...stamp.Claim) {
 	r.change(func(t *stamp.Table) { t.Acknowledge(at, batch, offset, claims...) })
 }
 
-// RecordOutcome records a broker's answer for a batch, or that its connection broke.
+// RecordOutcome records a batch's state after the broker's response, or after its connection broke.
 func (r *Table) RecordOutcome(b *Batch, state stamp.State, offset int64) {
 	if b.Copy != nil {
 		r.change(func(t *stamp.Table) { t.Answer(&b.Batch, state, offset) })
@@ -183,7 +186,7 @@ func (r *Table) Deleted(c *stamp.Copy) {
 // Unread is a copy whose records still have to be read from its batch.
 type Unread struct {
 	copy    *stamp.Copy
-	records []stamp.Record // if they are known already
+	records []stamp.Record // nil unless they are known already
 	topic   Topic
 	note    *journal.Note
 }
@@ -201,12 +204,13 @@ func (r *Table) Missed(b *Batch) (u Unread, opened bool) {
 	return u, opened
 }
 
-// Read sets the records of a copy. It may take a while, so the caller should hold no lock. If the
-// batch can't be decoded, its retry will not be recognised.
+// Read decodes a batch, and sets the records of its copy. That may take a while, so the caller should hold no
+// lock. If the batch can't be decoded, its retry will not be recognised.
 func (r *Table) Read(u Unread, batch []byte) {
 	if u.records == nil {
 		var err error
-		if u.records, err = r.Digest(batch); err != nil {
+		u.records, err = r.Digest(batch)
+		if err != nil {
 			r.timesForgotten.Add(1)
 			r.cfg.Log.Warn("can't decode a batch that its client may send again; it would then be stored twice", zap.Error(err))
 		}
@@ -214,12 +218,13 @@ func (r *Table) Read(u Unread, batch []byte) {
 	r.change(func(t *stamp.Table) {
 		c := u.copy
 		t.Read(c, u.records)
-		// The next process would write into the copy's slot. That is wrong if it may only be searched for.
+		// The next process would write into the slot of each copy in the journal. So a copy whose slot may
+		// only be read must not be there.
 		if c.Gone() || c.Searches >= MaxSearches {
 			u.note.Remove()
 		} else if r.cfg.Journal != nil {
-			about := journalEntry(c.Place, u.topic, c.Slot, c.Since())
-			r.notes[c] = r.cfg.Journal.Missed(&about, u.records, u.note)
+			entry := journalEntry(c.Place, u.topic, c.Slot, c.Since())
+			r.notes[c] = r.cfg.Journal.Missed(&entry, u.records, u.note)
 		}
 	})
 }
@@ -233,7 +238,8 @@ func (r *Table) Digest(batch []byte) ([]stamp.Record, error) {
 	return decoded.Digests(r.seed), nil
 }
 
-// Delivered ends the receipts that paid for a success: the client has it, as far as anyone can know.
+// Delivered records that the client has a batch's success, as far as anyone can know. It ends the receipts
+// that the batch has claimed.
 func (r *Table) Delivered(b *Batch) {
 	b.forget()
 	if b.Claims != nil {
@@ -242,19 +248,22 @@ func (r *Table) Delivered(b *Batch) {
 	}
 }
 
-// Offset returns the offset of a batch's first record if all of its records follow each other
-// in the log, else −1. The claimed records are at their copies' offsets. The others were
-// stored from rest on.
-func (r *Table) Offset(claims []stamp.Claim, rest int64) int64 {
+// Offset returns the offset of a batch's first record, if its records have consecutive offsets. Otherwise it
+// returns −1. The records that have claimed a receipt are at the offsets of their copies. The others start at
+// restOffset.
+func (r *Table) Offset(claims []stamp.Claim, restOffset int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	base := int64(unknownOffset)
 	for at, c := range claims {
-		offset := rest
+		offset := restOffset
 		if c.Copy == nil {
-			rest++
-		} else if offset = c.Offset(); offset < 0 {
-			return unknownOffset
+			restOffset++
+		} else {
+			offset = c.Offset()
+			if offset < 0 {
+				return unknownOffset
+			}
 		}
 		if here := offset - int64(at); at == 0 {
 			base = here
@@ -265,7 +274,7 @@ func (r *Table) Offset(claims []stamp.Claim, rest int64) int64 {
 	return base
 }
 
-// Undo gives back the claims of a verdict. If c is not nil, it also records that nothing was
+// Undo gives back the receipts that a verdict has claimed. If c is not nil, it also records that nothing was
 // written into c's slot.
 func (r *Table) Undo(claims []stamp.Claim, c *stamp.Copy) {
 	r.change(func(t *stamp.Table) {
@@ -284,7 +293,8 @@ func (r *Table) Sweep(now time.Time) {
 	expired := now.Add(-r.cfg.TTL).UnixMilli()
 	retries.Of(r).Sweep(expired, now.UnixMilli())
 	r.change(func(t *stamp.Table) {
-		if early := t.Sweep(expired, int(r.cfg.Memory/recordBytes)); early > 0 {
+		early := t.Sweep(expired, int(r.cfg.Memory/recordBytes))
+		if early > 0 {
 			r.timesForgotten.Add(1)
 			r.cfg.Log.Warn("forgot batches that clients may still send again, because there are too many; such a retry is stored twice; raise MEMORY_BUDGET_BYTES", zap.Int("forgotten", early))
 		}

@@ -19,19 +19,19 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Left holds the batches that were in flight when an earlier process was killed, in their order.
-type Left map[stamp.Place][]Unread
+// Recovered holds the batches that were in flight when the previous process was killed, in their order.
+type Recovered map[stamp.Place][]Unread
 
 // Recover opens a copy for each batch that an earlier process has left in the journal. It must run
 // before any client is served. handle returns the handle of a topic.
 //
-// The caller must pass the result to SendAgain. Until then, new batches of the same clients for the
-// same partitions wait: an old value must not land behind a newer one.
-func (r *Table) Recover(handle func(Topic) uint32) Left {
+// The caller must pass the result to SendAgain. Until then, new batches of the same clients for the same
+// partitions wait, since an old value must not be stored after a newer one.
+func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 	if r.cfg.Journal == nil || len(r.cfg.Journal.Left) == 0 {
 		return nil
 	}
-	left := make(Left)
+	recovered := make(Recovered)
 	for _, n := range r.cfg.Journal.Left {
 		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID, n.Cluster}
 		at := stamp.Place{Client: string(n.Client[:]), Topic: handle(topic), Partition: n.Partition}
@@ -40,12 +40,13 @@ func (r *Table) Recover(handle func(Topic) uint32) Left {
 		}
 		r.change(func(t *stamp.Table) {
 			c := t.Open(at, n.Slot, stamp.Unknown, unknownOffset, n.At)
-			if offset, ok := n.Stored(); ok {
+			offset, isStored := n.Stored()
+			if isStored {
 				t.Learn(c, stamp.Stored, offset)
 				n.Wait()
 			}
 			if n.InFlight() {
-				left[at] = append(left[at], Unread{copy: c, topic: topic, note: n})
+				recovered[at] = append(recovered[at], Unread{copy: c, topic: topic, note: n})
 			} else {
 				r.restore(t, c, n)
 			}
@@ -53,7 +54,7 @@ func (r *Table) Recover(handle func(Topic) uint32) Left {
 	}
 	r.Sweep(time.Now())
 	r.cfg.Log.Info("restored batches from STATE_DIR that clients may still send again", zap.Int("batches", len(r.cfg.Journal.Left)))
-	return left
+	return recovered
 }
 
 // firstTimestamp returns the timestamp of the first record of a note's batch.
@@ -65,7 +66,7 @@ func firstTimestamp(n *journal.Note) int64 {
 	return h.BaseTimestamp
 }
 
-// restore is the reverse of update; mu is held.
+// restore sets the state of a copy from its note. It is the reverse of updateNote. The caller holds mu.
 func (r *Table) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 	r.notes[c] = n
 	if n.Partly() {
@@ -79,19 +80,19 @@ func (r *Table) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 	}
 }
 
-// SendAgain sends what was in flight, under the same stamps. So the batches are stored even if
-// their clients never come back. It calls stored for each one that a broker acknowledges. If ctx
-// ends first, the rest is left to the next process.
-func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
+// SendAgain sends the recovered batches with their old stamps. So they are stored even if their clients never
+// come back. It calls stored for each batch that a broker acknowledges. If ctx ends first, the remaining
+// batches stay in the journal for the next process.
+func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, recovered Recovered, stored func()) {
 	var leaders kafkalog.LeaderClient
 	defer leaders.Close()
 	sending := make(chan struct{}, maxSending)
 	var places sync.WaitGroup
-	for at, all := range left {
+	for at, all := range recovered {
 		places.Go(func() {
 			for _, u := range all {
 				if u.note.Sends() {
-					log := recoveryLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, of: u, sending: sending}
+					log := recoveryLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, batch: u, sending: sending}
 					offset, err := log.send(ctx, r.cfg.GiveUp)
 					switch {
 					case err == nil:
@@ -114,7 +115,7 @@ func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, left L
 
 const (
 	maxSending     = 16              // batches at a time
-	attemptTimeout = 5 * time.Second // a broker may hang, while another one leads by now
+	attemptTimeout = 5 * time.Second // a broker may hang while another one has become the leader
 )
 
 var (
@@ -122,26 +123,26 @@ var (
 	errOtherTopic = errors.New("its topic was deleted and created again")
 )
 
-// recoveryLog is the log for which an earlier process has left a batch. It takes no batch once its topic was
+// recoveryLog is the log to which a recovered batch is sent. It refuses the batch if the topic was deleted and
 // created again.
 type recoveryLog struct {
 	kafkalog.PartitionLog
 	cluster *upstream.Cluster
-	of      Unread
-	sending chan struct{}      // has an element for each write that is under way, to any log
+	batch   Unread
+	sending chan struct{}      // a semaphore for the writes to all logs
 	stop    context.CancelFunc // ends send
 }
 
 // send sends the batch until a broker stores or refuses it. It gives up when the earlier process
 // would have done so.
 func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int64, err error) {
-	ctx, l.stop = context.WithDeadline(ctx, time.UnixMilli(l.of.note.At).Add(giveUp))
+	ctx, l.stop = context.WithDeadline(ctx, time.UnixMilli(l.batch.note.At).Add(giveUp))
 	defer l.stop()
 	if ctx.Err() != nil {
 		return 0, errTooOld
 	}
 	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, Sure: true, Resent: true}
-	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.of.note.Bytes()})
+	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.batch.note.Bytes()})
 	if res.Outcome == resolver.Stored || res.Err != nil {
 		return res.Offset, res.Err
 	}
@@ -151,12 +152,12 @@ func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int
 func (l recoveryLog) Append(ctx context.Context, batch []byte) (kafkalog.Appended, error) {
 	l.sending <- struct{}{}
 	defer func() { <-l.sending }()
-	if ctx.Err() != nil { // asking for the leader would not end with ctx
+	if ctx.Err() != nil { // check first, since the request for the leader ignores ctx
 		return kafkalog.Appended{}, ctx.Err()
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	same, err := l.cluster.HasTopic(ctx, l.of.topic.Name, l.of.note.Partition, l.of.topic.ID)
+	same, err := l.cluster.HasTopic(ctx, l.batch.topic.Name, l.batch.note.Partition, l.batch.topic.ID)
 	if err != nil {
 		return kafkalog.Appended{}, err
 	}

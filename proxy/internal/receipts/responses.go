@@ -6,11 +6,13 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
-// Meaning returns what a broker's answer means for a batch. resent tells whether the batch was sent
-// again on another connection. Meaning may be called at the same time as Missed.
+// Meaning classifies a broker's response for a batch. resent says whether the batch was sent again over
+// another connection. Meaning may be called at the same time as Missed.
 func (r *Table) Meaning(b *Batch, resp *wire.ProduceResponsePartition, resent bool) produceerr.Meaning {
 	var c *stamp.Copy
-	if resp.ErrorCode != wire.None { // a success for all records needs no lock: no part has their size
+	// A success needs neither the copy nor the lock. It is for all records, and a write of only some of them
+	// would have had another size.
+	if resp.ErrorCode != wire.None {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		c = b.Copy
@@ -18,8 +20,8 @@ func (r *Table) Meaning(b *Batch, resp *wire.ProduceResponsePartition, resent bo
 	return produceerr.Of(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset, Resent: resent, Slot: slotHistory(c, b.Refilled())})
 }
 
-// slotHistory returns what else may be in a batch's slot. c is the batch's copy, or nil. For a copy, mu is
-// held.
+// slotHistory returns what else may have been written into a batch's slot. c is the batch's copy, or nil. If
+// it is not nil, the caller holds mu.
 func slotHistory(c *stamp.Copy, refilled bool) produceerr.Slot {
 	switch {
 	case c != nil && c.Partly():
@@ -30,7 +32,7 @@ func slotHistory(c *stamp.Copy, refilled bool) produceerr.Slot {
 	return produceerr.Fresh
 }
 
-// Settle records what a broker's answer means for a batch.
+// Settle records the broker's response for a batch.
 func (r *Table) Settle(b *Batch, m produceerr.Meaning) {
 	switch {
 	case m.Outcome == produceerr.Stored:
@@ -49,8 +51,8 @@ func (r *Table) Settle(b *Batch, m produceerr.Meaning) {
 	}
 }
 
-// limitSearches makes one search enough, if an error does not say that the copy's slot is filled; mu
-// is held.
+// limitSearches allows only one search for a copy if the error is about the producer id. Such an error does
+// not show that the slot is filled. The caller holds mu.
 func limitSearches(c *stamp.Copy, m produceerr.Meaning) {
 	if m.Cause == produceerr.ProducerID {
 		c.Searches = max(c.Searches, MaxSearches)

@@ -18,12 +18,12 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Writer writes a batch to a partition, and returns the broker's answer.
+// Writer writes a batch to a partition, and returns the broker's response.
 type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
 
-// Fill writes the claimed records of a batch into the slot of an older one, and tells the core what
-// the broker says. If it returns an error code, the client gets that. If the caller has sent the records
-// already, batch is nil, and write only waits for the answer.
+// Fill carries out a Fill verdict. It writes the claimed records of a batch into the slot of their copy, and
+// passes the broker's response to the core. If it returns an error code, the client must get that code. If the
+// caller has sent the records already, batch is nil, and write only waits for the response.
 func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
 	var resp *kmsg.ProduceResponseTopicPartition
 	if batch != nil {
@@ -33,14 +33,15 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 		resp, err = write(batch)
 	}
 	r.change(func(t *stamp.Table) {
-		// The task is made only now, since others may have written into the slot meanwhile.
+		// The task is created after the write, since others may have written into the slot meanwhile.
 		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotHistory(v.Copy, true)})
 		if err != nil {
 			task.Failed(resolver.Failure)
 		} else {
 			task.Answered(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset})
 		}
-		res, state := task.Result(), stamp.Unknown // even after a refusal, an earlier write may have filled the slot
+		res := task.Result()
+		state := stamp.Unknown // even after a refusal, an earlier write may have filled the slot
 		switch {
 		case res.Outcome == resolver.Stored:
 			state, stored = stamp.Stored, true
@@ -76,9 +77,9 @@ func (l finderLog) Find(ctx context.Context, s kafkalog.Search) (found kafkalog.
 // ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
 var ErrNotFound = errors.New("the log does not show what fills a slot")
 
-// Search looks in the log for what fills a copy's slot. If no broker answers, it returns an error,
-// and the client has to send its batch again. If the log can't be read at all, the records count as
-// new.
+// Search reads from the log what a copy's slot holds. If no broker responds, it returns an error, and the
+// client has to send its batch again. If the log can't be read at all, the copy is closed, so its retry counts
+// as new.
 func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
 	r.mu.Lock()
 	task := resolver.Task{Goal: resolver.ReadStored, From: c.Offset}
@@ -97,12 +98,19 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Fi
 		held, _ = records.StoredDigests(res.Held, r.seed) // nil if it can't be read
 	case res.Outcome == resolver.Empty:
 	case res.Why == resolver.NotShown:
-		if !r.countFailedSearch(c) {
+		giveUp := r.countFailedSearch(c)
+		if !giveUp {
 			return ErrNotFound
 		}
-	case ctx.Err() != nil, upstream.IsTemporary(res.Err), res.Why != resolver.Unreadable && !r.countFailedSearch(c):
+	case ctx.Err() != nil, upstream.IsTemporary(res.Err):
 		return res.Err
 	default:
+		if res.Why != resolver.Unreadable {
+			giveUp := r.countFailedSearch(c)
+			if !giveUp {
+				return res.Err
+			}
+		}
 		r.timesForgotten.Add(1)
 		retries.Of(r).Unreadable(c)
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",

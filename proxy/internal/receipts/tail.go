@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// maxTailMiB is how much of a log is read for one retry, in MiB. If more lies behind a copy, its
+// maxTailMiB is how much of a log is read for one retry, in MiB. If more than that follows a copy, the retry's
 // records are stored again.
 const maxTailMiB = 64
 

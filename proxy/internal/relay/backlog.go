@@ -45,21 +45,22 @@ func (o *outbox) writeFirstByte(now int64) {
 // probe writes one byte. If the client's kernel refuses it, probe records the disconnect; mu is held.
 func (o *outbox) probe(b []byte, patience time.Duration) {
 	o.written.Add(1)
-	if _, err := o.s.socket.Write(b); err != nil || peer.Refuses(o.s.socket, patience) {
-		o.noteEnd()
+	_, err := o.s.socket.Write(b)
+	if err != nil || peer.Refuses(o.s.socket, patience) {
+		o.noteDisconnect()
 	}
 }
 
-// lookForEnd records the client's disconnect if a backlog hides it. Only one byte of each response
-// can be sent early; mayProbe says whether lookForEnd may use that byte.
-func (o *outbox) lookForEnd(now int64, mayProbe bool) {
+// checkForDisconnect records the client's disconnect if a backlog hides it. Only one byte of each response
+// can be sent early; mayProbe says whether checkForDisconnect may use that byte.
+func (o *outbox) checkForDisconnect(now int64, mayProbe bool) {
 	if o.s.client.Ended.Load() || !o.hasBacklog(now) {
 		return
 	}
 	end, known := o.s.cfg.Neighbour(o.s.socket)
 	switch {
 	case end.Closed || o.s.client.Gone.Load():
-		o.noteEnd()
+		o.noteDisconnect()
 	case !known && mayProbe:
 		o.writeEarlyByte()
 	}

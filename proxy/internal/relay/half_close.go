@@ -35,8 +35,12 @@ func (s *Session) halfClose(cause error) {
 	case !unread && usesAcks0:
 		// A client with acks=0 may never read. Its next write must fail, or that batch would be lost.
 		peer.Reset(s.socket)
-	case !canHalf || half.CloseWrite() != nil:
+	case !canHalf:
 		s.socket.Close()
+	default:
+		if err := half.CloseWrite(); err != nil {
+			s.socket.Close()
+		}
 	}
 	if up := s.up.current(); up != nil {
 		up.Close()
@@ -65,7 +69,8 @@ func (s *Session) linger() {
 	}
 	for until := time.Now().Add(HalfCloseTimeout); s.out.mayHaveUnread() && time.Now().Before(until); {
 		s.socket.SetReadDeadline(time.Now().Add(5 * time.Millisecond))
-		if _, err := io.Copy(io.Discard, s.socket); !errors.Is(err, os.ErrDeadlineExceeded) {
+		_, err := io.Copy(io.Discard, s.socket)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}
 	}
@@ -99,7 +104,14 @@ func (s *Session) finish() {
 	s.mu.Lock()
 	up, onlyAcks0 := s.up.conn, s.up.renewal.usesAcks0 && s.pending.size == 0
 	s.mu.Unlock()
-	if up != nil && (!onlyAcks0 || !peer.EndRequests(up)) {
-		up.Close()
+	if up == nil {
+		return
 	}
+	if onlyAcks0 {
+		halfClosed := peer.EndRequests(up)
+		if halfClosed { // the broker closes the connection after it has read everything
+			return
+		}
+	}
+	up.Close()
 }

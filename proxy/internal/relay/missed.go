@@ -7,13 +7,13 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 )
 
-// noteEnd is called when a client has closed its connection. Its open copies must be recorded before
+// noteDisconnect is called when a client has closed its connection. Its open copies must be recorded before
 // its next request is decided on, on any connection.
-func (o *outbox) noteEnd() {
+func (o *outbox) noteDisconnect() {
 	o.s.client.Gone.Store(true)
 	ended := func() {}
 	if o.s.pipe.ProducerIDs().HadAny() {
-		ended = o.s.pipe.Ending()
+		ended = o.s.pipe.BeginDisconnect()
 	}
 	o.s.cfg.endings.Go(func() {
 		o.recordDisconnect(o.arrived())
@@ -35,19 +35,22 @@ func (o *outbox) lastArrived() int64 {
 	return peer.Last(o.s.socket, written)
 }
 
-// recordDisconnect records, once the connection is over, for which requests the client surely got no
-// success. These are all requests without a response, and those whose response ends after the first
-// arrived bytes. If it is unknown how many bytes arrived, as after a reset, arrived covers everything
-// that was written: the client may have read it.
+// recordDisconnect is called when the connection has ended. It records the requests for which the client
+// surely got no success. arrived is how many bytes the client has received. So these are the requests without
+// a response, and those whose response ends after that many bytes.
+//
+// After a reset, nobody knows how many bytes have arrived. The caller then counts all that were written, since
+// the client may have read them.
 func (o *outbox) recordDisconnect(arrived int64) {
 	if o.s.client.Ended.Load() {
 		return
 	}
-	ended := o.s.pipe.Ending()
+	ended := o.s.pipe.BeginDisconnect()
 	defer ended()
 	o.mu.Lock()
 	o.s.mu.Lock()
-	if o.s.client.Ended.Swap(true) {
+	wasEnded := o.s.client.Ended.Swap(true)
+	if wasEnded {
 		o.s.mu.Unlock()
 		o.mu.Unlock()
 		return

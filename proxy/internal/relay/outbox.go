@@ -15,7 +15,7 @@ type outbox struct {
 	parts     [][]byte   // responses that are buffered but not written yet
 	size      int64      // bytes in parts
 	writer    frame.Writer
-	spent     *pending     // list of answered requests whose memory parts still refers to, newest first
+	toRelease *pending     // list of answered requests whose memory parts still refers to, newest first
 	written   atomic.Int64 // bytes that were given to the kernel, or are about to be
 	taken     atomic.Int64 // how many of those bytes the kernel has accepted; their memory is free
 	wroteAt   atomic.Int64 // when responses were written last
@@ -72,7 +72,7 @@ func (o *outbox) buffer(p *pending, response []byte) {
 	}
 	if o.early && len(response) > 0 {
 		if response[0] != 0 { // a response of 16 MiB or more can't follow the early zero byte
-			o.noteEnd()
+			o.noteDisconnect()
 			peer.Cut(o.s.socket)
 		}
 		o.early, response = false, response[1:]
@@ -91,7 +91,7 @@ func (o *outbox) buffer(p *pending, response []byte) {
 		o.unconfirmedBytes += len(p.Frame)
 		return
 	}
-	p.spent, o.spent = o.spent, p
+	p.next, o.toRelease = o.toRelease, p
 }
 
 // nextResponseAt returns how many bytes come before the next response; mu is held.
@@ -140,14 +140,14 @@ func (o *outbox) flush() {
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0
-	spent := o.spent
-	o.spent = nil
+	toRelease := o.toRelease
+	o.toRelease = nil
 	o.s.mu.Lock()
 	o.countUnconfirmed()
-	ask := o.remembers(2*MaxUnconfirmed, 2*maxUnconfirmedBytes)
+	ask := o.hasMoreUnconfirmedThan(2*MaxUnconfirmed, 2*maxUnconfirmedBytes)
 	o.s.mu.Unlock()
 	o.mu.Unlock()
-	o.s.releaseAll(spent)
+	o.s.releaseAll(toRelease)
 	if err != nil {
 		// The broker's responses are still read, since they say what is stored. The client's requests are
 		// still read, too: without Oncegate, the broker may have stored them by now.
@@ -169,9 +169,9 @@ func (o *outbox) journalResponses() {
 	}
 }
 
-// remembers reports whether unconfirmed holds more than the given requests or bytes; the session's
+// hasMoreUnconfirmedThan reports whether unconfirmed holds more than the given requests or bytes; the session's
 // mu is held.
-func (o *outbox) remembers(requests, bytes int) bool {
+func (o *outbox) hasMoreUnconfirmedThan(requests, bytes int) bool {
 	return o.unconfirmed.size > requests || o.unconfirmedBytes > bytes
 }
 
@@ -179,7 +179,7 @@ func (o *outbox) remembers(requests, bytes int) bool {
 // together have used half of their share.
 func (o *outbox) forgetIfMany() {
 	o.s.mu.Lock()
-	many := o.remembers(MaxUnconfirmed, maxUnconfirmedBytes) || o.s.cfg.remembered.Load() > o.s.cfg.Budget.Size()/UnconfirmedShare/2
+	many := o.hasMoreUnconfirmedThan(MaxUnconfirmed, maxUnconfirmedBytes) || o.s.cfg.remembered.Load() > o.s.cfg.Budget.Size()/UnconfirmedShare/2
 	o.s.mu.Unlock()
 	if many {
 		o.forgetArrived()
@@ -203,11 +203,11 @@ func (o *outbox) releaseDelivered(upTo int64) {
 	for o.unconfirmed.size > 0 && o.unconfirmed.at(0).end() <= upTo {
 		p := o.unconfirmed.pop()
 		o.unconfirmedBytes -= len(p.Frame)
-		p.spent, list = list, p
+		p.next, list = list, p
 	}
 	o.countUnconfirmed()
 	o.s.mu.Unlock()
-	for p := list; p != nil; p = p.spent {
+	for p := list; p != nil; p = p.next {
 		o.s.pipe.Delivered(&p.Request)
 	}
 	o.s.releaseAll(list)

@@ -19,16 +19,20 @@ func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *f
 		return err
 	}
 	if !wantsResponse && s.pipe.IsOld() {
-		if rest := s.pipe.PassOld(request); rest != nil {
+		rest := s.pipe.PassOld(request)
+		if rest != nil {
 			r.forward(nil, rest)
 		}
 		r.flushAndRelease(cost)
 		return nil
 	}
-	if !wantsResponse && s.pipe.Pass(len(request)) {
-		r.forward(nil, request)
-		r.flushAndRelease(cost)
-		return nil
+	if !wantsResponse {
+		isUnchanged := s.pipe.Pass(len(request))
+		if isUnchanged {
+			r.forward(nil, request)
+			r.flushAndRelease(cost)
+			return nil
+		}
 	}
 	cost, err = r.reserveProduce(len(request), cost)
 	if err != nil {
@@ -76,7 +80,7 @@ func (r *requestReader) forwardProduce(p *pending) error {
 	s := r.s
 	s.mu.Lock()
 	if s.client.Ended.Load() { // a retry that comes after Queueing must wait until p's copies are open
-		ended := s.pipe.Ending()
+		ended := s.pipe.BeginDisconnect()
 		defer ended()
 	}
 	if err := s.pipe.Queueing(&p.Request); err != nil {

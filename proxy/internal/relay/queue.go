@@ -34,7 +34,7 @@ type pending struct {
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
 	internal chan<- []byte
 	upTo     int64    // position in the client's byte stream at which its response ends
-	spent    *pending // the next one in a list of requests to release
+	next     *pending // the next one in a list of requests to release
 }
 
 // allocPending returns a pending request that has room for one batch and one stamp. That takes one
@@ -117,7 +117,7 @@ func (s *Session) release(p *pending) {
 func (s *Session) releaseAll(list *pending) {
 	for list != nil {
 		p := list
-		list = p.spent
+		list = p.next
 		s.release(p)
 	}
 }

@@ -44,8 +44,8 @@ type renewal struct {
 	replaced chan struct{}
 }
 
-// adopt makes up the session's upstream connection. ends is when its authentication expires, or zero
-// if it never does; mu and the session's mu are held.
+// adopt sets the session's upstream connection to up. ends is when its authentication expires, or zero if it
+// never does; mu and the session's mu are held.
 func (u *uplink) adopt(up net.Conn, ends time.Time) {
 	if u.conn != up {
 		u.s.client.Uplinks.Add(1)
@@ -72,7 +72,11 @@ func (u *uplink) adopt(up net.Conn, ends time.Time) {
 
 // cancelRenewal stops the timer; the session's mu is held.
 func (u *uplink) cancelRenewal() {
-	if t := u.renewal.timer; t != nil && t.Stop() {
+	if u.renewal.timer == nil {
+		return
+	}
+	stopped := u.renewal.timer.Stop()
+	if stopped {
 		u.renewal.running.Done()
 	}
 	u.renewal.timer = nil
@@ -104,11 +108,13 @@ func (u *uplink) renew(old net.Conn, ends time.Time) {
 		if attempt == 0 {
 			u.s.client.Log().Warn("the authentication of an upstream connection ends soon, but opening a new connection failed; trying again", zap.Time("ends", ends), zap.Error(err))
 		}
-		if !u.pause(attempt+1, ends) {
+		inTime := u.pause(attempt+1, ends)
+		if !inTime {
 			return
 		}
 	}
-	if !u.replace(old, up, until) {
+	replaced := u.replace(old, up, until)
+	if !replaced {
 		up.Close()
 	}
 }
@@ -120,11 +126,11 @@ func (u *uplink) replace(old, up net.Conn, until time.Time) bool {
 	u.mu.Lock() // so that nothing is sent meanwhile
 	defer u.mu.Unlock()
 	u.s.mu.Lock()
-	if u.conn == old && u.renewal.broken != old && u.awaitsWritten() {
+	if u.conn == old && u.renewal.broken != old && u.hasInFlight() {
 		u.awaitQuiet()
 	}
 	defer u.s.mu.Unlock()
-	if u.conn != old || u.s.client.Ctx.Err() != nil || u.awaitsWritten() || !u.s.client.SameCluster() {
+	if u.conn != old || u.s.client.Ctx.Err() != nil || u.hasInFlight() || !u.s.client.SameCluster() {
 		return false
 	}
 	if u.renewal.usesAcks0 {
@@ -170,9 +176,9 @@ func (u *uplink) awaitHandled(old net.Conn) {
 	}
 }
 
-// awaitsWritten reports whether a request that was written upstream has no response yet; mu is
+// hasInFlight reports whether a request that was written upstream has no response yet; the session's mu is
 // held.
-func (u *uplink) awaitsWritten() bool {
+func (u *uplink) hasInFlight() bool {
 	for range u.written() {
 		return true
 	}
@@ -181,7 +187,7 @@ func (u *uplink) awaitsWritten() bool {
 
 // noteQuiet wakes a renewal that waits until everything is answered; the session's mu is held.
 func (u *uplink) noteQuiet() {
-	if u.renewal.quiet != nil && !u.awaitsWritten() {
+	if u.renewal.quiet != nil && !u.hasInFlight() {
 		close(u.renewal.quiet)
 		u.renewal.quiet = nil
 	}

@@ -12,74 +12,76 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// resume repairs up, a broken upstream connection. It connects again and sends every
-// unanswered request again, in order, with the same producer id, epoch and sequence. So the
-// broker appends only what it doesn't have yet. The client notices only a delay. If the
-// connection can't be repaired, resume returns false, and the session has to end.
-func (a *responseReader) resume(up net.Conn, cause error) bool {
+// repair replaces up, a broken upstream connection. It connects again, and sends every unanswered request
+// again, in order and with the same producer id, epoch and sequence number. So the broker appends only what it
+// doesn't have yet, and the client notices only a delay. If that is not possible, repair returns false, and
+// the session has to end.
+func (r *responseReader) repair(up net.Conn, cause error) bool {
 	var bad *step.ProtocolError
 	if errors.As(cause, &bad) {
-		a.s.client.Log().Error("closed a connection: "+bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
+		r.s.client.Log().Error("closed a connection: "+bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
 		return false
 	}
-	if !a.s.up.lockBroken(up) {
-		return a.s.client.Ctx.Err() == nil
+	locked := r.s.up.lockBroken(up)
+	if !locked {
+		return r.s.client.Ctx.Err() == nil
 	}
-	defer a.s.up.mu.Unlock()
+	defer r.s.up.mu.Unlock()
 	up.Close()
-	if a.s.client.Ctx.Err() != nil {
+	if r.s.client.Ctx.Err() != nil {
 		return false
 	}
 	// The broker's log may have changed.
-	a.s.client.Endpoint.LeadershipDoubtful()
-	deadline, ok := a.s.up.resumable()
+	r.s.client.Endpoint.NewGeneration()
+	deadline, ok := r.s.up.mayResend()
 	if !ok {
 		return false
 	}
-	a.s.client.Log().Info("the upstream connection broke; sending its unanswered requests again", zap.Error(cause))
-	a.s.cfg.Stats.Reconnects.Add(1)
-	for ; ; a.resumed++ {
-		if !a.s.up.pause(a.resumed, deadline) {
-			if a.s.client.Ctx.Err() != nil {
+	r.s.client.Log().Info("the upstream connection broke; sending its unanswered requests again", zap.Error(cause))
+	r.s.cfg.Stats.Reconnects.Add(1)
+	for ; ; r.repairAttempts++ {
+		inTime := r.s.up.pause(r.repairAttempts, deadline)
+		if !inTime {
+			if r.s.client.Ctx.Err() != nil {
 				return false
 			}
-			a.s.cfg.Stats.GaveUp.Add(1)
-			a.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", a.s.cfg.GiveUp))
-			a.failAll(wire.RequestTimedOut)
+			r.s.cfg.Stats.GaveUp.Add(1)
+			r.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", r.s.cfg.GiveUp))
+			r.failAll(wire.RequestTimedOut)
 			return false
 		}
-		ctx, cancel := context.WithDeadline(a.s.client.Ctx, deadline)
-		up, ends, err := a.s.client.Endpoint.Dial(ctx)
+		ctx, cancel := context.WithDeadline(r.s.client.Ctx, deadline)
+		up, ends, err := r.s.client.Endpoint.Dial(ctx)
 		cancel()
 		switch {
-		case err == nil && !a.s.client.SameCluster():
+		case err == nil && !r.s.client.SameCluster():
 			up.Close()
-			a.failAll(wire.NotLeaderOrFollower)
+			r.failAll(wire.NotLeaderOrFollower)
 			return false
 		case err == nil:
-			err = a.s.up.sendAgain(up, ends)
+			err = r.s.up.sendAgain(up, ends)
 			if err == nil {
-				a.resumed++ // counts as a failed attempt until the broker answers
+				r.repairAttempts++ // counts as a failed attempt until the broker answers
 				return true
 			}
 			up.Close()
 			if err == errClientGone {
 				return false
 			}
-		case a.s.pipe.LeaderMoved():
-			a.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
-			a.failAll(wire.NotLeaderOrFollower)
+		case r.s.pipe.LeaderMoved():
+			r.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
+			r.failAll(wire.NotLeaderOrFollower)
 			return false
 		}
-		a.s.client.Log().Debug("sending again failed", zap.Int("attempt", a.resumed), zap.Error(err))
+		r.s.client.Log().Debug("sending again failed", zap.Int("attempt", r.repairAttempts), zap.Error(err))
 	}
 }
 
-// resumable reports whether all unanswered requests may be sent again, and returns the deadline for that.
+// mayResend reports whether all unanswered requests may be sent again, and returns the deadline for that.
 //
 // They may not be sent again if isAbandoned is true, or if Oncegate has no login for a new connection. The same
 // holds if the broker may have refused a batch with acks=0: a closed connection is the client's only sign of that.
-func (u *uplink) resumable() (deadline time.Time, ok bool) {
+func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
 	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.writesForAcks0 {
@@ -165,20 +167,20 @@ func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
 
 // failAll answers the Produce requests at the head of the queue with a retriable error. It stops at the
 // first request for which the pipeline does not allow that.
-func (a *responseReader) failAll(code int16) {
+func (r *responseReader) failAll(code int16) {
 	for {
-		a.s.mu.Lock()
-		if a.s.pending.size == 0 || a.s.pending.at(0).handling != handleProduce {
-			a.s.mu.Unlock()
+		r.s.mu.Lock()
+		if r.s.pending.size == 0 || r.s.pending.at(0).handling != handleProduce {
+			r.s.mu.Unlock()
 			break
 		}
-		p := a.s.pending.at(0)
-		a.s.mu.Unlock()
-		response := a.s.pipe.GiveUp(&p.Request, code)
+		p := r.s.pending.at(0)
+		r.s.mu.Unlock()
+		response := r.s.pipe.GiveUp(&p.Request, code)
 		if response == nil {
 			break
 		}
-		a.s.out.emit(response)
+		r.s.out.emit(response)
 	}
-	a.s.out.flush()
+	r.s.out.flush()
 }

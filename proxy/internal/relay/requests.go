@@ -22,7 +22,7 @@ type requestReader struct {
 	stop   stopping
 	writer coalesce.Writer
 
-	joined     bool // the pipeline knows the client under its present name
+	registered bool // Pipeline.Register was called for the client's current user and client id
 	localReady bool // a local response may be at the head of the queue
 }
 
@@ -31,7 +31,7 @@ func (r *requestReader) read() error {
 	defer r.s.memory.Done()
 	for {
 		r.s.memory.Done()
-		if err := r.awaitRoom(); err != nil {
+		if err := r.awaitQueueSpace(); err != nil {
 			return err
 		}
 		if r.stop.whenCaughtUp && !r.in.HasMore() {
@@ -95,8 +95,8 @@ func (r *requestReader) noteServing() {
 // reads no responses would use up the memory.
 const maxPending = 1024
 
-// awaitRoom waits while too many requests are unanswered. It runs before each request.
-func (r *requestReader) awaitRoom() error {
+// awaitQueueSpace waits while too many requests are unanswered. It runs before each request.
+func (r *requestReader) awaitQueueSpace() error {
 	for {
 		r.s.mu.Lock()
 		full := r.s.pending.size >= maxPending
@@ -117,7 +117,7 @@ var errGaveUp = errors.New("waited too long")
 
 // await waits until the session is woken, changed is closed, or giveUp fires.
 func (r *requestReader) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
-	r.block()
+	r.flushBeforeWait()
 	select {
 	case <-r.s.wake:
 		return nil
@@ -130,7 +130,8 @@ func (r *requestReader) await(changed <-chan struct{}, giveUp <-chan time.Time) 
 	}
 }
 
-// route decides by the api key what to do with a request. It releases cost, now or later.
+// route decides by the api key what to do with a request. cost is the memory that the request holds of the
+// budget. route releases it, now or after the response.
 func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error {
 	h, err := wire.ParseRequestHeader(request[frame.LengthPrefix:])
 	if err != nil {
@@ -205,18 +206,18 @@ func (r *requestReader) routeToken(request []byte) error {
 
 // setName remembers the client id of a request.
 func (r *requestReader) setName(clientID []byte) {
-	if name := login.Shorten(clientID); !r.joined || r.s.client.Name() != string(name) {
-		r.s.pipe.Leave()
+	if name := login.Shorten(clientID); !r.registered || r.s.client.Name() != string(name) {
+		r.s.pipe.Unregister()
 		r.s.client.SetName(string(name))
-		r.s.pipe.Join()
-		r.joined = true
+		r.s.pipe.Register()
+		r.registered = true
 	}
 }
 
 // setUser records which user the client is.
 func (r *requestReader) setUser(user string) {
-	r.s.pipe.Leave()
-	r.s.client.User, r.joined = user, false
+	r.s.pipe.Unregister()
+	r.s.client.User, r.registered = user, false
 	r.s.client.SetName(r.s.client.Name())
 }
 
@@ -247,8 +248,8 @@ func (r *requestReader) flush() {
 	}
 }
 
-// block sets Client.Blocked and flushes. It runs before a wait for something other than the client.
-func (r *requestReader) block() {
+// flushBeforeWait sets Client.Blocked and flushes. It runs before a wait for something other than the client.
+func (r *requestReader) flushBeforeWait() {
 	r.s.client.Blocked = true
 	r.flush()
 }
@@ -284,7 +285,7 @@ func (r *requestReader) roundTrip(req kmsg.Request) (await func() ([]byte, error
 	p.keep(request, nil, 0)
 	r.forward(p, request)
 	return func() ([]byte, error) {
-		r.block()
+		r.flushBeforeWait()
 		select {
 		case a := <-response:
 			return a, nil

@@ -18,9 +18,9 @@ import (
 // responseReader is the half of a session that reads the broker's responses. Only its own goroutine, the
 // response goroutine, uses its fields.
 type responseReader struct {
-	s       *Session
-	resumed int   // attempts to repair the upstream connection since its last response
-	held    int64 // memory that buffered responses hold; see waitForRoom
+	s              *Session
+	repairAttempts int   // attempts to repair the upstream connection since its last response
+	held           int64 // memory that buffered responses hold; see waitForRoom
 }
 
 // errPartialResponse ends a session whose client got only a part of a response.
@@ -28,17 +28,22 @@ var errPartialResponse = errors.New("the client got only a part of an answer")
 
 // read handles the broker's responses until both sides are done. It may use several upstream
 // connections, one after the other.
-func (a *responseReader) read() {
-	defer close(a.s.up.done)
+func (r *responseReader) read() {
+	defer close(r.s.up.done)
 	for {
-		up := a.s.up.current()
-		f := frame.New(up, math.MaxInt32, 0, a.flushHeld)
-		f.Short = a.tokenAwaited
-		err := a.readFrom(f)
-		a.flushHeld()
+		up := r.s.up.current()
+		f := frame.New(up, math.MaxInt32, 0, r.flushHeld)
+		f.Short = r.tokenAwaited
+		err := r.readFrom(f)
+		r.flushHeld()
 		f.Drop()
-		if err == errPartialResponse || err == step.ErrCopyRefused || !a.resume(up, err) {
-			a.s.halfClose(err)
+		if err == errPartialResponse || err == step.ErrCopyRefused {
+			r.s.halfClose(err)
+			return
+		}
+		repaired := r.repair(up, err)
+		if !repaired {
+			r.s.halfClose(err)
 			return
 		}
 	}
@@ -49,13 +54,13 @@ func (a *responseReader) read() {
 const maxBufferedResponse = 256 << 20
 
 // readFrom handles the responses of one upstream connection.
-func (a *responseReader) readFrom(f *frame.Reader) error {
+func (r *responseReader) readFrom(f *frame.Reader) error {
 	for {
 		size, err := f.Head()
 		if err != nil {
 			return err
 		}
-		p, err := a.matchRequest(f.Word(size))
+		p, err := r.matchRequest(f.Word(size))
 		if err != nil {
 			return err
 		}
@@ -66,49 +71,50 @@ func (a *responseReader) readFrom(f *frame.Reader) error {
 			}
 			continue
 		case p.handling == handlePass && size > frame.ReadChunk:
-			err = a.streamResponse(f, size)
+			err = r.streamResponse(f, size)
 		case size > maxBufferedResponse:
 			err = &step.ProtocolError{Fault: fmt.Sprintf("the broker announces an answer of %d bytes to %s, but Oncegate has to hold it in memory and accepts at most %d", size, kmsg.NameForKey(p.key), maxBufferedResponse)}
 		default:
-			err = a.bufferedResponse(f, p, size)
+			err = r.bufferedResponse(f, p, size)
 		}
 		if err != nil {
 			return err
 		}
-		a.resumed = 0
-		if a.drained() {
-			a.s.finish()
+		r.repairAttempts = 0
+		isFinished := r.afterResponse()
+		if isFinished {
+			r.s.finish()
 		}
 	}
 }
 
 // tokenAwaited reports whether the next response from the broker is a SASL token without a Kafka header.
-func (a *responseReader) tokenAwaited() bool {
-	a.s.mu.Lock()
-	defer a.s.mu.Unlock()
-	return a.s.pending.size > 0 && a.s.pending.at(0).handling == handleToken
+func (r *responseReader) tokenAwaited() bool {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	return r.s.pending.size > 0 && r.s.pending.at(0).handling == handleToken
 }
 
 // matchRequest returns the request that the next response belongs to. Responses come in the order of
 // the requests, and the correlation id confirms it. It returns nil for a response to a request with
 // acks=0. Kafka sends no such response, but some other services do.
-func (a *responseReader) matchRequest(correlationID int32) (*pending, error) {
-	a.s.mu.Lock()
-	a.s.responseCount++
-	if a.s.pending.size > 0 && a.s.pending.at(0).handling == handleLocal {
+func (r *responseReader) matchRequest(correlationID int32) (*pending, error) {
+	r.s.mu.Lock()
+	r.s.responseCount++
+	if r.s.pending.size > 0 && r.s.pending.at(0).handling == handleLocal {
 		// A local response has to go first. The request goroutine may not have written it yet.
-		a.s.mu.Unlock()
-		a.s.out.emitReady()
-		a.s.mu.Lock()
+		r.s.mu.Unlock()
+		r.s.out.emitReady()
+		r.s.mu.Lock()
 	}
-	defer a.s.mu.Unlock()
-	if a.s.pending.size == 0 {
-		if a.s.up.lastIsAcks0 {
+	defer r.s.mu.Unlock()
+	if r.s.pending.size == 0 {
+		if r.s.up.lastIsAcks0 {
 			return nil, nil
 		}
 		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
 	}
-	p := a.s.pending.at(0)
+	p := r.s.pending.at(0)
 	if p.correlationID != correlationID && p.handling != handleToken {
 		if p.afterAcks0 {
 			return nil, nil
@@ -118,38 +124,38 @@ func (a *responseReader) matchRequest(correlationID int32) (*pending, error) {
 	return p, nil
 }
 
-// drained wakes a renewal that waits for the last response. It reports whether the session is finished.
-func (a *responseReader) drained() bool {
-	a.s.mu.Lock()
-	defer a.s.mu.Unlock()
-	a.s.up.noteQuiet()
-	return a.s.isFinished()
+// afterResponse wakes a renewal that waits for the last response. It reports whether the session is finished.
+func (r *responseReader) afterResponse() bool {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.s.up.noteQuiet()
+	return r.s.isFinished()
 }
 
 // bufferedResponse reads the whole response to p into memory, handles it, and queues it for the client.
-func (a *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int) error {
+func (r *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int) error {
 	room := int64(0)
 	if p.handling == handleRewrite {
 		var err error
-		room, err = a.waitForRoom(size)
+		room, err = r.waitForRoom(size)
 		if err != nil {
 			return err
 		}
 	}
 	response, _, err := f.Whole(size)
-	a.noteRoom(room)
+	r.noteRoom(room)
 	if err != nil {
 		return err
 	}
-	a.s.watch.Answer(a.s.cfg.Clock, &p.Request)
+	r.s.watch.Answer(r.s.cfg.Clock, &p.Request)
 	switch p.handling {
 	case handleProduce:
-		response, err = a.s.pipe.Settle(&p.Request, response)
+		response, err = r.s.pipe.Settle(&p.Request, response)
 	case handleRewrite:
-		response, err = a.s.rewrite(p.key, p.Version, response)
+		response, err = r.s.rewrite(p.key, p.Version, response)
 	case handleInternal:
 		if p.key == int16(kmsg.Produce) && wire.CarriesAddresses(p.key, p.Version) { // the client may get a part of it
-			response, err = a.s.rewriteProduced(p.Version, response)
+			response, err = r.s.rewriteProduced(p.Version, response)
 		}
 		if err == nil {
 			p.internal <- bytes.Clone(response[frame.LengthPrefix:])
@@ -158,33 +164,33 @@ func (a *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int)
 	if err != nil {
 		return err
 	}
-	a.s.out.emit(response)
+	r.s.out.emit(response)
 	return nil
 }
 
 // streamResponse forwards a large response without holding it in memory.
-func (a *responseReader) streamResponse(f *frame.Reader, size int) error {
-	a.s.out.flush()
+func (r *responseReader) streamResponse(f *frame.Reader, size int) error {
+	r.s.out.flush()
 	// While this waits for a slow client, nobody notices if the broker closes the connection.
-	a.s.client.Endpoint.Disconnected()
-	defer a.s.client.Endpoint.Connected()
-	a.s.out.mu.Lock()
-	var to io.Writer = a.s.socket
-	if a.s.client.Gone.Load() {
+	r.s.client.Endpoint.Disconnected()
+	defer r.s.client.Endpoint.Connected()
+	r.s.out.mu.Lock()
+	var to io.Writer = r.s.socket
+	if r.s.client.Gone.Load() {
 		to = io.Discard
 	}
-	a.s.out.written.Add(int64(frame.LengthPrefix + size))
-	a.s.out.streaming.Store(true)
+	r.s.out.written.Add(int64(frame.LengthPrefix + size))
+	r.s.out.streaming.Store(true)
 	err := f.Stream(to, size)
-	a.s.out.streaming.Store(false)
-	a.s.out.taken.Store(a.s.out.written.Load())
-	a.s.out.mu.Unlock()
+	r.s.out.streaming.Store(false)
+	r.s.out.taken.Store(r.s.out.written.Load())
+	r.s.out.mu.Unlock()
 	if err != nil {
 		// The client has a part of a response, and nothing can complete it. Usually the client
 		// itself has closed the connection.
-		a.s.client.Log().Debug("the client got only a part of a large answer", zap.Error(err))
+		r.s.client.Log().Debug("the client got only a part of a large answer", zap.Error(err))
 		return errPartialResponse
 	}
-	a.s.out.emit(nil)
+	r.s.out.emit(nil)
 	return nil
 }

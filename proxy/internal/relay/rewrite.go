@@ -33,13 +33,13 @@ func (s *Session) rewrite(key, version int16, response []byte) (_ []byte, err er
 // need not ask for them before the client's first batch.
 func (s *Session) learnVersions(version int16, body []byte) {
 	e := s.client.Endpoint
-	leader, known := e.Leader(), e.Versions.Load()
-	if known != nil && known.Leader == leader {
+	generation, known := e.Generation(), e.Versions.Load()
+	if known != nil && known.Generation == generation {
 		return
 	}
 	resp, err := wire.DecodeResponse(int16(kmsg.ApiVersions), version, body)
 	if versions, ok := resp.(*kmsg.ApiVersionsResponse); ok && err == nil && versions.ErrorCode == wire.None {
-		e.NoteVersions(leader, versions)
+		e.NoteVersions(generation, versions)
 	}
 }
 

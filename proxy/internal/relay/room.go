@@ -23,36 +23,36 @@ func NewRoom(memoryBudget int64) *budget.Budget { return budget.New(memoryBudget
 
 // waitForRoom waits for the room that a response of size bytes and its rewritten copy need.
 // Small responses need none.
-func (a *responseReader) waitForRoom(size int) (taken int64, err error) {
+func (r *responseReader) waitForRoom(size int) (taken int64, err error) {
 	if size <= maxSmallResponse {
 		return 0, nil
 	}
-	room := a.s.cfg.Room
+	room := r.s.cfg.Room
 	taken = min(2*int64(size), room.Size())
 	if room.TryAcquire(taken, nil) {
 		return taken, nil
 	}
-	a.flushHeld() // a response goroutine that waits must hold no room itself
-	a.s.awaitsRoom.Store(true)
-	defer a.s.awaitsRoom.Store(false)
-	return taken, room.Acquire(a.s.client.Ctx, taken, nil, nil)
+	r.flushHeld() // a response goroutine that waits must hold no room itself
+	r.s.awaitsRoom.Store(true)
+	defer r.s.awaitsRoom.Store(false)
+	return taken, room.Acquire(r.s.client.Ctx, taken, nil, nil)
 }
 
 // noteRoom records that a response has arrived that takes room.
-func (a *responseReader) noteRoom(taken int64) {
-	if taken > 0 && a.held == 0 {
-		a.s.heldSince.Store(a.s.cfg.Clock.Now())
+func (r *responseReader) noteRoom(taken int64) {
+	if taken > 0 && r.held == 0 {
+		r.s.heldSince.Store(r.s.cfg.Clock.Now())
 	}
-	a.held += taken
+	r.held += taken
 }
 
 // flushHeld writes the buffered responses, and gives their room back.
-func (a *responseReader) flushHeld() {
-	a.s.out.flush()
-	if a.held > 0 {
-		a.s.cfg.Room.Release(a.held, nil)
-		a.held = 0
-		a.s.heldSince.Store(0)
+func (r *responseReader) flushHeld() {
+	r.s.out.flush()
+	if r.held > 0 {
+		r.s.cfg.Room.Release(r.held, nil)
+		r.held = 0
+		r.s.heldSince.Store(0)
 	}
 }
 

@@ -107,7 +107,7 @@ func (s *Session) Run() {
 	s.cfg.Clients.Add(&s.client)
 	defer s.cfg.Clients.Remove(&s.client)
 	// The request goroutine can't see the client's end while it waits for a broker.
-	s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteEnd)
+	s.unwatch = s.cfg.Ends.Add(s.socket, s.out.noteDisconnect)
 	err := s.reader.read()
 	if s.halfClosing.Load() {
 		err = frame.ErrStopped
@@ -116,7 +116,7 @@ func (s *Session) Run() {
 		}
 	}
 	s.logEnd(err)
-	if isEnd(err) {
+	if isDisconnect(err) {
 		s.out.recordDisconnect(s.out.arrived())
 	}
 	s.reader.flush()
@@ -149,9 +149,9 @@ func (s *Session) Kill() {
 	}
 }
 
-// isEnd reports whether reading from a client ended because the client closed the connection,
+// isDisconnect reports whether reading from a client ended because the client closed the connection,
 // or because it broke.
-func isEnd(err error) bool {
+func isDisconnect(err error) bool {
 	var bad *frame.Error
 	return err != frame.ErrStopped && err != login.ErrRefused && !errors.As(err, &bad)
 }
@@ -191,10 +191,10 @@ func (s *Session) tearDown() {
 		s.release(p)
 	}
 	s.out.mu.Lock()
-	spent := s.out.spent
-	s.out.spent = nil
+	toRelease := s.out.toRelease
+	s.out.toRelease = nil
 	s.out.mu.Unlock()
-	s.releaseAll(spent)
+	s.releaseAll(toRelease)
 	s.pipe.Close()
 	s.reader.in.Drop()
 }

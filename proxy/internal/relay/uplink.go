@@ -58,7 +58,7 @@ func (u *uplink) flush() {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.connectOnce() != nil {
+	if err := u.connectOnce(); err != nil {
 		return
 	}
 	u.s.mu.Lock()
@@ -97,7 +97,8 @@ func (u *uplink) connectOnce() error {
 	}
 	if u.s.client.Ctx.Err() == nil {
 		level := zap.WarnLevel
-		if u.s.client.Endpoint.Away.Swap(true) {
+		wasLogged := u.s.client.Endpoint.Unreachable.Swap(true)
+		if wasLogged {
 			level = zap.DebugLevel // clients try again all the time
 		}
 		u.s.client.Log().Log(level, "can't connect to the broker; closed the client's connection", zap.Error(err))
@@ -127,8 +128,8 @@ func (u *uplink) connect() error {
 	u.adopt(up, ends)
 	u.s.mu.Unlock()
 	u.done = make(chan struct{})
-	a := &responseReader{s: u.s}
-	go a.read()
+	responses := &responseReader{s: u.s}
+	go responses.read()
 	return nil
 }
 

@@ -1,11 +1,11 @@
 package relay
 
 // Watch must be called once a second. It closes connections that are idle or block others, and frees the
-// memory of answered requests. scarce says whether others wait for Config.Budget, and crowded says the
-// same for Config.Room.
-func (s *Session) Watch(now int64, scarce, crowded bool) {
-	s.watchBroker(now, scarce)
-	s.watchClient(now, crowded)
+// memory of answered requests. budgetAwaited says whether other sessions wait for Config.Budget, and
+// roomAwaited says the same for Config.Room.
+func (s *Session) Watch(now int64, budgetAwaited, roomAwaited bool) {
+	s.watchBroker(now, budgetAwaited)
+	s.watchClient(now, roomAwaited)
 	s.pace.Watch(s.socket, now)
 }
 
@@ -20,7 +20,7 @@ type silence struct {
 //
 // While the client waits, Oncegate waits, too. The broker may be slow, or may throttle the client,
 // and only the client knows how long that may take.
-func (s *Session) watchBroker(now int64, scarce bool) {
+func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 	limit := now - int64(s.cfg.GiveUp)
 	s.mu.Lock()
 	ending := s.isFinished() // only the end of the connection is missing; see peer.EndRequests
@@ -29,21 +29,25 @@ func (s *Session) watchBroker(now int64, scarce bool) {
 	}
 	silent := s.silence.since < limit
 	old := s.pending.size > 0 && s.pending.at(0).Since < limit
-	over, crowds := s.inputDone, scarce && silent && s.holdsMemory(limit)
-	owes := ending || old && (over || s.pending.at(0).answeredAtOnce())
+	inputDone := s.inputDone
+	blocksOthers := budgetAwaited && silent && s.holdsMemory(limit)
+	isOverdue := ending || (old && (inputDone || s.pending.at(0).answeredAtOnce()))
 	up := s.up.conn
 	s.mu.Unlock()
 	if !silent {
 		return
 	}
-	s.out.lookForEnd(now, false)
+	s.out.checkForDisconnect(now, false)
 	switch {
-	case crowds && (!owes || s.up.gaveUp.Load()):
+	case blocksOthers && (!isOverdue || s.up.gaveUp.Load()):
 		// A client that reads no responses must not hold memory that others wait for. Closing its
 		// upstream connection doesn't end such a session.
 		s.Kill()
-	case owes && (over || crowds || s.client.Gone.Load()) && up != nil && s.up.gaveUp.CompareAndSwap(false, true):
-		up.Close()
+	case isOverdue && up != nil && (inputDone || blocksOthers || s.client.Gone.Load()):
+		hadGivenUp := s.up.gaveUp.Swap(true)
+		if !hadGivenUp {
+			up.Close()
+		}
 	}
 }
 
@@ -58,14 +62,14 @@ func (s *Session) holdsMemory(before int64) bool {
 	return false
 }
 
-// watchClient closes a client's connection that is idle. If others wait for the room that its
-// responses take (crowded), it also closes one that reads nothing.
-func (s *Session) watchClient(now int64, crowded bool) {
+// watchClient closes a client's connection that is idle. If roomAwaited is set, it also closes a connection
+// whose client leaves large responses unread.
+func (s *Session) watchClient(now int64, roomAwaited bool) {
 	s.mu.Lock()
 	idle, unconfirmed := s.isIdle(now), s.out.unconfirmed.size
 	s.mu.Unlock()
 	switch {
-	case crowded && s.readsNothing(now):
+	case roomAwaited && s.readsNothing(now):
 		s.Kill()
 	case idle && s.idledOut: // it was stopped before, but does not read its responses
 		s.Kill()

@@ -14,38 +14,43 @@ import (
 	"github.com/oncegate/oncegate/internal/resolver"
 )
 
-// Job is a task, and what its steps need.
+// Job is a resolver's task, together with what its steps need.
 type Job struct {
 	resolver.Task
 	Log    kafkalog.PartitionLog
 	Search kafkalog.Search // names the slot; the resolver sets From and Reach
-	Batch  []byte          // with the slot's stamp
-	Until  time.Time       // no write is repeated after it; zero for the end of the context
+	Batch  []byte          // the batch to write; it has the slot's stamp
+	Until  time.Time       // no write is repeated after this time; if it is zero, only the context limits them
 
-	Join    func(context.Context) (open bool, err error)                   // needed if the task Joins
-	MayRead func(ctx context.Context, offset int64) (bool, error)          // needed if it is Limited
-	Wrote   func(a kafkalog.Appended, m produceerr.Meaning, failure error) // is told of each write; it may be nil
+	Join    func(context.Context) (open bool, err error)                   // required if Task.Joins is set
+	MayRead func(ctx context.Context, offset int64) (bool, error)          // required if Task.Limited is set
+	Wrote   func(a kafkalog.Appended, m produceerr.Meaning, failure error) // called after each write; may be nil
 }
 
-// Result is the end of a job.
+// Result is the result of a job.
 type Result struct {
 	resolver.Result
 	Held     []byte            // the slot's batch, if the outcome is Holds
 	Appended kafkalog.Appended // the last write
-	Err      error             // of the last step
+	Err      error             // the error of the last step
 }
 
-// Run works on a job until it has a result.
+// Run carries out a job's steps until the resolver has a result.
 func Run(ctx context.Context, job Job) (res Result) {
 	r := resolver.New(job.Task)
 	var pauses backoff.Pauses
 	for step := r.Next(); step.Kind != resolver.Done; step = r.Next() {
-		switch {
-		case step.Pause && !pauses.Wait(ctx, job.Until):
-			r.GiveUp()
-		case step.Kind == resolver.Append:
+		if step.Pause {
+			inTime := pauses.Wait(ctx, job.Until)
+			if !inTime {
+				r.GiveUp()
+				continue
+			}
+		}
+		switch step.Kind {
+		case resolver.Append:
 			res.Appended, res.Err = job.append(ctx, &r)
-		case step.Kind == resolver.Find:
+		case resolver.Find:
 			res.Held, res.Err = job.find(ctx, &r, step)
 		default:
 			res.Err = job.ask(ctx, &r, step.Kind)

@@ -6,9 +6,9 @@ import "sync"
 type Clock uint8
 
 const (
-	UnknownClock Clock = iota
-	Producers          // CreateTime
-	Brokers            // LogAppendTime
+	UnknownClock  Clock = iota
+	CreateTime          // the producers set the timestamps
+	LogAppendTime       // the brokers set them
 )
 
 // Log holds what brokers have reported about a partition's log. Oncegate uses it in the responses that
@@ -17,7 +17,7 @@ type Log struct {
 	Start   int64  // the offset of its first record; −1 if unknown
 	StartAt uint32 // when Start was reported, on the caller's clock
 	Clock   Clock
-	Hidden  bool // reading the log is not allowed
+	Hidden  bool // the user is not allowed to read the log
 
 	appends *appends // nil until a broker reports an append time
 }

@@ -28,7 +28,7 @@ type Table struct {
 	mu     sync.RWMutex
 	byName map[string]topic
 	byID   map[[16]byte]topicID
-	live   map[uint32]string // the handles in both, with the topic's name; "" while unknown
+	live   map[uint32]string // the handles in byName and byID, with each topic's name; "" while unknown
 	// changes counts how often a handle was taken away from a name or an id.
 	// Between two changes a name has one handle, and so has an id. It is read without mu.
 	changes atomic.Uint64
@@ -71,15 +71,16 @@ func New() *Table {
 	return &Table{byName: make(map[string]topic), byID: make(map[[16]byte]topicID), live: make(map[uint32]string)}
 }
 
-// BelongTo reports whether these topics belong to the cluster with this id. If their cluster
-// isn't known yet, it is this one. Clusters before Kafka 0.10.1 have no id.
+// BelongTo reports whether these topics belong to the cluster with this id. If their cluster isn't known yet,
+// BelongTo records this one. Clusters before Kafka 0.10.1 have no id.
 func (t *Table) BelongTo(id string) bool {
 	if id != "" && slices.ContainsFunc(t.restored, func(sum uint64) bool { return sum != clusterDigest(id) }) {
 		return false
 	}
-	if id == "" || t.cluster.CompareAndSwap(nil, &id) {
+	if id == "" {
 		return true
 	}
+	t.cluster.CompareAndSwap(nil, &id) // only the first id is kept
 	return *t.cluster.Load() == id
 }
 

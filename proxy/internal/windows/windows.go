@@ -1,5 +1,6 @@
-// Package windows connects the pure core dedup with the proxy: it holds the locks, and wakes the
-// connections that wait. It does not depend on sessions.
+// Package windows is the table around the core dedup. A window holds the last batches of one idempotent
+// producer in one partition. The package holds the locks, and wakes the connections that wait. It does not
+// depend on sessions.
 package windows
 
 import (
@@ -146,7 +147,8 @@ func (w *Table) Look() (all []dedup.View, more bool) {
 		all = slices.Grow(all, maxViewsPerShard) // not under the lock
 		s := &w.shards[i]
 		s.mu.Lock()
-		if s.table.Look(maxViewsPerShard, func(v dedup.View) { all = append(all, v) }) {
+		omitted := s.table.Look(maxViewsPerShard, func(v dedup.View) { all = append(all, v) })
+		if omitted {
 			more = true
 		}
 		s.mu.Unlock()

@@ -25,7 +25,8 @@ type Writer struct {
 // Plain reports whether the client has written without a producer id.
 func (w *Writer) Plain() bool { return w.plain.Load() }
 
-// Joined returns how often a connection began to write to a partition that another connection wrote to.
+// Joined returns a counter. It rises whenever one of the client's connections begins to write to a partition
+// that another one has written to.
 func (w *Writer) Joined() uint64 { return w.joined.Load() }
 
 // writing holds the connections over which a client writes to a partition without a producer
@@ -129,7 +130,7 @@ func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 	case !known:
 		if len(w.writes) >= MaxPartitions {
 			clear(w.writes)
-			w.joined.Add(1) // a join at a forgotten partition would not be counted
+			w.joined.Add(1) // an overlap in a forgotten partition would not be counted
 		}
 	case at.newest != link && !slices.Contains(at.others, link):
 		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)

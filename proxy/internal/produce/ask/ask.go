@@ -120,13 +120,13 @@ const ErrNotOffered = sarama.ErrUnsupportedVersion
 // the request. Then it would close the connection. The response is kept until a connection to the
 // broker breaks.
 func (b *Broker) Newest(key kmsg.Key) (int16, error) {
-	leader, known := b.client.Endpoint.Leader(), b.client.Endpoint.Versions.Load()
-	if known == nil || known.Leader != leader {
+	generation, known := b.client.Endpoint.Generation(), b.client.Endpoint.Versions.Load()
+	if known == nil || known.Generation != generation {
 		resp, err := b.Send(kmsg.NewPtrApiVersionsRequest())
 		if err != nil {
 			return -1, err
 		}
-		known = b.client.Endpoint.NoteVersions(leader, resp.(*kmsg.ApiVersionsResponse))
+		known = b.client.Endpoint.NoteVersions(generation, resp.(*kmsg.ApiVersionsResponse))
 	}
 	if v, ok := known.Newest[key]; ok {
 		return v, nil

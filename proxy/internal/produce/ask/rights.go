@@ -69,12 +69,13 @@ func (r Refusal) Error() string {
 	return fmt.Sprintf("the broker takes no batch: %v", sarama.KError(r))
 }
 
-// Doubt makes MayWrite ask again. Any goroutine may call it.
+// Doubt makes the next call of MayWrite ask the broker for the user's rights again. Any goroutine may call it.
 func (b *Broker) Doubt() { b.doubts.Store(true) }
 
 // MayWrite calls Verify, unless the broker has granted the right in this connection before.
 func (b *Broker) MayWrite(i int) error {
-	if b.doubts.Load() && b.doubts.Swap(false) {
+	if b.doubts.Load() {
+		b.doubts.Store(false)
 		clear(b.rights)
 		b.justConfirmed = nil
 	}
@@ -102,7 +103,8 @@ func (b *Broker) Verify(i int) error {
 	case err != nil, r == granted, r == unknown && !b.client.SASLPassthrough.Load():
 		return err
 	}
-	if refused := b.TryWriting(i); refused != nil || err != nil {
+	refused := b.TryWriting(i)
+	if refused != nil || err != nil {
 		return cmp.Or(refused, err)
 	}
 	if known, ok := b.rights[topic]; ok {

@@ -53,15 +53,15 @@ func (b *Broker) CheckForStamps() error {
 	return nil
 }
 
-// ProducerID gets a producer id with the client's login. It asks again while the broker waits
-// for a block of them from the controller. Brokers call that COORDINATOR_LOAD_IN_PROGRESS, and
-// the first releases of Kafka 3 REQUEST_TIMED_OUT. If Kafka has no idempotence, Oncegate gives out
-// the id itself.
+// ProducerID gets a producer id with the client's login. It asks again while the broker waits for a block of
+// producer ids from the controller. Brokers then respond with COORDINATOR_LOAD_IN_PROGRESS, or with
+// REQUEST_TIMED_OUT in the first releases of Kafka 3. If Kafka has no idempotence, Oncegate gives out the
+// producer id itself.
 func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 	if b.cfg.Dialer.Emulates() {
 		return b.cfg.Cluster.LeaseProducerID("")
 	}
-	if b.client.Endpoint.InitProducerIDBreaker.Is() {
+	if b.client.Endpoint.InitProducerIDBreaker.IsOpen() {
 		b.StopStamping("they give no answer to InitProducerId")
 		return 0, 0, ErrUnstampable
 	}
@@ -81,7 +81,9 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 		case !kafkaerr.IsRetriable(r.ErrorCode):
 			b.StopStamping(fmt.Sprintf("they answer %v to the client's user, who needs WRITE on a topic", err))
 			return 0, 0, ErrUnstampable
-		case !pauses.Wait(b.client.Ctx, deadline):
+		}
+		inTime := pauses.Wait(b.client.Ctx, deadline)
+		if !inTime {
 			return 0, 0, cmp.Or(b.client.Ctx.Err(), errors.New("the broker is still waiting for producer ids"))
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// ConfirmTopics asks the broker, once in each connection, whether the request's topics are still those
-// that Oncegate knew. Other connections can't tell: they may hang, while the broker has restarted with
-// another log. As long as a topic is not confirmed, only the broker answers retries. missing is set if
-// the broker has just said that it does not know a topic.
+// ConfirmTopics asks the broker whether the request's topics are still those that Oncegate knew. Each
+// connection asks once for itself: an older connection may hang, and not show that the broker has restarted
+// with another log. Until a topic is confirmed, only the broker answers retries. missing is set if the broker
+// has just said that it does not know a topic.
 func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	b.justConfirmed = nil
 	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.Guarded() {
@@ -112,12 +112,12 @@ func (b *Broker) Topics(names ...string) error {
 	for _, name := range names {
 		cluster.Watch(name)
 	}
-	if !passthrough {
-		if v, err := b.Newest(kmsg.Metadata); v < WithTopicIDs {
-			return err
+	version, err := b.Newest(kmsg.Metadata)
+	if version < WithTopicIDs {
+		if passthrough {
+			return cmp.Or(err, ErrUnstampable)
 		}
-	} else if v, err := b.Newest(kmsg.Metadata); v < WithTopicIDs {
-		return cmp.Or(err, ErrUnstampable)
+		return err
 	}
 	req := upstream.AboutTopics(WithTopicIDs, names)
 	req.IncludeTopicAuthorizedOperations = true

@@ -64,13 +64,15 @@ type Writer struct {
 	Pipe   *produce.Pipeline
 	Client *step.Client
 
-	tooLarge   map[topic]int // bytes of the last joined batch that was too large
-	decision   time.Duration // how long the last request with ids took until it went upstream
-	trip       time.Duration // how long the broker took for the last request that was waited for
-	spare      time.Duration // a group's trip minus the decisions since, so that one slow response doesn't count for ever
-	answered   time.Time     // when the client last got responses for which it has had to wait
-	hadBacklog bool          // the client does not limit its requests in flight
-	paused     int           // how many more requests are routed without joining; see pauseRequests
+	tooLarge     map[topic]int // bytes of the last joined batch that was too large
+	decisionTime time.Duration // how long the last request with ids took until it went upstream
+	trip         time.Duration // how long the broker took for the last request that was waited for
+	// tripLeft is the round trip of the last group, minus the time of all decisions since then. It shrinks, so
+	// that one slow response does not count for ever.
+	tripLeft   time.Duration
+	answered   time.Time // when the client last got responses for which it has had to wait
+	hadBacklog bool      // the client does not limit its requests in flight
+	paused     int       // how many more requests are routed without joining; see pauseRequests
 	lag        lag
 }
 
@@ -103,9 +105,10 @@ func (c *Writer) Write(first Request) error {
 	c.watchLag(blocked || trip > 0, first.WantsResponse)
 	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
-	serial := joining == produce.ByIDs && (idempotent || !first.WantsResponse || c.Pipe.IsSerial() || c.decision >= c.spare/8)
+	serial := joining == produce.ByIDs && (idempotent || !first.WantsResponse || c.Pipe.IsSerial() || c.decisionTime >= c.tripLeft/8)
+	hasWaited := blocked || trip > 0
 	switch {
-	case serial, (blocked || trip > 0) && len(first.Frame) <= maxSmall:
+	case serial, hasWaited && len(first.Frame) <= maxSmall:
 		return c.gather(first, idempotent, serial, full)
 	case joining == produce.ByIDs:
 		return c.routeAlone(first)
@@ -165,8 +168,8 @@ func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
 func (c *Writer) routeAlone(r Request) error {
 	began := time.Now()
 	err := c.Route(r)
-	c.decision = time.Since(began)
-	c.spare -= c.decision
+	c.decisionTime = time.Since(began)
+	c.tripLeft -= c.decisionTime
 	return err
 }
 
@@ -178,7 +181,11 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 		return next, false
 	}
 	size := int(binary.BigEndian.Uint32(head))
-	if size < wire.MinFrame || size > min(maxBytes, w.In.Most()) || !w.Memory.TakeIfPlenty(int64(size)) {
+	if size < wire.MinFrame || size > min(maxBytes, w.In.Most()) {
+		return next, false
+	}
+	hasMemory := w.Memory.TakeIfPlenty(int64(size))
+	if !hasMemory {
 		return next, false
 	}
 	w.reserved = int64(size) // the reader keeps a partly read frame in memory
@@ -187,7 +194,11 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 		return next, false
 	}
 	view, more, ok := w.Pipe.ReadWaiting(request)
-	if !ok || !isAlike(view, &first.view) || !w.Memory.TakeIfPlenty(more) {
+	if !ok || !isAlike(view, &first.view) {
+		return next, false
+	}
+	hasMemory = w.Memory.TakeIfPlenty(more)
+	if !hasMemory {
 		return next, false
 	}
 	next = Request{Header: view.Header, Cost: w.reserved + more, WantsResponse: first.WantsResponse}
@@ -202,5 +213,5 @@ func isAlike(a, b *wire.Produce) bool {
 }
 
 func (c *Writer) limits() joinplan.Limits {
-	return joinplan.Limits{Records: maxRecords, Compressed: max(minCompressed, int(max(c.trip, c.decision).Seconds()*bytesPerSecond))}
+	return joinplan.Limits{Records: maxRecords, Compressed: max(minCompressed, int(max(c.trip, c.decisionTime).Seconds()*bytesPerSecond))}
 }

@@ -28,15 +28,15 @@ func (w *waiting) split(p *step.Request, sent joinplan.Group, response []byte) (
 		if !ok {
 			a = step.Failure(wire.RequestTimedOut)
 		}
-		then := cmp.Or(j.Action, joinplan.After(a.ErrorCode, len(parts)))
+		action := cmp.Or(j.Action, joinplan.After(a.ErrorCode, len(parts)))
 		switch {
-		case then == joinplan.Respond:
-			then.Apply(w.batches, parts)
+		case action == joinplan.Respond:
+			action.Apply(w.batches, parts)
 			w.respondToParts(parts, a, &p.Batches[i], j)
 		case j.Action == joinplan.Respond && part.Batch.ProducerID < 0 && (a.ErrorCode == wire.InvalidRecord || a.ErrorCode == wire.InvalidTimestamp):
 			w.refuse(parts, a, &p.Batches[i], j)
 		default:
-			then.Apply(w.batches, parts)
+			action.Apply(w.batches, parts)
 			w.noteRefusal(a.ErrorCode, parts)
 		}
 	}
@@ -157,7 +157,7 @@ func (m *member) setResponse(i int, a wire.PartitionResponse) {
 func (w *waiting) appendTime(part *wire.ProducePartition, offset int64) int64 {
 	at := int64(step.UnknownTimestamp)
 	w.Client.Topics.WithLog(topics.Partition{Topic: w.Client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, func(l *topics.Log) {
-		if l.Clock != topics.Producers {
+		if l.Clock != topics.CreateTime {
 			at = l.TimeOf(offset)
 		}
 	})

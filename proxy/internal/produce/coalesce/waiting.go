@@ -40,6 +40,9 @@ type member struct {
 	at   int // the index of its first batch
 }
 
+// codecBits are the bits of a batch's attributes that name its compression codec.
+const codecBits = 7
+
 // topic is a topic as a request names it.
 type topic struct {
 	name string
@@ -73,7 +76,7 @@ func (w *waiting) add(r Request) {
 		}
 		b := joinplan.Batch{
 			Request: len(w.requests), Place: w.places[at], BaseSequence: h.BaseSequence, Records: h.RecordCount, Bytes: part.End - part.Start,
-			Kind: joinplan.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&7 != 0,
+			Kind: joinplan.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&codecBits != 0,
 		}
 		b.MaxBytes = maxBytes
 		if size := w.tooLarge[topicOf(part)]; size > 0 {
@@ -206,7 +209,8 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 	defer w.Client.Conn.FlushRequests()
 	r := Request{Header: w.requests[w.done].Header, Frame: request, Chunk: chunk, Cost: int64(len(request)), WantsResponse: w.requests[0].WantsResponse, Delivery: &w.delivery}
 	r.Group = &step.Group{Backlog: w.backlog}
-	if !w.Memory.TakeIfPlenty(r.Cost) {
+	hasMemory := w.Memory.TakeIfPlenty(r.Cost)
+	if !hasMemory {
 		return w.routeFirst()
 	}
 	for _, parts := range sent {
@@ -244,7 +248,7 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 		return nil
 	}
 	decided := time.Now()
-	w.decision = decided.Sub(began)
+	w.decisionTime = decided.Sub(began)
 	w.Client.Conn.Flush()
 	select {
 	case <-answered:
@@ -253,7 +257,7 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 	}
 	w.answered = time.Now()
 	w.trip = w.answered.Sub(decided)
-	w.spare = w.trip
+	w.tripLeft = w.trip
 	return nil
 }
 

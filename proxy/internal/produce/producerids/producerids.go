@@ -1,9 +1,8 @@
-// Package producerids gets producer ids of Oncegate's own for a connection, and finds a lane for each batch
-// that needs one.
+// Package producerids gets Oncegate's own producer ids for a connection, and reserves a slot for each batch
+// that needs a stamp.
 package producerids
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -21,17 +20,17 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Config is what the producers of all connections share.
+// Config holds what the producers of all connections share.
 type Config struct {
 	*step.Common
 	Pool           *pidpool.Pool
 	ConnGeneration *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
 }
 
-// Producers are the producer ids that stamp one connection's batches. Unless a method says otherwise,
-// it is for the goroutine that reads the requests.
+// Producers holds the producer ids that stamp one connection's batches. Unless a method says otherwise, only
+// the goroutine that reads the requests may call it.
 type Producers struct {
-	// HandlesAt is the version of the topics' handles in the request that is being decided on.
+	// HandlesAt is the value of topics.Table.Version when the current request's topic handles were looked up.
 	HandlesAt uint64
 
 	cfg    *Config
@@ -41,11 +40,11 @@ type Producers struct {
 	ask    *ask.Broker
 
 	all         []*pidpool.Producer // changed under conn's lock
-	next        int                 // the one that had a free lane last; it is tried first
+	next        int                 // the index of the producer that ReserveSlot tries first
 	raisedLimit int                 // see Widen
 	count       atomic.Int32        // len(all) after the last Add
 	leasing     atomic.Bool         // see leaseAhead
-	awaiting    atomic.Bool         // a batch waits until another one is answered
+	awaiting    atomic.Bool         // a batch waits for the response to another one
 }
 
 // Init prepares s for a client, whose requests are read into view.
@@ -59,7 +58,7 @@ func (s *Producers) All() []*pidpool.Producer { return s.all }
 // HadAny reports whether the connection has ever had a producer. Any goroutine may call it.
 func (s *Producers) HadAny() bool { return s.count.Load() > 0 }
 
-// Close gives all producers back.
+// Close returns all producers to the pool.
 func (s *Producers) Close() {
 	for _, p := range s.all {
 		s.release(p)
@@ -69,7 +68,7 @@ func (s *Producers) Close() {
 // NamesByID is the first Produce version that names topics by id (KIP-516).
 const NamesByID = 13
 
-// need returns what a producer must suit to stamp the session's request.
+// need returns the requirements for a producer that stamps the current request.
 func (s *Producers) need() pidpool.Need {
 	return pidpool.Need{
 		Topics: s.client.Topics, Version: s.HandlesAt, ConnGeneration: s.cfg.ConnGeneration.Load(), ByID: s.view.Header.Version >= NamesByID,
@@ -83,8 +82,8 @@ func (s *Producers) release(p *pidpool.Producer) {
 	s.cfg.Pool.Put(p)
 }
 
-// Ensure makes sure that the session has a producer that can stamp its request, and
-// gives back those that can't.
+// Ensure makes sure that the session has a producer that can stamp the current request. It releases the
+// producers that can't.
 func (s *Producers) Ensure() error {
 	need := s.need()
 	for i := len(s.all) - 1; i >= 0; i-- {
@@ -101,12 +100,13 @@ func (s *Producers) Ensure() error {
 	return s.Add()
 }
 
-// Add gives the session one more producer, a free one or a new one.
+// Add gives the session one more producer. It takes one from the pool, or gets a new producer id.
 func (s *Producers) Add() (err error) {
 	need := s.need()
 	p := s.cfg.Pool.Take(&need)
 	if p == nil {
-		if p, err = s.newProducer(); err != nil {
+		p, err = s.newProducer()
+		if err != nil {
 			return err
 		}
 	}
@@ -117,13 +117,13 @@ func (s *Producers) Add() (err error) {
 	return nil
 }
 
-// newProducer returns a producer with an id that the brokers have just given.
+// newProducer gets a new producer id from the brokers.
 func (s *Producers) newProducer() (*pidpool.Producer, error) {
 	if s.client.SASLPassthrough.Load() {
 		return s.newPassthroughProducer()
 	}
 	s.conn.Flush()
-	need := s.need() // before the id is given
+	need := s.need() // read first, so that a change during the request makes the producer unusable
 	id, epoch, err := s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
 	if errors.Is(err, upstream.ErrOtherCluster) || !s.client.SameCluster() { // the client has to connect again
 		s.conn.Kill()
@@ -135,14 +135,15 @@ func (s *Producers) newProducer() (*pidpool.Producer, error) {
 	return pidpool.New(id, epoch, &need, 0), nil
 }
 
-// LeaderMoved records that a client gets NOT_LEADER_OR_FOLLOWER for a batch with a producer id of Oncegate's. version
-// is that of its request. Any goroutine may call it.
+// LeaderMoved records that a stamped batch has got NOT_LEADER_OR_FOLLOWER. version is the version of its
+// Produce request. Any goroutine may call it.
 func (s *Producers) LeaderMoved(at topics.Partition, version int16) {
 	s.ask.DoubtLeader(at)
 	s.leaseAhead(version)
 }
 
-// NoteLocalResponse calls LeaderMoved if that is the answer to batch i after a write beside the request.
+// NoteLocalResponse calls LeaderMoved if batch i has the local response NOT_LEADER_OR_FOLLOWER. That happens
+// if Oncegate has written its records in a separate request, and the broker has refused them.
 func (s *Producers) NoteLocalResponse(p *step.Request, i int) {
 	b, part := &p.Batches[i], &s.view.Partitions[i]
 	if b.Disposition == step.Local && b.Response.ErrorCode == wire.NotLeaderOrFollower && !p.Acks0 {
@@ -150,23 +151,30 @@ func (s *Producers) NoteLocalResponse(p *step.Request, i int) {
 	}
 }
 
-// leaseAhead makes sure that the pool has as many producers as this connection has needed: for the next leader's
-// connection, or for Widen. It does not wait.
+// leaseAhead fills the pool in the background, until it has as many producers as this connection has used.
+// They are meant for the connection to the next leader, or for Widen.
 func (s *Producers) leaseAhead(version int16) {
 	cfg, known := s.cfg, s.client.Topics
-	if s.client.SASLPassthrough.Load() || cfg.Dialer.Emulates() || s.leasing.Swap(true) {
+	if s.client.SASLPassthrough.Load() || cfg.Dialer.Emulates() {
+		return
+	}
+	wasLeasing := s.leasing.Swap(true)
+	if wasLeasing {
 		return
 	}
 	need := pidpool.Need{Topics: known, Version: known.Version(), ConnGeneration: cfg.ConnGeneration.Load(), ByID: version >= NamesByID}
 	var leases sync.WaitGroup
 	for range max(1, s.count.Load()) {
-		if p := cfg.Pool.Take(&need); p != nil {
-			defer cfg.Pool.Put(p)
+		p := cfg.Pool.Take(&need)
+		if p != nil {
+			defer cfg.Pool.Put(p) // only after the loop, so that it is not counted twice
 			continue
 		}
 		leases.Go(func() {
 			id, epoch, err := cfg.Cluster.LeaseProducerID(known.ClusterID())
-			if err == nil && known == cfg.Kafka.Topics() { // otherwise whoever needs an id asks again, and reports the error
+			// A failure is ignored here. The next session that needs a producer id asks again, and reports the
+			// error.
+			if err == nil && known == cfg.Kafka.Topics() {
 				cfg.Pool.Put(pidpool.New(id, epoch, &need, 0))
 			}
 		})
@@ -177,21 +185,24 @@ func (s *Producers) leaseAhead(version int16) {
 	}()
 }
 
-// newPassthroughProducer returns a producer whose id the client's own login gets.
+// newPassthroughProducer gets a new producer id over the connection of a client that logs in itself.
 func (s *Producers) newPassthroughProducer() (*pidpool.Producer, error) {
-	if err := s.ask.CheckForStamps(); err != nil || s.ask.Unstampable() {
-		return nil, cmp.Or(err, ask.ErrUnstampable)
+	if err := s.ask.CheckForStamps(); err != nil {
+		return nil, err
 	}
-	witness := uint32(0)
+	if s.ask.Unstampable() {
+		return nil, ask.ErrUnstampable
+	}
+	knownTopic := uint32(0)
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		handle := s.client.Topics.Known(part.Topic, part.TopicID)
 		if s.ask.IsConfirmed(handle) {
-			witness = handle
+			knownTopic = handle
 			break
 		}
 	}
-	if witness == 0 {
+	if knownTopic == 0 {
 		return nil, ask.ErrUnstampable // the broker doesn't know the topics, and will refuse the batches
 	}
 	id, epoch, err := s.ask.ProducerID()
@@ -199,7 +210,7 @@ func (s *Producers) newPassthroughProducer() (*pidpool.Producer, error) {
 		return nil, err
 	}
 	need := s.need()
-	return pidpool.New(id, epoch, &need, witness), nil
+	return pidpool.New(id, epoch, &need, knownTopic), nil
 }
 
 func (s *Producers) leaseFailed(err error) error {
@@ -224,7 +235,8 @@ func (s *Producers) Look(lines roster.Lines) {
 // report calls f for each partition that a producer has stamped batches for in this session.
 func (s *Producers) report(p *pidpool.Producer, f func(roster.Line, roster.Entry)) {
 	p.Look(s.client.Link, func(v pidpool.View) {
-		w, how := roster.Entry{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.cfg.Clock.At(v.Used)}, roster.ByStamp
+		w := roster.Entry{Stored: min(v.Stored, dedup.MaxInFlight), Used: s.cfg.Clock.At(v.Used)}
+		how := roster.ByStamp
 		if v.InFlight {
 			w.InFlight = 1
 		}

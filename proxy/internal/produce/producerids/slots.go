@@ -11,7 +11,7 @@ import (
 // partition of a session, unless Widen is called.
 const MaxInFlight = dedup.MaxInFlight
 
-// maxRaisedLimit is the limit of Widen. Some services allow a cluster only 250 producer ids.
+// maxRaisedLimit is the highest limit that Widen sets. Some services allow a cluster only 250 producer ids.
 const maxRaisedLimit = 4 * MaxInFlight
 
 // Limit returns how many batches may be in flight for one partition.
@@ -25,15 +25,16 @@ func (s *Producers) Widen() {
 	}
 }
 
-// ReserveSlot finds a lane for a batch. It waits while too many batches for the same partition are
-// in flight.
-func (s *Producers) ReserveSlot(st *step.Stamp, hasKeys bool) error {
+// ReserveSlot reserves a slot for a batch, under one of the connection's producer ids. It waits while too many
+// batches of that partition are in flight. hasIDs is only for the status page.
+func (s *Producers) ReserveSlot(st *step.Stamp, hasIDs bool) error {
 	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
 	for {
 		for range s.all {
 			s.next %= len(s.all)
-			if t, slot, ok := s.all[s.next].Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), hasKeys); ok {
-				st.Reservation, st.Slot = t, slot
+			reservation, slot, ok := s.all[s.next].Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), hasIDs)
+			if ok {
+				st.Reservation, st.Slot = reservation, slot
 				return nil
 			}
 			s.next++
@@ -49,7 +50,7 @@ func (s *Producers) ReserveSlot(st *step.Stamp, hasKeys bool) error {
 			if err != ask.ErrUnstampable {
 				return err
 			}
-			// The producers that the session has must do.
+			// There are no more producer ids, so the batch waits for one of the session's.
 		}
 		if err := s.AwaitResponse(); err != nil {
 			return err
@@ -57,11 +58,12 @@ func (s *Producers) ReserveSlot(st *step.Stamp, hasKeys bool) error {
 	}
 }
 
-// AwaitResponse waits until the broker has answered a batch. It may return sooner, so the caller has to
-// look again at what it waits for.
+// AwaitResponse waits until the broker has answered a batch. It may return earlier, so the caller must check
+// its condition again.
 func (s *Producers) AwaitResponse() error {
-	if !s.awaiting.Swap(true) {
-		return nil // the answer may have come before anybody knew that it is wanted
+	wasAwaiting := s.awaiting.Swap(true)
+	if !wasAwaiting {
+		return nil // the response may have come before the flag was set, and then nobody would wake this goroutine
 	}
 	return s.conn.Wait(nil, nil)
 }
@@ -69,7 +71,7 @@ func (s *Producers) AwaitResponse() error {
 // Awaits reports whether AwaitResponse waits, or is about to.
 func (s *Producers) Awaits() bool { return s.awaiting.Load() }
 
-// NoteResponse ends AwaitResponse. It is for the goroutine that reads the answers.
+// NoteResponse wakes AwaitResponse. The goroutine that reads the responses calls it.
 func (s *Producers) NoteResponse() {
 	if s.awaiting.Load() && s.awaiting.CompareAndSwap(true, false) {
 		s.conn.Wake()

@@ -15,12 +15,13 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// On a compacted topic, the log decides whether a record with a key is left out; see stamp.Tail.
-// The questions go over the session's connection. So they have the rights of its login, and their
-// answers come behind those to the client's earlier batches.
+// On a compacted topic, the log decides whether a record with a record key is left out; see stamp.Tail. The
+// requests about the log go over the session's connection. So they have the rights of its login, and their
+// responses come after those to the client's earlier batches.
 
-// AskAhead sends the questions that p's retries may need, without waiting. So they share the round trip in which a
-// topic is confirmed. Unless all is set, it does so only for topics that the connection has still to confirm.
+// AskAhead sends the requests that p's retries may need, and does not wait for the responses. So they share
+// the round trip that confirms the topic. Unless all is set, AskAhead skips the topics that are confirmed
+// already.
 func (s *Step) AskAhead(p *step.Request, all bool) {
 	if s.cfg.Receipts.Empty() || !s.cfg.Stamp || s.ask.Unstampable() {
 		return
@@ -43,18 +44,19 @@ func hasRecordKey(records []stamp.Record) bool {
 	return slices.ContainsFunc(records, func(r stamp.Record) bool { return r.Key != 0 })
 }
 
-// askTail carries out an Ask verdict for batch i. The policy is not kept for the next request, since an
-// administrator may change it.
+// askTail carries out an Ask verdict for batch i: it asks whether the topic is compacted, and where the log
+// ends. The policy is not kept for the next request, since an administrator may change it.
 func (s *Step) askTail(i int, tail *stamp.Tail) error {
 	log := s.ask.ViewLog(i)
 	log.Ask = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return s.ask.Once(req)() }
 	policy := stamp.Untold
-	switch compacts, resp, err := log.Compacts(s.client.Ctx); {
+	compacts, isKnown, err := log.Compacts(s.client.Ctx)
+	switch {
 	case err != nil && !upstream.IsFinal(err):
 		return err
 	case compacts:
 		policy = stamp.Compacts
-	case resp:
+	case isKnown:
 		tail.Asked(stamp.Keeps, 0)
 		return nil
 	}
@@ -66,15 +68,20 @@ func (s *Step) askTail(i int, tail *stamp.Tail) error {
 	return err
 }
 
-// readTail carries out a Read verdict for batch i. It says so if a right is missing.
+// readTail carries out a Read verdict for batch i. It raises a notice if the user may not read the log or the
+// topic's policy.
 func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int64) error {
-	log, err := s.ask.ViewLog(i), error(ask.ErrNotOffered)
-	if tail.End() != math.MaxInt64 {
+	log := s.ask.ViewLog(i)
+	var err error
+	if tail.End() == math.MaxInt64 { // the broker has refused to say where the log ends
+		err = ask.ErrNotOffered
+	} else {
 		err = s.cfg.Receipts.ReadTail(s.client.Ctx, upstream.ViewLog(log.Ask, log.Topic, log.Index), tail, batch, from)
 	}
 	if upstream.IsFinal(err) {
 		var start int64
-		if start, err = log.Start(s.client.Ctx); upstream.IsFinal(err) {
+		start, err = log.Start(s.client.Ctx)
+		if upstream.IsFinal(err) {
 			err = nil
 		}
 		tail.Forbid(start)
@@ -83,13 +90,13 @@ func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int6
 		return err
 	}
 	var n notices.Notice
-	switch untold := tail.Policy() == stamp.Untold; {
-	case untold && tail.Blind():
+	switch isPolicyUnknown := tail.Policy() == stamp.Untold; {
+	case isPolicyUnknown && tail.Blind():
 		n = notices.Notice{
 			What:   "can't find out whether a topic is compacted, and can't read it; if it is compacted, a record that looks like a retry is left out even if another value of its record key was written since",
 			Remedy: "give the user DESCRIBE_CONFIGS and READ on the topic",
 		}
-	case untold:
+	case isPolicyUnknown:
 		n = notices.Notice{
 			What:   "can't find out whether a topic is compacted; a retry is stored again if another value of its record key was written since",
 			Remedy: "give the user DESCRIBE_CONFIGS on the topic",

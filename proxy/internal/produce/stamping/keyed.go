@@ -7,25 +7,26 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// On a topic with a rule, the filter for ids gets what LeaveOutRetries has left of a batch, and chooses its slot.
-// If a value in it has no id, only a receipt can show that value's retry. So such a batch leaves an open copy, too.
+// On a topic with a rule, package keying gets the records that remain after LeaveOutRetries, and chooses their
+// slot. If one of the values has no id, only a receipt can recognise its retry. So such a batch can become an
+// open copy, too.
 //
-// Other writers may fill its slot with the records that have ids, and they rely on the size of what it holds. So
-// the copy is opened as Taken: its retry reads the slot, and never writes into it. For the same reason it is not
-// noted in the journal, whose copies the next process would write again.
+// Other writers may fill the batch's slot with the records that have ids, and they rely on the size of the
+// batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. For the
+// same reason the copy is not in the journal, since the next process would write it again.
 
-// FollowKeyed completes the decisions that the filter for ids has made on p.
+// FollowKeyed completes the decisions that package keying has made on p.
 func (s *Step) FollowKeyed(p *step.Request) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]
 		switch {
-		case !st.IsCheckedForRetries():
+		case !st.IsCheckedForRetries(): // this step has not seen the batch
 		case b.Disposition == step.Keyed:
 			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
 			st.Sent = st.WritesValueWithoutID()
-		case b.Disposition != step.Local:
+		case b.Disposition != step.Local: // keying has left the batch to the later steps
 		case b.Response.ErrorCode != wire.None && b.Shortened:
 			renumberRecordErrors(b.Response.Details, st.Claims)
 			s.unstamp(st)
@@ -37,16 +38,17 @@ func (s *Step) FollowKeyed(p *step.Request) {
 	}
 }
 
-// renumberRecordErrors gives the records that an error names their indexes in the client's batch.
+// renumberRecordErrors changes the indexes in an error, so that they refer to the client's batch instead of
+// the shortened one.
 func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
 	if d == nil || d.Partition == nil || claims == nil {
 		return
 	}
-	left := step.IndexesOf(claims, false)
-	*d.Partition = *wire.Refused(*d.Partition, left).Details.Partition
+	remaining := step.IndexesOf(claims, false)
+	*d.Partition = *wire.Refused(*d.Partition, remaining).Details.Partition
 }
 
-// SettleKeyed records what the broker's answer means for a batch that the filter for ids has settled.
+// SettleKeyed records the broker's response for a batch that package keying has just settled.
 func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	b, st := &p.Batches[i], &p.Stamps[i]
 	if !st.IsCheckedForRetries() {
@@ -57,7 +59,7 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 		if st.Sent && m.Outcome == produceerr.Refused {
 			s.cfg.Receipts.Refused(&st.Batch)
 		}
-		if !p.Resent { // see search
+		if !p.Resent { // an offset tells search that no copy is in flight any more
 			st.Offset = st.Keyed.Verdict.Claim.Slot.From
 		}
 		missed := s.missOne(p, i)
@@ -78,16 +80,16 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	}
 }
 
-// respondShortened sets the success for batch i, of which retries were left out. The other records lie from rest on.
-// The connection is locked.
-func (s *Step) respondShortened(p *step.Request, i int, rest int64) {
+// respondShortened sets the success for batch i, from which retries were left out. restOffset is the offset of
+// the first record that was not left out. The caller holds the connection's lock.
+func (s *Step) respondShortened(p *step.Request, i int, restOffset int64) {
 	b, claims := &p.Batches[i], p.Stamps[i].Claims
 	b.ReplaceResponse(wire.None)
 	if claims == nil { // the client has gone
 		return
 	}
-	b.Response.BaseOffset = s.offsetOf(claims, rest)
+	b.Response.BaseOffset = s.offsetOf(claims, restOffset)
 	if p.Group != nil {
-		s.setPartOffsets(p.Group.Joined[i], claims, rest)
+		s.setPartOffsets(p.Group.Joined[i], claims, restOffset)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
-// Only the connection knows which answers have reached the client. This file draws the conclusions.
+// Only the relay knows which responses have reached the client. It calls the methods in this file, which make
+// receipts for the batches whose success has not arrived.
 
 // Missed holds copies that were just opened. Their records still have to be read; see ReadMissed.
 type Missed []openedCopy
@@ -15,12 +16,12 @@ type Missed []openedCopy
 type openedCopy struct {
 	receipts.Unread
 	batch []byte
-	skip  int          // so many of its first records are no part of the copy
+	skip  int          // how many of the batch's first records are not part of the copy
 	chunk *frame.Chunk // the memory in which batch lies; nil for none
 }
 
-// Miss records that p's client surely gets no success for it, and adds to all what that opens. The
-// connection is locked.
+// Miss records that p's client surely gets no success for p. It appends the new open copies to all, and
+// returns the result. The caller holds the connection's lock.
 func (s *Step) Miss(p *step.Request, all Missed) Missed {
 	for i := range p.Stamps {
 		all = append(all, s.missOne(p, i)...)
@@ -28,7 +29,7 @@ func (s *Step) Miss(p *step.Request, all Missed) Missed {
 	return all
 }
 
-// missOne is Miss for one batch.
+// missOne does the work of Miss for batch i.
 func (s *Step) missOne(p *step.Request, i int) Missed {
 	delivered := s.dropDelivered(p, i)
 	u, isNew := s.cfg.Receipts.Missed(&p.Stamps[i].Batch)
@@ -37,7 +38,8 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 	}
 	s.cfg.Stats.Doubts.Add(1)
 	s.noteOpened(p.Stamps[i].Copy)
-	if st := &p.Stamps[i]; st.Keyed != nil { // no broker has said that its slot is filled, so one search must do
+	if st := &p.Stamps[i]; st.Keyed != nil {
+		// No broker has said that the slot is filled, so the log is searched only once.
 		st.Copy.Searches = receipts.MaxSearches
 	}
 	batch := p.Records(i)
@@ -73,8 +75,8 @@ func withoutFirst(batch []byte, n int) []byte {
 	return rest
 }
 
-// Queued is called when p has entered the queue. If its client has closed the connection meanwhile,
-// Queued returns what p leaves open. The connection is locked.
+// Queued is called when p has entered the queue. If the client has closed the connection meanwhile, Queued
+// returns p's open copies. The caller holds the connection's lock.
 func (s *Step) Queued(p *step.Request) Missed {
 	s.deciding = nil
 	if s.client.Ended.Load() {
@@ -83,8 +85,7 @@ func (s *Step) Queued(p *step.Request) Missed {
 	return nil
 }
 
-// Fail records that the client is about to get an error for the batches of p without an
-// answer.
+// Fail records that the client is about to get an error for the batches of p that the broker has not answered.
 func (s *Step) Fail(p *step.Request) {
 	s.conn.Lock()
 	var missed Missed
@@ -97,30 +98,32 @@ func (s *Step) Fail(p *step.Request) {
 	s.ReadMissed(missed)
 }
 
-// BeginDisconnect holds the client's retries back until ended is called. By then, it must be noted which answers
-// this connection has missed.
+// BeginDisconnect makes the client's retries wait until ended is called. Before that, the caller must record
+// which responses this connection has missed.
 func (s *Step) BeginDisconnect() (ended func()) {
 	client := s.client.Digest()
 	s.cfg.Receipts.BeginDisconnect(client)
 	return func() { s.cfg.Receipts.EndDisconnect(client) }
 }
 
-// BeforeDelivery writes to the journal that the answer to p is about to be written; the connection is locked.
+// BeforeDelivery records in the journal that the response to p is about to be written. The caller holds the
+// connection's lock.
 func (s *Step) BeforeDelivery(p *step.Request) {
 	for i := range p.Stamps {
 		s.cfg.Receipts.BeforeDelivery(&p.Stamps[i].Batch)
 	}
 }
 
-// Delivered records that the answer to p has arrived, or may have.
+// Delivered records that the response to p has reached the client, or may have.
 func (s *Step) Delivered(p *step.Request) {
 	for i := range p.Stamps {
 		s.cfg.Receipts.Delivered(&p.Stamps[i].Batch)
 	}
 }
 
-// holdClaims makes ReturnClaims give back the claims for a batch of p that isn't in the queue
-// yet; the connection is locked.
+// holdClaims remembers that a batch of p has claimed receipts before p is in the queue. So ReturnClaims can
+// give them back. If the client has disconnected already, holdClaims gives them back at once. The caller holds
+// the connection's lock.
 func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
 	s.deciding = p
 	if s.client.Ended.Load() {
@@ -128,8 +131,8 @@ func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
 	}
 }
 
-// ReturnClaims gives back the claims of the request that is being decided on, since its client has
-// gone. The connection is locked.
+// ReturnClaims is called when the client has disconnected. It gives back the receipts that the current request
+// has claimed. The caller holds the connection's lock.
 func (s *Step) ReturnClaims() {
 	if s.deciding != nil {
 		for i := range s.deciding.Stamps {
@@ -138,7 +141,8 @@ func (s *Step) ReturnClaims() {
 	}
 }
 
-// returnClaims gives back the claims of a batch that isn't in the queue yet; the connection is locked.
+// returnClaims gives back the receipts of a batch that is not in the queue yet. The caller holds the
+// connection's lock.
 func (s *Step) returnClaims(st *step.Stamp) {
 	if st.Claims != nil {
 		s.cfg.Receipts.Undo(st.Claims, nil)

@@ -9,10 +9,10 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
-// A batch may be joined from several of the client's, its parts; see package coalesce. It is decided like a batch that
-// the client has grouped so itself. But each part has an answer of its own, and the client may get only some of them.
+// Package coalesce may join several of a client's batches into one. They are then its parts. A joined batch is
+// decided like any other. But each part has its own response, and the client may receive only some of these.
 
-// WouldStamp reports whether a batch without a rule gets a stamp, as far as is known before the brokers are asked.
+// WouldStamp reports whether a batch without a rule is expected to get a stamp. It does not ask the brokers.
 func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
 	return s.cfg.Stamp && part.Batch.ProducerID < 0 && !s.ask.Unstampable() && !s.client.Topics.RefusesStamps(part)
 }
@@ -25,14 +25,14 @@ func (s *Step) MayBeRetry(part *wire.ProducePartition) bool {
 	return s.cfg.Receipts.MayHaveRetries(stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index})
 }
 
-// setPartOffsets tells a group where each part of a stored batch lies. The records without a claim lie from offset on,
-// unless the group knows where they are.
+// setPartOffsets records in j the offset of each part of a stored batch. offset is that of the first record
+// that is no retry. It is used only if j has no offsets yet.
 func (s *Step) setPartOffsets(j *step.Joined, claims []stamp.Claim, offset int64) {
 	if j.Offsets == nil {
-		for _, left := range countNewByPart(j.Counts, claims) {
+		for _, fresh := range countNewByPart(j.Counts, claims) {
 			j.Offsets = append(j.Offsets, offset)
 			if offset >= 0 {
-				offset += int64(left)
+				offset += int64(fresh)
 			}
 		}
 	}
@@ -47,22 +47,23 @@ func (s *Step) setPartOffsets(j *step.Joined, claims []stamp.Claim, offset int64
 	}
 }
 
-// offsetOf returns the offset of a client's batch. The records without a claim lie from rest on.
-func (s *Step) offsetOf(claims []stamp.Claim, rest int64) int64 {
-	if rest < 0 && countNew(claims) > 0 {
+// offsetOf returns the offset of a client's batch. restOffset is the offset of its first record that is no
+// retry.
+func (s *Step) offsetOf(claims []stamp.Claim, restOffset int64) int64 {
+	if restOffset < 0 && countNew(claims) > 0 {
 		return step.UnknownOffset
 	}
-	return s.cfg.Receipts.Offset(claims, rest)
+	return s.cfg.Receipts.Offset(claims, restOffset)
 }
 
 // countNewByPart returns how many records of each part are no retries.
 func countNewByPart(counts []int32, claims []stamp.Claim) []int32 {
-	left := make([]int32, len(counts))
+	fresh := make([]int32, len(counts))
 	for n, count := range counts {
-		left[n] = int32(countNew(claims[:count]))
+		fresh[n] = int32(countNew(claims[:count]))
 		claims = claims[count:]
 	}
-	return left
+	return fresh
 }
 
 // countPartial returns how many of the client's batches in batch i have both retries and new records.
@@ -90,8 +91,9 @@ func countNew(claims []stamp.Claim) (n int) {
 	return n
 }
 
-// dropDelivered takes the parts out of the stamp of batch i whose success has reached the client. They must not
-// become an open copy. It returns how many of the records that were sent belong to them. The connection is locked.
+// dropDelivered handles a joined batch i whose first parts' successes have reached the client. It removes
+// these parts from the batch's step.Stamp, since they must not become an open copy. It returns how many of the
+// records that were sent belong to them. The caller holds the connection's lock.
 func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 	st := &p.Stamps[i]
 	if p.Group == nil || p.Group.Delivered == 0 || !st.ReportsSuccess() {
@@ -114,7 +116,7 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 		sent = countNew(delivered.Claims)
 		st.Sent = st.Sent && countNew(st.Claims) > 0
 	}
-	if st.Keyed != nil { // it has left out more
+	if st.Keyed != nil { // package keying may have left out further records
 		written := st.Keyed.Verdict.Write
 		sent, _ = slices.BinarySearch(written, sent)
 		st.Sent = st.Sent && sent < len(written)

@@ -21,15 +21,15 @@ type retry struct {
 	index     int // its index in the request
 	digests   []stamp.Record
 	tail      stamp.Tail
-	confirmed bool // its topic is confirmed
-	waits     bool // for the answers to the request's fills
-	// If the brokers have no topic ids, a topic that was deleted and created again can't be
-	// recognised by its name. The log tells whether it holds the copies.
+	confirmed bool // the broker has confirmed that its topic is still the same
+	waits     bool // it waits until the request's writes into old slots have their responses
+	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
+	// created again looks like the old one. So each other copy must first be searched for in the log.
 	found    []*stamp.Copy
 	unsure   []*stamp.Copy // see noteLeftOut
 	throttle int32
-	logStart int64  // as the answer to a fill has told; −1 if none has
-	rest     []byte // a batch of the records that are not left out; nil if that is all, or none
+	logStart int64  // from the response to a write into an old slot; −1 if there was none
+	rest     []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
 // decideRetries decides on the batches of p whose client has open copies. All their writes into old slots
@@ -58,36 +58,39 @@ func (s *Step) decideRetries(p *step.Request) (all []*retry, err error) {
 	return all, err
 }
 
-// newRetry returns nil if batch i can't be a retry, or if it has answered the batch.
+// newRetry prepares the decision on batch i. It returns nil if the batch can't be a retry, or if it has given
+// the batch an error.
 func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 	if !s.stampable(p, i) {
 		return nil, nil
 	}
 	st, part := &p.Stamps[i], &s.view.Partitions[i]
-	sure := s.confirmedTopic == part.TopicIndex
-	if sure {
+	isConfirmed := s.confirmedTopic == part.TopicIndex
+	if isConfirmed {
 		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
 	}
 	if !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return nil, nil
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
-	if name, err := s.ask.NameOf(part); name == "" {
-		if err == nil { // the broker that was asked may lag, and the leader would store a retry again
+	name, err := s.ask.NameOf(part)
+	if name == "" {
+		if err == nil {
+			// The broker that was asked may lag. If the batch were forwarded, the leader might store a retry again.
 			p.Batches[i].RespondLocally(unknownTopic(part))
 		}
 		return nil, err
 	}
 	b := s.view.RecordsOf(i)
 	if wire.SumBatch(b) != part.Batch.CRC {
-		return nil, nil // it was damaged on its way: the broker will refuse it
+		return nil, nil // the batch is corrupt, and the broker will refuse it
 	}
 	digests, err := s.cfg.Receipts.Digest(b)
 	if err != nil {
 		s.replaceOlder(st.Place, nil)
-		return nil, nil // it is too large to look into
+		return nil, nil // the batch is too large to decode
 	}
-	return &retry{index: i, digests: digests, confirmed: sure, logStart: step.UnknownOffset}, nil
+	return &retry{index: i, digests: digests, confirmed: isConfirmed, logStart: step.UnknownOffset}, nil
 }
 
 // decideRetry looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
@@ -97,7 +100,8 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	r.waits = false
 	for err == nil && b.Disposition == step.Untracked {
-		v, changed := receipts.Submit(stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.confirmed, Tail: &r.tail})
+		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.confirmed, Tail: &r.tail}
+		v, changed := receipts.Submit(question)
 		switch v.Kind {
 		case stamp.New:
 			st.Records = r.digests
@@ -113,7 +117,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 				b.RespondLocally(step.Failure(wire.RequestTimedOut))
 			}
 		case stamp.Wait:
-			if len(s.fills) > 0 { // other connections may wait for these
+			if len(s.fills) > 0 { // finish these writes first, since other connections may wait for them
 				r.waits = true
 				return nil
 			}
@@ -142,7 +146,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 			if b.Disposition == step.Local {
 				b.Response.LogStartOffset = r.logStart
 			}
-			if r.throttle > 0 { // if the rest goes upstream, the broker tells it again
+			if r.throttle > 0 { // if the remaining records go upstream, the broker's response has its own throttle time
 				b.Response.Details = &wire.Details{ThrottleMillis: r.throttle}
 			}
 			return err
@@ -151,14 +155,15 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	return err
 }
 
-// confirm carries out a Confirm verdict. If the topic is not there, it answers the batch.
+// confirm carries out a Confirm verdict. If the topic is missing or forbidden, the batch gets an error.
 func (s *Step) confirm(p *step.Request, r *retry) error {
 	if !s.askedAhead {
 		s.askedAhead = true
 		s.AskAhead(p, true)
 	}
 	part := &s.view.Partitions[r.index]
-	switch err := s.confirmTopic(p, r.index); err {
+	err := s.confirmTopic(p, r.index)
+	switch err {
 	case nil:
 		r.confirmed, s.confirmedTopic = true, part.TopicIndex
 	case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
@@ -174,15 +179,15 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 // confirmTopic asks the brokers whether the topic of batch i is still the one that its open
 // copies belong to. If it was deleted and created again, the new topic has no open copies.
 //
-// The answer comes behind those to the connection's earlier batches. So it is known by then whether
-// a newer value of a key is acknowledged.
+// The response comes after those to the connection's earlier batches. So by then, Oncegate knows whether a
+// newer value of a record key is acknowledged.
 func (s *Step) confirmTopic(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
 	s.conn.Flush()
 	if err := s.ask.Topics(s.client.Topics.Name(part.Topic, part.TopicID)); err != nil {
 		return err
 	}
-	if !s.hasTopicID(i) { // Topics may have asked nothing
+	if !s.hasTopicID(i) { // Topics may have sent no request, so wait for a round trip here
 		if _, err := s.conn.RoundTrip(kmsg.NewPtrApiVersionsRequest())(); err != nil {
 			return err
 		}
@@ -191,8 +196,8 @@ func (s *Step) confirmTopic(p *step.Request, i int) error {
 	return nil
 }
 
-// unknownTopic returns the answer of a broker that doesn't know a batch's topic. After it, clients
-// ask for the topic again.
+// unknownTopic returns the response of a broker that doesn't know a batch's topic. It makes clients refresh
+// their metadata.
 func unknownTopic(part *wire.ProducePartition) wire.PartitionResponse {
 	if len(part.Topic) == 0 {
 		return step.Failure(wire.UnknownTopicID)
@@ -200,9 +205,9 @@ func unknownTopic(part *wire.ProducePartition) wire.PartitionResponse {
 	return step.Failure(wire.UnknownTopicOrPartition)
 }
 
-// RefuseRetries answers the batches that may be retries, if the broker has just said that it doesn't
-// know their topic. With a client's own login, they would pass without a stamp. The broker may know
-// the topic by the time they arrive.
+// RefuseRetries is called if the broker has just said that it doesn't know a topic. It gives an error to that
+// topic's batches that may be retries. For a client that logs in itself, they would otherwise be forwarded
+// without a stamp. The broker may know the topic by the time they arrive, and store them again.
 func (s *Step) RefuseRetries(p *step.Request) {
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
@@ -213,13 +218,13 @@ func (s *Step) RefuseRetries(p *step.Request) {
 	}
 }
 
-// hasTopicID reports whether the brokers have told the id of batch i's topic.
+// hasTopicID reports whether the topic id of batch i is known.
 func (s *Step) hasTopicID(i int) bool {
 	part := &s.view.Partitions[i]
 	return s.client.Topics.ID(part.Topic, part.TopicID) != [16]byte{}
 }
 
-// copiesOf returns the copies that were claimed, each one once.
+// copiesOf returns the copies whose receipts were claimed, without duplicates.
 func copiesOf(claims []stamp.Claim) (all []*stamp.Copy) {
 	for _, one := range claims {
 		if one.Copy != nil && !slices.Contains(all, one.Copy) {
@@ -229,21 +234,21 @@ func copiesOf(claims []stamp.Claim) (all []*stamp.Copy) {
 	return all
 }
 
-// skipClaimed leaves the claimed records of batch i out, and returns a batch of the others.
-// If there are none, it answers the batch.
+// skipClaimed leaves out the records of batch i that have claimed a receipt, and returns a batch of the
+// others. If no record remains, it gives the batch a success.
 func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests []stamp.Record) (rest []byte, err error) {
-	st, left := &p.Stamps[i], digests[:0]
+	st, remaining := &p.Stamps[i], digests[:0]
 	s.conn.Lock()
 	st.Claims = claims
 	s.holdClaims(p, st)
 	s.conn.Unlock()
 	for at, c := range claims {
 		if c.Copy == nil {
-			left = append(left, digests[at])
+			remaining = append(remaining, digests[at])
 		}
 	}
-	s.cfg.Stats.RecordsLeftOut.Add(uint64(len(claims) - len(left)))
-	if len(left) == 0 { // CountOwn does the rest
+	s.cfg.Stats.RecordsLeftOut.Add(uint64(len(claims) - len(remaining)))
+	if len(remaining) == 0 { // step.Client.CountLocalResponse counts the batch later
 		a := step.Failure(wire.None)
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].RespondLocally(a)
@@ -252,7 +257,7 @@ func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests
 		}
 		return nil, nil
 	}
-	st.Records, p.Batches[i].Shortened = left, true
+	st.Records, p.Batches[i].Shortened = remaining, true
 	if p.Group != nil {
 		p.Group.Joined[i].Remaining = countNewByPart(p.Group.Joined[i].Counts, claims)
 	}

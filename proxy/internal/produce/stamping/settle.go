@@ -10,8 +10,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// Settle records the broker's answer for a stamped batch. The client knows nothing of
-// sequences. So instead of an error about them it gets a retriable one.
+// Settle records the broker's response for a stamped batch. The client knows nothing of sequence numbers. So
+// instead of an error about them, it gets a retriable error.
 func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
 	b, st := &p.Batches[i], &p.Stamps[i]
 	receipts := s.cfg.Receipts
@@ -20,13 +20,15 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 		s.settleFailed(p, i, resp, m)
 		return nil
 	}
-	if p.Resent && m.Offset >= 0 && !s.keepsOrder(p, i, m.Offset) {
-		return step.ErrCopyRefused
+	if p.Resent && m.Offset >= 0 {
+		if err := s.checkResentOrder(p, i, m.Offset); err != nil {
+			return err
+		}
 	}
 	s.acknowledge(p, i, m.Offset)
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	s.record(p, i, m)
+	s.recordResponse(p, i, m)
 	if p.Group != nil && st.IsPartial() {
 		s.setPartOffsets(p.Group.Joined[i], st.Claims, m.Offset)
 	}
@@ -40,27 +42,32 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 	return nil
 }
 
-// settleFailed is Settle for a batch whose client gets no success.
+// settleFailed does the work of Settle for a batch whose client gets no success.
 func (s *Step) settleFailed(p *step.Request, i int, resp *wire.ProduceResponsePartition, m produceerr.Meaning) {
 	st := &p.Stamps[i]
 	if m.AboutSequences() && !m.Taken {
 		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", resp.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
 	}
 	s.conn.Lock()
-	s.record(p, i, m)
+	s.recordResponse(p, i, m)
 	missed := s.missOne(p, i)
 	s.conn.Unlock()
 	s.ReadMissed(missed)
 	if m.Cause == produceerr.NoTopic {
 		s.client.TopicUnknown(resp)
 	}
-	if m.AboutSequences() || m.Outcome == produceerr.Deleted || s.refusesStamps(m.Cause, st.Place.Topic) {
+	switch {
+	case m.AboutSequences(), m.Outcome == produceerr.Deleted:
+		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
+	case refusesStamps(m.Cause):
+		s.stopStamping(m.Cause, st.Place.Topic)
 		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
 	}
 }
 
-// record tells the lane and the receipts what the answer for batch i means; the connection is locked.
-func (s *Step) record(p *step.Request, i int, m produceerr.Meaning) {
+// recordResponse passes the meaning of the response for batch i to the sequence counter and the receipts. The
+// caller holds the connection's lock.
+func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	st := &p.Stamps[i]
 	p.Batches[i].Disposition = step.Settled
 	st.Reservation.End(m.Producer, st.Copy != nil)
@@ -68,9 +75,15 @@ func (s *Step) record(p *step.Request, i int, m produceerr.Meaning) {
 	s.pids.NoteResponse()
 }
 
-// refusesStamps reports whether a broker's error may mean that it takes no stamped batch, whatever
-// its producer id. Then the client's retry passes as it comes, and gets what the broker says to that.
-func (s *Step) refusesStamps(cause produceerr.Cause, topic uint32) bool {
+// refusesStamps reports whether an error may mean that the broker accepts no stamped batch, whatever its
+// producer id.
+func refusesStamps(cause produceerr.Cause) bool {
+	return cause == produceerr.UserStamps || cause == produceerr.TopicStamps
+}
+
+// stopStamping turns stamps off for the connection or the topic, after an error for which refusesStamps is true.
+// The client's retry is then forwarded unchanged, and gets the broker's own response.
+func (s *Step) stopStamping(cause produceerr.Cause, topic uint32) {
 	switch cause {
 	case produceerr.UserStamps:
 		s.ask.StopStamping("they refuse batches with a producer id from this user")
@@ -81,13 +94,10 @@ func (s *Step) refusesStamps(cause produceerr.Cause, topic uint32) bool {
 			Remedy: "set the topic's message.format.version to 0.11 or later, and restart Oncegate",
 			Topic:  s.client.Topics.NameOf(topic),
 		})
-	default:
-		return false
 	}
-	return true
 }
 
-// Lost records that a stamped batch gets no answer; the connection is locked.
+// Lost records that a stamped batch gets no response. The caller holds the connection's lock.
 func (s *Step) Lost(st *step.Stamp) {
 	st.Reservation.RetireProducerID()
 	s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Unknown, step.UnknownOffset)

@@ -15,14 +15,16 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// fill is a write of some records into an old slot, whose answer is awaited.
-type fill struct {
+// slotWrite is a write of some records into an old slot. It has no response yet.
+type slotWrite struct {
 	retry   *retry
 	verdict stamp.Verdict
 	await   func() (*kmsg.ProduceResponse, error)
 }
 
-// fill carries out a Fill verdict. It does not wait for the broker.
+// fill carries out a Fill verdict: it writes a retry into the slot of its first attempt. If the verdict is
+// Whole, the batch goes with the client's request. Otherwise fill sends a separate request, and does not wait
+// for the response.
 func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 	b, st := s.view.RecordsOf(r.index), &p.Stamps[r.index]
 	if v.Whole {
@@ -39,27 +41,31 @@ func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 	if err == nil {
 		await = s.ask.Produce(r.index, some)
 	}
-	s.fills = append(s.fills, fill{r, v, await})
+	s.fills = append(s.fills, slotWrite{r, v, await})
 }
 
-// awaitFills reports the answers to all fills. If the broker refuses one, its batch gets that answer.
+// awaitFills waits for the responses to all writes into old slots, and passes them to the core. If the broker
+// refuses a write, its batch gets that error.
 func (s *Step) awaitFills(p *step.Request) (failure error) {
 	for _, f := range s.fills {
 		r := f.retry
 		b, at := &p.Batches[r.index], p.Stamps[r.index].Place
 		var resp *kmsg.ProduceResponse
 		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
-			if resp, err = f.await(); err != nil {
+			resp, err = f.await()
+			if err != nil {
 				return nil, err
 			}
 			return &resp.Topics[0].Partitions[0], nil
 		})
+		cause := produceerr.OfCode(code).Cause
 		switch {
 		case err != nil:
 			failure = err
 			continue
-		case b.Disposition == step.Local: // an earlier one was refused
-		case s.refusesStamps(produceerr.OfCode(code).Cause, at.Topic):
+		case b.Disposition == step.Local: // an earlier write of this batch was refused
+		case refusesStamps(cause):
+			s.stopStamping(cause, at.Topic)
 			b.RespondLocally(step.Failure(wire.NotEnoughReplicas))
 		case code != wire.None:
 			b.RespondLocally(refusedInSlot(resp, f.verdict.Claims))
@@ -75,11 +81,11 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 	return failure
 }
 
-// search looks in the log for what fills the slot of an older batch, in the topic of batch i. A copy has an offset
-// only if a broker has answered it. Then nothing is on its way, and the search need not wait.
+// search reads from the log what the slot of copy c holds. The copy is in the topic of batch i. It has an
+// offset only if a broker has answered it. Then no write is in flight, and the search need not wait for one.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
-	s.confirmedTopic = -1 // this takes a while
+	s.confirmedTopic = -1 // the search takes a while, so the topic must be confirmed again
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
 		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}
@@ -92,8 +98,8 @@ func (s *Step) search(i int, c *stamp.Copy) error {
 	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 }
 
-// refusedInSlot returns the client's answer if the broker has refused the claimed records of its
-// batch in a request of Oncegate's own.
+// refusedInSlot returns the response for a client's batch after the broker has refused to write some of its
+// records into an old slot.
 func refusedInSlot(r *kmsg.ProduceResponse, claims []stamp.Claim) wire.PartitionResponse {
 	a := wire.Refused(r.Topics[0].Partitions[0], step.IndexesOf(claims, true))
 	a.Details.Brokers, a.Details.ThrottleMillis = r.Brokers, r.ThrottleMillis

@@ -1,6 +1,9 @@
-// Package stamping is the step for batches without a producer id. It gives them one of Oncegate's own,
-// and leaves out the records that a client sends again after it has missed their answer. The rules are
-// in dedup/stamp.
+// Package stamping is the step for batches without a producer id. It gives them one of Oncegate's producer
+// ids. If a client has missed a response and sends its records again, the step leaves out those that are
+// stored already. The core that decides is dedup/stamp.
+//
+// A request passes LeaveOutRetries (retry.go), and then Stamp. Settle handles the broker's response
+// (settle.go). If the client gets no success, Miss makes receipts for its batches (missed.go).
 package stamping
 
 import (
@@ -24,7 +27,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
-// Config is what the steps of all connections share.
+// Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
 	Stamp    bool // if it is not set, no batch is stamped
@@ -34,7 +37,7 @@ type Config struct {
 	Ends     *peer.Watch
 }
 
-// Step is the step of one connection.
+// Step handles the batches of one connection.
 type Step struct {
 	cfg    *Config
 	client *step.Client
@@ -45,19 +48,19 @@ type Step struct {
 	pids   *producerids.Producers
 
 	writer         *writers.Writer // the client that the connection belongs to; nil before its first request
-	lastCheck      disconnectCheck // see isNewest
-	soleWriter     soleWriter      // the last one that begins has found
-	confirmedTopic int             // the topic of this request that was just confirmed for a retry, by its index; −1 for none
-	fills          []fill          // of this request, while they have no answer
-	askedAhead     bool            // for all of this request
+	lastCheck      disconnectCheck // see checkNotOvertaken
+	soleWriter     soleWriter      // the last partition for which registerWrite has found no other connection
+	confirmedTopic int             // the index in this request of the topic that was just confirmed, or −1
+	fills          []slotWrite     // this request's writes into old slots that have no response yet
+	askedAhead     bool            // AskAhead was called for all batches of this request
 
-	handlesVersion uint64 // the version of the topics' handles in this request's places
+	handlesVersion uint64 // topics.Table.Version at the time of the last findPlaces
 
 	sampler            retries.Sampler      // see noticeRetries
 	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
 
-	deciding *step.Request // it has claimed copies and is not in the queue yet; guarded by conn's lock
-	resent   []resentBatch // see keepsOrder; used by the goroutine that reads the answers
+	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
+	resent   []resentBatch // see checkResentOrder; used by the goroutine that reads the responses
 }
 
 // Init prepares s for a client.
@@ -66,16 +69,20 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 	s.pids = ids
 }
 
-// stampable reports whether batch i has no producer id and can get one. It can't if it is
-// decided on already.
+// stampable reports whether batch i is undecided, has no producer id, and can get one.
 func (s *Step) stampable(p *step.Request, i int) bool {
 	part := &s.view.Partitions[i]
-	return p.Batches[i].Disposition == step.Untracked && part.Problem == wire.BatchOK && part.Batch.ProducerID < 0 && !part.Batch.Control() && !part.Batch.Transactional() &&
-		!s.client.Topics.RefusesStamps(part)
+	if p.Batches[i].Disposition != step.Untracked || part.Problem != wire.BatchOK {
+		return false
+	}
+	if part.Batch.ProducerID >= 0 || part.Batch.Control() || part.Batch.Transactional() {
+		return false
+	}
+	return !s.client.Topics.RefusesStamps(part)
 }
 
-// Wants reports whether a batch of p has no producer id, and is to get one.
-func (s *Step) Wants(p *step.Request) bool {
+// NeedsStamps reports whether stamping is on, and p has a batch that can get a stamp.
+func (s *Step) NeedsStamps(p *step.Request) bool {
 	if !s.cfg.Stamp {
 		return false
 	}
@@ -87,25 +94,27 @@ func (s *Step) Wants(p *step.Request) bool {
 	return false
 }
 
-// LeaveOutRetries is the first filter of a request. It leaves out the records without a producer id that are a
-// retry of stored ones. If there are any, p.Frame is a new frame afterwards.
+// LeaveOutRetries runs before all other steps. In batches without a producer id, it leaves out the records
+// that are retries of stored ones. If it shortens a batch, p.Frame is a new frame afterwards.
 func (s *Step) LeaveOutRetries(p *step.Request) error {
-	if s.ask.Unstampable() || !s.Wants(p) {
+	if s.ask.Unstampable() || !s.NeedsStamps(p) {
 		return nil
 	}
-	if s.refuseMoved(p) && !s.Wants(p) {
+	refused := s.refuseMoved(p)
+	if refused && !s.NeedsStamps(p) {
 		return nil
 	}
 	p.EnsureStamps()
 	s.findPlaces(p)
-	if !s.isNewest(p) {
-		return ErrOvertaken
+	if err := s.checkNotOvertaken(p); err != nil {
+		return err
 	}
 	if !s.mayHaveRetries(p) {
 		return nil
 	}
-	// This comes before anything is changed: without a producer id, the request is forwarded as it came.
-	switch err := s.pids.Ensure(); {
+	// Get a producer id before anything is changed. If there is none, the request is forwarded unchanged.
+	err := s.pids.Ensure()
+	switch {
 	case err == ask.ErrUnstampable:
 		s.leaveUnstamped(p)
 		return nil
@@ -124,7 +133,7 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	return s.view.Replace(p, shorter)
 }
 
-// mayHaveRetries reports whether the client has open copies in one of p's places.
+// mayHaveRetries reports whether the client has open copies in one of p's partitions.
 func (s *Step) mayHaveRetries(p *step.Request) bool {
 	if s.cfg.Receipts.Empty() {
 		return false
@@ -137,18 +146,18 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 	return false
 }
 
-// Stamp gives a producer id and sequence of Oncegate's to the batches that have passed LeaveOutRetries, and that
-// are still undecided.
+// Stamp writes a stamp into each batch that has passed LeaveOutRetries and is still undecided.
 func (s *Step) Stamp(p *step.Request) error {
 	if !s.hasUnstamped(p) {
 		return nil
 	}
-	// A topic may have got another handle while a filter had to wait.
+	// A topic may have got another handle while an earlier step was waiting.
 	if s.handlesVersion != s.client.Topics.Version() {
 		s.findPlaces(p)
 	}
-	switch err := s.pids.Ensure(); {
-	case err == ask.ErrUnstampable && !s.hasClaims(p):
+	err := s.pids.Ensure()
+	switch {
+	case err == ask.ErrUnstampable && !s.hasRetries(p):
 		s.leaveUnstamped(p)
 		return nil
 	case err != nil:
@@ -168,8 +177,8 @@ func (s *Step) Stamp(p *step.Request) error {
 			return s.failRetriably(p, err)
 		}
 	}
-	if s.client.Gone.Load() && !s.isNewest(p) { // stamping may have taken a while
-		return ErrOvertaken
+	if s.client.Gone.Load() { // stamping may have taken a while, so the client's retry may have come meanwhile
+		return s.checkNotOvertaken(p)
 	}
 	return nil
 }
@@ -184,8 +193,8 @@ func (s *Step) hasUnstamped(p *step.Request) bool {
 	return false
 }
 
-// hasClaims reports whether records of p were taken for retries.
-func (s *Step) hasClaims(p *step.Request) bool {
+// hasRetries reports whether some records of p were recognised as retries.
+func (s *Step) hasRetries(p *step.Request) bool {
 	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened || b.Retry })
 }
 
@@ -199,10 +208,12 @@ func (s *Step) leaveUnstamped(p *step.Request) {
 	}
 }
 
-// refuseMoved answers the batches whose partitions the broker no longer leads, and reports whether there were any.
+// refuseMoved gives NOT_LEADER_OR_FOLLOWER to each batch whose partition the broker no longer leads. It
+// reports whether there was such a batch.
 func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	for i := range s.view.Partitions {
-		if part := &s.view.Partitions[i]; part.Batch.ProducerID < 0 && s.ask.HasMoved(part) && s.stampable(p, i) {
+		part := &s.view.Partitions[i]
+		if part.Batch.ProducerID < 0 && s.ask.HasMoved(part) && s.stampable(p, i) {
 			p.Batches[i].RespondLocally(step.Failure(wire.NotLeaderOrFollower))
 			refused = true
 		}
@@ -210,7 +221,8 @@ func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	return refused
 }
 
-// failRetriably answers the batches that can't be stamped now with a retriable error.
+// failRetriably gives a retriable error to the batches that can't be stamped now. It returns err only if the
+// connection has ended.
 func (s *Step) failRetriably(p *step.Request, err error) error {
 	if s.client.Ctx.Err() != nil {
 		return err
@@ -223,7 +235,8 @@ func (s *Step) failRetriably(p *step.Request, err error) error {
 	defer s.conn.Unlock()
 	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
 	for i := range p.Stamps {
-		if fate := p.Batches[i].Disposition; p.Stamps[i].IsCheckedForRetries() && (fate == step.Untracked || fate == step.Stamped) {
+		disposition := p.Batches[i].Disposition
+		if p.Stamps[i].IsCheckedForRetries() && (disposition == step.Untracked || disposition == step.Stamped) {
 			s.unstamp(&p.Stamps[i])
 			p.Batches[i].RespondLocally(step.Failure(code))
 		}
@@ -231,7 +244,7 @@ func (s *Step) failRetriably(p *step.Request, err error) error {
 	return nil
 }
 
-// unstamp undoes what was decided on a batch that is not sent after all; the connection is locked.
+// unstamp undoes the decision on a batch that will not be sent. The caller holds the connection's lock.
 func (s *Step) unstamp(st *step.Stamp) {
 	if st.Claims != nil || st.Copy != nil {
 		s.cfg.Receipts.Undo(st.Claims, st.Copy)
@@ -240,8 +253,8 @@ func (s *Step) unstamp(st *step.Stamp) {
 	*st = step.Stamp{}
 }
 
-// findPlaces sets the places of the batches that are to be stamped. The topics' handles are
-// all of one version.
+// findPlaces sets the stamp.Place of each batch that can get a stamp. It starts again if a topic loses its
+// handle meanwhile, so all handles belong to one version of the table of topics.
 func (s *Step) findPlaces(p *step.Request) {
 	for again := true; again; {
 		s.pids.HandlesAt = s.client.Topics.Version()
@@ -256,7 +269,7 @@ func (s *Step) findPlaces(p *step.Request) {
 	s.handlesVersion = s.pids.HandlesAt
 }
 
-// stamp gives a batch its place in a lane.
+// stamp reserves a slot for batch i, and writes the stamp into the batch's header.
 func (s *Step) stamp(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
 	if err := s.pids.ReserveSlot(st, false); err != nil {
@@ -270,8 +283,8 @@ func (s *Step) stamp(p *step.Request, i int) error {
 	return nil
 }
 
-// Undo takes back what was decided on a request that is not forwarded after all. It also frees the
-// lanes of batches with keys. The connection is locked.
+// Undo undoes the decisions on a request that will not be forwarded. It also releases the slots of batches
+// with ids. The caller holds the connection's lock.
 func (s *Step) Undo(p *step.Request) {
 	for i := range p.Stamps {
 		s.unstamp(&p.Stamps[i])
@@ -279,10 +292,11 @@ func (s *Step) Undo(p *step.Request) {
 	s.deciding = nil
 }
 
-// Queueing is called just before p goes upstream; the connection is locked.
+// Queueing is called just before p goes upstream. The caller holds the connection's lock.
 func (s *Step) Queueing(p *step.Request) error {
 	if s.client.Ended.Load() {
-		if newest, _ := s.registerWrite(p); !newest { // its retry has come since the last check
+		newest, _ := s.registerWrite(p)
+		if !newest { // the client's retry has come since the last check
 			return ErrOvertaken
 		}
 	}
@@ -290,23 +304,27 @@ func (s *Step) Queueing(p *step.Request) error {
 	return nil
 }
 
-// noteSending notes in the journal which stamped batches of p are about to go upstream; the connection is locked.
+// noteSending records in the journal that the stamped batches of p are about to go upstream. The caller holds
+// the connection's lock.
 func (s *Step) noteSending(p *step.Request) {
 	if s.cfg.Journal == nil || len(p.Stamps) == 0 {
 		return
 	}
-	// A client on another machine may come back through another Oncegate, and write newer values.
-	again := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
+	// After a kill, the next process may send the batches again only for a client on this machine. Another
+	// client may come back through another Oncegate, and write newer values there.
+	mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
 	now := time.Now().UnixMilli()
-	topic, of := receipts.Topic{}, -1
+	var topic receipts.Topic
+	topicIndex := -1
 	for i := range p.Stamps {
 		st, part := &p.Stamps[i], &s.view.Partitions[i]
-		if p.Batches[i].Disposition != step.Stamped || st.Refilled() { // the older batch in that slot has its note
+		if p.Batches[i].Disposition != step.Stamped || st.Refilled() { // the journal has a note for the slot's first batch already
 			continue
 		}
-		if part.TopicIndex != of {
-			topic, of = s.client.Topics.Describe(part.Topic, part.TopicID), part.TopicIndex
+		if part.TopicIndex != topicIndex {
+			topic = s.client.Topics.Describe(part.Topic, part.TopicID)
+			topicIndex = part.TopicIndex
 		}
-		s.cfg.Receipts.Sending(&st.Batch, topic, now, again, s.view.RecordsOf(i), p.Chunk)
+		s.cfg.Receipts.Sending(&st.Batch, topic, now, mayResend, s.view.RecordsOf(i), p.Chunk)
 	}
 }

@@ -48,7 +48,7 @@ func (c *conn) answer(code int16, offset int64) string {
 func connect(t *testing.T, w *steptest.World) *conn {
 	c := &conn{Conn: w.Connect(), t: t}
 	c.Init(&Config{Common: w.Common, Stamp: true, Receipts: w.Receipts, Writers: &w.Writers, Ends: w.Ends}, c.Client, &c.View, &c.Asked, &c.Ask, &c.IDs)
-	c.Join()
+	c.Register()
 	return c
 }
 

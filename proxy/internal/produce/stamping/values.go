@@ -10,11 +10,11 @@ import (
 
 // A newer value of a record key ends the receipts for the older ones.
 
-// ReplaceValues tells the core that batch i is written without a stamp, so that it may replace
-// older values of its keys. Usually nothing is open, and this costs only a look at a counter.
+// ReplaceValues tells the core that batch i is written without a stamp. Its records may replace older values
+// of their record keys. Usually no copy is open, and then it only reads a counter.
 func (s *Step) ReplaceValues(i int) {
 	part, receipts := &s.view.Partitions[i], s.cfg.Receipts
-	if s.writer.Plain() { // it may have closed such a connection just now
+	if s.writer.Plain() { // the client may have just closed a connection with stamped batches
 		s.cfg.Ends.Look()
 	}
 	if receipts.Empty() || part.Problem != wire.BatchOK && part.Problem != wire.BatchOldMagic {
@@ -28,22 +28,25 @@ func (s *Step) ReplaceValues(i int) {
 	s.replaceOlder(at, digests)
 }
 
-// replaceOlder ends the receipts for older values of the records' keys. It waits until it is known
-// what an ended connection, or an earlier process, has left open.
+// replaceOlder ends the receipts for older values of the same record keys. It first waits until the open
+// copies of closed connections and of an earlier process are known.
 func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 	timer := time.NewTimer(s.cfg.GiveUp)
 	defer timer.Stop()
 	for !s.client.Gone.Load() {
 		changed := s.cfg.Receipts.PendingChange(at)
-		if changed == nil || s.conn.Wait(changed, timer.C) != nil {
+		if changed == nil {
+			break
+		}
+		if err := s.conn.Wait(changed, timer.C); err != nil {
 			break
 		}
 	}
 	s.cfg.Receipts.Replace(at, digests)
 }
 
-// acknowledge ends the receipts for older values of the keys in batch i. Its client is about
-// to get a success for the new ones. Usually nothing is open, and this costs nothing.
+// acknowledge ends the receipts for older values of the record keys in batch i. The client is about to get a
+// success for the new values. Usually no copy is open, and then it returns at once.
 func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 	st := &p.Stamps[i]
 	if s.client.Gone.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
@@ -53,7 +56,7 @@ func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 	if sent == nil && s.sent.ReadOnce(p.Frame) == nil {
 		sent, _ = s.cfg.Receipts.Digest(s.sent.RecordsOf(i)) // nil if it can't be read
 	}
-	if sent == nil || offset < 0 { // it may lie behind any open value
+	if sent == nil || offset < 0 { // the batch may be stored after any open copy
 		s.cfg.Receipts.Replace(st.Place, sent)
 		return
 	}

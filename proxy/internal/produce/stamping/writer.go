@@ -10,23 +10,23 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
-// A client may have several connections, and its retry comes over another one than the original.
+// A client may have several connections. Its retry often comes over another connection than the first attempt.
 
 // ErrOvertaken ends a connection whose client has sent its requests again over a newer one.
 var ErrOvertaken = errors.New("the client has come back on another connection")
 
-// Join records that the connection belongs to the client as it is named now.
-func (s *Step) Join() { s.writer = s.cfg.Writers.Joins(s.client.Digest()) }
+// Register records that the connection belongs to the client with its current user and client id.
+func (s *Step) Register() { s.writer = s.cfg.Writers.Joins(s.client.Digest()) }
 
-// Leave records that the connection no longer belongs to the client that it belonged to.
-func (s *Step) Leave() {
+// Unregister undoes Register.
+func (s *Step) Unregister() {
 	if s.writer != nil {
 		s.cfg.Writers.Leaves(s.writer)
 		s.writer = nil
 	}
 }
 
-// noteOpened is told of each copy that the connection leaves open; the connection is locked.
+// noteOpened is called for each new open copy of this connection. The caller holds the connection's lock.
 func (s *Step) noteOpened(c *stamp.Copy) {
 	if !s.client.Ended.Load() {
 		return
@@ -37,55 +37,60 @@ func (s *Step) noteOpened(c *stamp.Copy) {
 	s.openedByDisconnect[c] = true
 }
 
-// isOpenedByDisconnect reports whether a copy is open because this connection has ended. Nothing that was sent before
-// that end is its retry.
+// isOpenedByDisconnect reports whether a copy is open because this connection has ended. A batch that came
+// over this connection was sent before that, so it can't be the copy's retry.
 func (s *Step) isOpenedByDisconnect(c *stamp.Copy) bool {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	return s.openedByDisconnect[c]
 }
 
-// isNewest reports whether the request is the last that the client has sent for its
-// partitions. It isn't if the client has closed this connection and has written to one of the
-// partitions over a newer one. The newer connection has brought its retry already.
-func (s *Step) isNewest(p *step.Request) bool {
+// checkNotOvertaken records that the client writes to p's partitions over this connection. It returns
+// ErrOvertaken if the client has closed this connection, and has written to one of the partitions over a newer
+// one. Then p's retry has come already.
+func (s *Step) checkNotOvertaken(p *step.Request) error {
 	before := s.writer.Joined()
 	newest, alone := s.registerWrite(p)
 	if !alone {
-		// The client may have closed another connection, and now send again what it sent there.
-		// One look is enough for requests that were read together, unless other connections matter now.
-		if now := (disconnectCheck{s.conn.Reads(), s.writer.Joined()}); now != s.lastCheck {
-			s.lastCheck = now
-			s.checkOtherConns(p, now.joined != before)
+		// The client may have closed another connection, and may now be sending those requests again. Requests
+		// that were read together need only one check, unless a connection has begun to write meanwhile.
+		check := disconnectCheck{reads: s.conn.Reads(), joined: s.writer.Joined()}
+		if check != s.lastCheck {
+			s.lastCheck = check
+			s.checkForDisconnects(p, check.joined != before)
 			s.cfg.Ends.Look()
 		}
 		s.cancelRecoveryElsewhere(p)
 	}
-	return newest || !s.client.Gone.Load()
+	if !newest && s.client.Gone.Load() {
+		return ErrOvertaken
+	}
+	return nil
 }
 
-// disconnectCheck is the moment in which a session looked for connections that have ended.
+// disconnectCheck holds the values of Conn.Reads and Writer.Joined at a check for closed connections.
 type disconnectCheck struct{ reads, joined uint64 }
 
-// checkInterval is how often the same connections are looked at.
+// checkInterval is the time between two checks of the same connections.
 const checkInterval = 50 * time.Millisecond
 
-// checkOtherConns looks for the end of the client's connections that write to p's partitions, this one
-// included. joins is set if this connection has just begun to write to one of them.
-func (s *Step) checkOtherConns(p *step.Request, joins bool) {
+// checkForDisconnects checks whether the client has closed any of its connections that write to p's
+// partitions. That includes this one. isNewWriter is set if this connection has just begun to write to one of
+// the partitions.
+func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
 	now := s.cfg.Clock.Now()
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
-		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, joins, now, int64(checkInterval)) {
+		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, isNewWriter, now, int64(checkInterval)) {
 			if other := s.cfg.Clients.Find(link); other != nil {
-				other.Conn.LookForEnd(now, joins)
+				other.Conn.CheckForDisconnect(now, isNewWriter)
 			}
 		}
 	}
 }
 
-// cancelRecoveryElsewhere looks for the client's batches that still wait at earlier leaders of p's partitions.
-// After a kill, they must not be sent to the new leader: p may hold newer values.
+// cancelRecoveryElsewhere finds the client's batches that still wait at former leaders of p's partitions.
+// After a kill, the next process must not send them to the new leader, since p may hold newer values.
 func (s *Step) cancelRecoveryElsewhere(p *step.Request) {
 	if s.cfg.Journal == nil {
 		return
@@ -100,7 +105,8 @@ func (s *Step) cancelRecoveryElsewhere(p *step.Request) {
 	}
 }
 
-// leaveToClient notes that only the client may send its unanswered batches for a place again.
+// leaveToClient records in the journal that only the client may resend conn's unanswered batches for a
+// partition.
 func leaveToClient(conn step.Conn, at stamp.Place) {
 	conn.Lock()
 	defer conn.Unlock()
@@ -121,23 +127,24 @@ func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.Stamps {
 		at := &p.Stamps[i].Place
-		now := soleWriter{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
-		if at.Client == "" || now == s.soleWriter {
+		current := soleWriter{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
+		if at.Client == "" || current == s.soleWriter {
 			continue
 		}
-		n, a := s.writer.Begins(s.client.Link, now.to, s.cfg.Clients.Has)
-		if n && a {
-			s.soleWriter = now
+		newestHere, aloneHere := s.writer.Begins(s.client.Link, current.to, s.cfg.Clients.Has)
+		if newestHere && aloneHere {
+			s.soleWriter = current
 		}
-		newest, alone = newest && n, alone && a
+		newest = newest && newestHere
+		alone = alone && aloneHere
 	}
 	return newest, alone
 }
 
 // soleWriter is a partition that a client writes to over one connection only. That stays true until
-// writer.Joined changes. It saves a lock that all connections of the client share.
+// Writer.Joined changes. Remembering it avoids a lock that all connections of the client share.
 type soleWriter struct {
 	writer *writers.Writer
 	to     topics.Partition
-	joined uint64 // read before writer.Begins, so that no join is missed
+	joined uint64 // read before Writer.Begins, so that no change is missed
 }

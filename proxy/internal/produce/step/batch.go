@@ -16,13 +16,13 @@ type Batch struct {
 	Disposition      Disposition
 	Partition        int32 // the partition's index
 	HasLocalResponse bool  // the client gets Response instead of the broker's
-	Retry            bool  // it is a known retry, but still goes upstream
-	Written          bool  // for Local: it is no duplicate; Oncegate wrote its records in a request of its own
+	Retry            bool  // the batch is a known retry, but still goes upstream
+	Written          bool  // for Local: the batch is no duplicate, since Oncegate has just written it in a separate request
 	Shortened        bool  // some of its records were skipped as retries; the next steps see only the others
-	NotLeader        bool  // asked about its producer, the broker said that it does not lead the partition
-	Messages         int32 // how many the client has sent in it
+	NotLeader        bool  // DescribeProducers has shown that the broker does not lead the partition
+	Messages         int32 // the number of records in the client's batch
 	LeftOut          int32 // how many of them are retries that are answered from receipts
-	Unsure           int32 // how many of those have no proof that the first attempt was stored
+	Unsure           int32 // how many of those retries may have been the first attempt to be stored
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
@@ -42,17 +42,18 @@ func (b *Batch) IsStampedInFlight() bool {
 	return b.Tracked.Link == 0 && (b.Disposition == Stamped || b.Disposition == Keyed)
 }
 
-// Disposition says who answers a batch, and what is known of it.
+// Disposition says who responds to a batch, and what is known of it. The comment of each value begins with who
+// responds.
 type Disposition uint8
 
 const (
-	Untracked Disposition = iota // the broker; Oncegate does not track the batch
-	Checked                      // the broker, which recognises a copy by its sequence (for example, in a transaction)
-	Tracked                      // the broker; a window of dedup waits for the response
-	Stamped                      // the broker; the batch has a stamp, whose outcome is awaited
-	Keyed                        // like Stamped, for a batch whose records have ids
-	Settled                      // the broker has answered
-	Local                        // Oncegate itself
+	Untracked     Disposition = iota // the broker; Oncegate does not track the batch
+	Transactional                    // the broker; only it checks the sequence numbers, since the batch is in a transaction
+	Tracked                          // the broker; a window of dedup waits for the response
+	Stamped                          // the broker; the batch has a stamp, whose outcome is awaited
+	Keyed                            // like Stamped, for a batch whose records have ids
+	Settled                          // the broker has answered
+	Local                            // Oncegate itself
 )
 
 // These values in a response mean that a field is unknown.
@@ -87,8 +88,8 @@ func (st *Stamp) WriteStamp(b []byte, count int32) {
 	st.Reservation.Records = count
 }
 
-// ReleaseSlot gives up a slot that nothing was written into. If ids may be pending in it, it can't be
-// used for other records.
+// ReleaseSlot releases a slot into which nothing was written. If ids may be pending in it, the slot is parked,
+// so that no other records get it.
 func (st *Stamp) ReleaseSlot() {
 	if st.Keyed != nil {
 		st.Reservation.Park(st.Keyed.NewSlot.From)

@@ -83,8 +83,8 @@ type Client struct {
 	// Blocked is set when the goroutine that reads the requests waits for something other than the client. Only
 	// that goroutine may use it.
 	Blocked bool
-	// Round counts the turns of that goroutine. In one turn it handles a Produce request, and those that
-	// are waiting after it.
+	// Round counts the rounds of that goroutine. In one round it handles a Produce request, and those that are
+	// waiting after it.
 	Round atomic.Uint64
 
 	SASLPassthrough atomic.Bool // the client has logged in to the broker itself

@@ -18,12 +18,12 @@ type Conn interface {
 	Wake()
 	// FlushResponses writes the responses that are buffered.
 	FlushResponses()
-	// LookForEnd records the client's disconnect if a backlog hides it. mayProbe allows sending
+	// CheckForDisconnect records the client's disconnect if a backlog hides it. mayProbe allows sending
 	// the first byte of a response early to find out.
-	LookForEnd(now int64, mayProbe bool)
+	CheckForDisconnect(now int64, mayProbe bool)
 	// HasUnread reports whether requests wait in the kernel.
 	HasUnread() bool
-	// End records that the client gets no more responses.
+	// End records that the client gets no more responses. Its batches without a success become open copies.
 	End()
 	// Kill ends the connection.
 	Kill()

@@ -26,7 +26,7 @@ func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had 
 		return true
 	}
 	c.Topics.WithLog(at, func(l *topics.Log) {
-		had = l.Clock == topics.Producers || l.Clock == topics.UnknownClock && resp.LogAppendTime <= newest
+		had = l.Clock == topics.CreateTime || l.Clock == topics.UnknownClock && resp.LogAppendTime <= newest
 	})
 	return had && resp.LogAppendTime >= 0
 }

@@ -30,8 +30,8 @@ type Joined struct {
 	Code   int16 // the error code, if a batch with acks=0 was refused
 	// Forwarded is set if the rest of a batch with acks=0 is forwarded. Its parts count as unprotected.
 	Forwarded bool
-	// Keyless is how many of its records are stored without a check of an id. They are counted once its parts have
-	// their responses. NoIDs is set if that applies to all its records.
+	// Keyless is how many of its records are stored without a check of an id. They are counted once the parts
+	// have their responses. NoIDs is set if none of its records has an id.
 	Keyless int
 	NoIDs   bool
 	// After a success, Offsets says where each part is stored, and Known says which parts were completely stored
@@ -53,8 +53,8 @@ func (g *Group) Subset(indexes []int) *Group {
 }
 
 // Postpone takes batch i out of a group. Its parts are decided again.
-func (p *Request) Postpone(i int, then joinplan.Action) {
-	p.Group.Joined[i].Action = then
+func (p *Request) Postpone(i int, action joinplan.Action) {
+	p.Group.Joined[i].Action = action
 	p.Batches[i].RespondLocally(Failure(wire.NotEnoughReplicas))
 }
 

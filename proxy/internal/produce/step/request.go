@@ -103,10 +103,10 @@ func (p *Request) Repeatable() bool {
 	return len(p.Batches) > 0
 }
 
-// HasClientSequences reports whether an unanswered batch was forwarded with its client's sequences.
+// HasClientSequences reports whether an unanswered batch was forwarded with its client's sequence numbers.
 func (p *Request) HasClientSequences() bool {
 	for i := range p.Batches {
-		if f := p.Batches[i].Disposition; f == Tracked || f == Checked {
+		if f := p.Batches[i].Disposition; f == Tracked || f == Transactional {
 			return true
 		}
 	}

@@ -122,18 +122,18 @@ func (w *World) Connect() *Conn {
 	return c
 }
 
-func (c *Conn) Wake()                  { c.woken = true }
-func (c *Conn) FlushResponses()        {}
-func (c *Conn) LookForEnd(int64, bool) {}
-func (c *Conn) Kill()                  { c.Killed = true }
-func (c *Conn) Connect() error         { return nil }
-func (c *Conn) Flush()                 {}
-func (c *Conn) FlushRequests()         {}
-func (c *Conn) HasMore() bool          { return false }
-func (c *Conn) HasUnread() bool        { return false }
-func (c *Conn) Reads() uint64          { return 0 }
-func (c *Conn) StopReading()           { c.Stopped = true }
-func (c *Conn) StopWhenCaughtUp()      { c.Stopped = true }
+func (c *Conn) Wake()                          { c.woken = true }
+func (c *Conn) FlushResponses()                {}
+func (c *Conn) CheckForDisconnect(int64, bool) {}
+func (c *Conn) Kill()                          { c.Killed = true }
+func (c *Conn) Connect() error                 { return nil }
+func (c *Conn) Flush()                         {}
+func (c *Conn) FlushRequests()                 {}
+func (c *Conn) HasMore() bool                  { return false }
+func (c *Conn) HasUnread() bool                { return false }
+func (c *Conn) Reads() uint64                  { return 0 }
+func (c *Conn) StopReading()                   { c.Stopped = true }
+func (c *Conn) StopWhenCaughtUp()              { c.Stopped = true }
 
 func (c *Conn) End() {
 	c.Client.Gone.Store(true)

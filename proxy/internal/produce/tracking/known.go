@@ -12,13 +12,13 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// maxListedProducers is how many producers a broker may list in one answer, as far as that can be
-// foreseen. Some partitions have had thousands of them.
+// maxListedProducers is roughly how many producers one DescribeProducers response should list. Some partitions
+// have had thousands of them.
 const maxListedProducers = 10_000
 
-// checkProducersKnown asks the broker whether it knows the producers of these batches.
+// checkProducersKnown asks the broker whether it knows the producers of the batches with these indexes.
 func (s *Step) checkProducersKnown(p *step.Request, indexes []int) {
-	if s.cfg.Dialer.Emulates() { // the broker knows no producer, even if it can't say so
+	if s.cfg.Dialer.Emulates() { // a broker without idempotence knows no producer
 		for _, i := range indexes {
 			p.Batches[i].Tracked.Known = dedup.No
 		}
@@ -28,8 +28,10 @@ func (s *Step) checkProducersKnown(p *step.Request, indexes []int) {
 	select {
 	case s.client.Endpoint.Asking <- struct{}{}:
 		defer func() { <-s.client.Endpoint.Asking }()
-	case <-time.After(time.Second): // others wait for a slow answer; that must not hold up this client
+	case <-time.After(time.Second): // a slow response to another session must not hold up this client
 	}
+	// The first request asks about one partition. Each response shows how many partitions fit into the next
+	// request.
 	for n := 1; len(indexes) > 0; {
 		n = min(n, len(indexes))
 		listed := s.describeProducers(p, indexes[:n])
@@ -38,8 +40,8 @@ func (s *Step) checkProducersKnown(p *step.Request, indexes []int) {
 	}
 }
 
-// describeProducers is checkProducersKnown with one request (DescribeProducers, KIP-664, Kafka 2.8). It returns
-// how many producers the broker has listed.
+// describeProducers sends one DescribeProducers request (KIP-664, Kafka 2.8) for checkProducersKnown. It
+// returns how many producers the broker has listed.
 func (s *Step) describeProducers(p *step.Request, indexes []int) (listed int) {
 	setKnown := func(i int, a dedup.Answer) { p.Batches[i].Tracked.Known = a }
 	type topicPartition struct {
@@ -49,18 +51,18 @@ func (s *Step) describeProducers(p *step.Request, indexes []int) (listed int) {
 	sent := make(map[topicPartition]int, len(indexes))
 	req := kmsg.NewPtrDescribeProducersRequest()
 	version, err := s.ask.Newest(kmsg.DescribeProducers)
-	var topic string // the name of the topic with this index in the request
+	var topic string // the name of the topic at topicIndex in the request
 	var nameErr error
-	of := -1
+	topicIndex := -1
 	for _, i := range indexes {
 		setKnown(i, dedup.NeverTells)
 		part := &s.view.Partitions[i]
 		if version < 0 || err != nil {
 			continue
 		}
-		if part.TopicIndex != of {
+		if part.TopicIndex != topicIndex {
 			topic, nameErr = s.ask.NameOf(part)
-			of = part.TopicIndex
+			topicIndex = part.TopicIndex
 		}
 		switch {
 		case nameErr != nil:

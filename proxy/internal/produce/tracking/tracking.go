@@ -1,5 +1,5 @@
-// Package tracking is the step for batches that come with their client's own sequences. It answers the
-// retry of a stored batch, and holds back what would leave a gap. The rules are in dedup.
+// Package tracking is the step for batches that have their client's own sequence numbers. It answers the retry
+// of a stored batch, and holds back a batch that would leave a gap. The core that decides is dedup.
 package tracking
 
 import (
@@ -16,15 +16,17 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/windows"
 )
 
-// Config is what the steps of all connections share.
+// Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
 	Windows *windows.Table
 
-	reuse, gap notices.Once
+	// These make sure that each warning is logged only once for a producer id.
+	loggedReuse      notices.Once
+	loggedUnreadable notices.Once
 }
 
-// Step is the step of one connection.
+// Step handles the batches of one connection.
 type Step struct {
 	cfg    *Config
 	client *step.Client
@@ -34,7 +36,7 @@ type Step struct {
 	ask    *ask.Broker
 
 	replaceValues func(i int)
-	producerID    atomic.Int64 // one more than the one that came last; 0 = none
+	producerID    atomic.Int64 // the client's latest producer id plus 1, so that 0 means none
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -44,21 +46,21 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 	s.replaceValues = replaceValues
 }
 
-// ProducerID returns the client's producer id that came last, −1 if none has. Any goroutine may call it.
+// ProducerID returns the client's latest producer id, or −1 if it has sent none. Any goroutine may call it.
 func (s *Step) ProducerID() int64 { return s.producerID.Load() - 1 }
 
-// Lost records that a batch gets no answer, or is not forwarded after all.
+// Lost records that a batch gets no response, or will not be forwarded.
 func (s *Step) Lost(b *step.Batch) { s.cfg.Windows.Lost(&b.Tracked) }
 
-// hasSequence reports whether the broker recognises a retry of the batch by its sequence.
+// hasSequence reports whether the broker can recognise a retry of the batch by its sequence numbers.
 func hasSequence(part *wire.ProducePartition) bool {
 	return part.Problem == wire.BatchOK && part.Batch.ProducerID >= 0 && part.Batch.BaseSequence >= 0 && !part.Batch.Control()
 }
 
-// Decide gets a verdict on every batch that came with a sequence. If one of them has to wait for
-// its producer's first batch of that partition, the whole request waits.
+// Decide gets a verdict on every batch that has sequence numbers. A batch may have to wait for its producer's
+// first batch in that partition. Then the whole request waits.
 func (s *Step) Decide(p *step.Request) error {
-	leader := s.client.Endpoint.Leader()
+	generation := s.client.Endpoint.Generation()
 	var topic topics.Cursor
 	producerID := int64(-1)
 	for i := range s.view.Partitions {
@@ -68,13 +70,13 @@ func (s *Step) Decide(p *step.Request) error {
 		}
 		s.replaceValues(i)
 		if part.Batch.Transactional() {
-			b.Disposition = step.Checked // the broker handles transactions
+			b.Disposition = step.Transactional // the broker handles transactions
 			continue
 		}
 		b.Tracked.Batch = dedup.Batch{
 			Key:   dedup.Key{Topic: topic.Of(s.client.Topics, part), Partition: part.Index, ProducerID: part.Batch.ProducerID},
 			Epoch: part.Batch.ProducerEpoch, First: part.Batch.BaseSequence, Last: part.Batch.LastSequence(), CRC: part.Batch.CRC,
-			Link: s.client.Link, Leader: leader,
+			Link: s.client.Link, Leader: generation,
 		}
 		producerID = part.Batch.ProducerID
 	}
@@ -84,18 +86,22 @@ func (s *Step) Decide(p *step.Request) error {
 	if s.producerID.Load() != producerID+1 {
 		s.producerID.Store(producerID + 1)
 	}
-	// If the broker stays silent, the session ends. An error for a waiting batch would leave a gap.
-	for !s.submitAll(p) {
+	// The wait has no time limit, since an error for a waiting batch would leave a gap. If the broker stays
+	// silent, the session ends.
+	for {
+		done := s.submitAll(p)
+		if done {
+			return nil
+		}
 		p.Waited = true
 		s.cfg.Stats.Waits.Add(1)
 		if err := s.conn.Wait(nil, nil); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
-// isUndecided reports whether the batch has a sequence, and the core has given no verdict yet.
+// isUndecided reports whether the batch has sequence numbers, but no verdict yet.
 func isUndecided(b *step.Batch) bool { return b.Disposition == step.Untracked && b.Tracked.Link != 0 }
 
 // submitAll gets a verdict on the undecided batches. It returns false if some of them have to wait.
@@ -117,9 +123,12 @@ func (s *Step) submitAll(p *step.Request) bool {
 		s.checkProducersKnown(p, unknown)
 		for _, i := range unknown {
 			b := &p.Batches[i]
-			if b.Disposition != step.Local || b.Tracked.Known == dedup.Yes { // otherwise it stays held back
+			if b.Disposition != step.Local || b.Tracked.Known == dedup.Yes { // otherwise the batch keeps its error
 				b.Disposition, b.HasLocalResponse = step.Untracked, false
-				done = s.submit(p, i) != dedup.Wait && done
+				kind := s.submit(p, i)
+				if kind == dedup.Wait {
+					done = false
+				}
 			}
 			if b.Disposition == step.Local && b.Response.ErrorCode != wire.None && b.NotLeader {
 				b.ReplaceResponse(wire.NotLeaderOrFollower)
@@ -129,7 +138,7 @@ func (s *Step) submitAll(p *step.Request) bool {
 	return done
 }
 
-// submit asks the core about batch i.
+// submit gets the core's verdict on batch i, and applies it.
 func (s *Step) submit(p *step.Request, i int) dedup.Kind {
 	part, b := &s.view.Partitions[i], &p.Batches[i]
 	v := s.cfg.Windows.Submit(&b.Tracked, s.cfg.Clock.Seconds())
@@ -157,12 +166,12 @@ func (s *Step) submit(p *step.Request, i int) dedup.Kind {
 	return v.Kind
 }
 
-// noteReuse counts a batch that has the sequences of a stored one but another CRC. It logs
-// this once per producer. Some clients use sequences twice when they send concurrently.
-// Brokers then acknowledge records that they never stored.
+// noteReuse counts a batch that has the sequence numbers of a stored one, but another CRC. It logs this once
+// for each producer. Some clients use sequence numbers twice when they send concurrently. Brokers then
+// acknowledge records that they never stored.
 func (s *Step) noteReuse(part *wire.ProducePartition, b *dedup.Batch) {
 	s.cfg.Stats.Reused.Add(1)
-	if !s.cfg.reuse.For(b.ProducerID) {
+	if !s.cfg.loggedReuse.For(b.ProducerID) {
 		return
 	}
 	s.client.Log().Warn("sequence reused: a batch has the sequence of a stored one but other content (CRC); either the client encodes its retries anew, or it used the sequence for new records, which are then lost",
