@@ -104,6 +104,7 @@ type Memory struct {
 	tombstones marks[tombstone]
 	values     marks[value]
 	failed     recent.Map[attempt, uint64] // the number that the record had
+	unsettled  recent.Map[ID, scope]       // failed records whose offset a mark still waits for
 }
 
 // NewMemory returns a memory for at least the newest size marks of each kind, and at most twice as many. It numbers
@@ -114,6 +115,7 @@ func NewMemory(size int, start uint64) *Memory {
 		tombstones: newMarks[tombstone](size),
 		values:     newMarks[value](size),
 		failed:     recent.Map[attempt, uint64]{Min: size},
+		unsettled:  recent.Map[ID, scope]{Min: size},
 	}
 }
 

@@ -200,3 +200,18 @@ func TestRetryOfAReplayStoresTheKnownValueAgain(t *testing.T) {
 		}
 	}
 }
+
+// A new value fails, and its retry is stored over another connection. Then the next value is stored, and the first
+// connection retries that one. Its copy lies after the first value, so it is not stored again.
+func TestRetryOverAnotherConnectionSettlesTheMark(t *testing.T) {
+	w := newWorld(100)
+	w.send(3, 1, message{1, 7})
+	w.memory.Failed(w.memory.Pass(w.batchOf(1, []message{{1, 1}})))
+	w.send(2, 1, message{1, 1}, message{1, 2})
+	if written := w.send(1, 1, message{1, 2}); written != 0 {
+		t.Error("a value that lies after the marked one was stored again")
+	}
+	if written := w.send(1, 1, message{1, 7}); written != 1 {
+		t.Error("a value that lies before the marked one was not stored again")
+	}
+}

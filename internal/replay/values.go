@@ -71,6 +71,9 @@ func (m *Memory) storeValues(p *Passed, end int64) {
 	for i, r := range b.Records {
 		of := row{r.Row, b.Sender}
 		m.failed.Delete(attempt{b.Sender, r.ID})
+		if end != NoOffset {
+			m.settleFailed(b, r, end)
+		}
 		mark, isMarked := m.values.get(of)
 		switch {
 		case !isMarked || mark.writing != p.numberOf(i):
@@ -83,6 +86,22 @@ func (m *Memory) storeValues(p *Passed, end int64) {
 	}
 }
 
+// settleFailed completes the mark that a failed attempt of record r has left for another sender. A client may
+// retry over another connection. Without this, the first connection's mark would never learn where r lies.
+func (m *Memory) settleFailed(b *Batch, r Record, end int64) {
+	first, isUnsettled := m.unsettled.Get(r.ID)
+	if !isUnsettled || first.partition != b.Partition {
+		return
+	}
+	m.unsettled.Delete(r.ID)
+	of := row{r.Row, first.sender}
+	mark, isMarked := m.values.get(of)
+	if first.sender != b.Sender && isMarked && mark.last == r.ID {
+		mark.end, mark.writing = max(mark.end, end, r.From), 0
+		m.values.replace(of, mark)
+	}
+}
+
 // Failed records that the client of a batch gets no success.
 func (m *Memory) Failed(p *Passed) {
 	b := &p.batch
@@ -90,8 +109,12 @@ func (m *Memory) Failed(p *Passed) {
 		return
 	}
 	for i, r := range b.Records {
-		if r.Row != 0 && r.ID != (ID{}) {
-			m.failed.Put(attempt{b.Sender, r.ID}, p.numberOf(i))
+		if r.Row == 0 || r.ID == (ID{}) {
+			continue
+		}
+		m.failed.Put(attempt{b.Sender, r.ID}, p.numberOf(i))
+		if mark, _ := m.values.get(row{r.Row, b.Sender}); mark.writing == p.numberOf(i) {
+			m.unsettled.Put(r.ID, scope{b.Partition, b.Sender})
 		}
 	}
 	for _, again := range p.Again { // its retry must be stored again, too

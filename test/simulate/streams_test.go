@@ -170,6 +170,7 @@ func namedStreams() []regression {
 		{"an error for repeats that are stored again under their producer's id", drawReplay(92)},
 		{"a newer value is lost together with a retry", drawFaults(102)},
 		{"the cleaner removes records from a slot in doubt", drawFaults(180)},
+		{"a failed value is retried over another connection", drawElections(105)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 	}
 }
