@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"syscall"
@@ -116,11 +117,18 @@ func areFree(first, n int) bool {
 	return true
 }
 
+// isFree binds a socket, and does not listen on it. A child process that another test starts meanwhile holds a
+// copy of the socket for a moment. If that were a listener, it would keep the port from its owner.
 func isFree(host string, port int) bool {
-	l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", host, port))
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
-		return errors.Is(err, syscall.EADDRNOTAVAIL) // macOS has no FaultyHost by default
+		return false
 	}
-	l.Close()
-	return true
+	defer syscall.Close(fd)
+	syscall.CloseOnExec(fd)
+	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		return false
+	}
+	err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: netip.MustParseAddr(host).As4()})
+	return err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) // macOS has no FaultyHost by default
 }
