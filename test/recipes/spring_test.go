@@ -91,5 +91,5 @@ func TestSpring(t *testing.T) {
 	}
 	stopped(t, "Spring Kafka, the sender is killed", sender[alone], sender[gated])
 	nothingLost(t, "the listener is killed", listener[alone], listener[gated])
-	report(t, "… then the listener, before it commits", listener[alone], listener[gated])
+	report(t, "Spring Kafka, the listener is killed, too", listener[alone], listener[gated])
 }
