@@ -16,7 +16,7 @@ type Config struct {
 	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker fails](#when-oncegate-gives-up)"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
 	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](compatibility.md), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
-	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"only for Kafka without idempotence, if Oncegate can't find out whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
+	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"what Oncegate does if Kafka has no idempotence, and a search can't show whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
 
 	UpstreamTLS                Switch `env:"UPSTREAM_TLS" envDefault:"off" doc:"encrypts the connections to brokers"`
 	UpstreamTLSCAFile          File   `env:"UPSTREAM_TLS_CA_FILE" unset:"the system's" doc:"CA certificates to check the brokers' certificates with"`
@@ -27,7 +27,7 @@ type Config struct {
 	UpstreamTLSKeyPasswordFile File   `env:"UPSTREAM_TLS_KEY_PASSWORD_FILE" doc:"a file that holds UPSTREAM_TLS_KEY_PASSWORD"`
 	UpstreamTLSStorePassword   Secret `env:"UPSTREAM_TLS_STORE_PASSWORD" doc:"the key store's password, if it is not the private key's"`
 	UpstreamTLSServerName      string `env:"UPSTREAM_TLS_SERVER_NAME" is:"host" unset:"the broker's host" doc:"the name that must be in the brokers' certificates"`
-	UpstreamTLSVerify          Choice `env:"UPSTREAM_TLS_VERIFY" envDefault:"name" accept:"name,chain" doc:"chain: a broker's certificate must come from a trusted CA, but may be for any name"`
+	UpstreamTLSVerify          Choice `env:"UPSTREAM_TLS_VERIFY" envDefault:"name" accept:"name,chain" doc:"name: a broker's certificate must come from a trusted CA, and have the broker's name; chain: only the CA is checked"`
 	UpstreamTLSMinVersion      Choice `env:"UPSTREAM_TLS_MIN_VERSION" envDefault:"1.2" accept:"1.2,1.3" doc:"the oldest TLS version that is accepted"`
 
 	UpstreamSASLMechanism          Choice `env:"UPSTREAM_SASL_MECHANISM" unset:"the clients' own SASL passes through" accept:"PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER,AWS_MSK_IAM,GSSAPI" doc:"how Oncegate logs in to the brokers; clients then need no SASL"`
@@ -67,7 +67,7 @@ type Config struct {
 	ListenSASLFile            File     `env:"LISTEN_SASL_FILE" unset:"clients need no password" doc:"clients log in to Oncegate with a user and password from this file (format: docs/security.md), by PLAIN or SCRAM; needs UPSTREAM_SASL_MECHANISM, or brokers that ask for no SASL"`
 	ListenAdminRequests       Requests `env:"LISTEN_ADMIN_REQUESTS" unset:"none" doc:"admin requests, such as CreateTopics, that clients may send with Oncegate's login"`
 	AdminAddress              Address  `env:"ADMIN_ADDRESS" envDefault:"127.0.0.1:9191" doc:"the status page, health, readiness and metrics over HTTP"`
-	StatusPage                Choice   `env:"STATUS_PAGE" envDefault:"local" accept:"local,all,off" doc:"who sees the status page: local: callers on this machine; all: everyone who reaches ADMIN_ADDRESS; off: nobody"`
+	StatusPage                Choice   `env:"STATUS_PAGE" envDefault:"local" accept:"local,all,off" doc:"who sees the status page. local: callers on this machine; all: everyone who reaches ADMIN_ADDRESS; off: nobody"`
 	QuitAddress               Address  `env:"QUIT_ADDRESS" unset:"off" doc:"a loopback address such as 127.0.0.1:9192; POST /quitquitquit there stops Oncegate, like SIGTERM"`
 
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
@@ -87,12 +87,12 @@ type Config struct {
 	IdempotencyKeysFile File          `env:"IDEMPOTENCY_KEYS_FILE" doc:"a file with rules as in IDEMPOTENCY_KEYS; Oncegate reads it again when it changes"`
 	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers an id, unless its rule has window="`
 	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for ids, 40 bytes each; if it is full, the oldest are forgotten early"`
-	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if STATE_DIR has no ids, reads them from the topics before their producers may go on"`
+	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if Oncegate starts without its ids, it reads them from the topics; producers get retriable errors meanwhile"`
 
 	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [id](keys.md)"`
 
 	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their ids](keys.md#several-oncegates)"`
-	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"while IDEMPOTENCY_STORE can't be used: reject: clients get a retriable error; forward: messages are stored without a check of their ids"`
+	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"what happens while IDEMPOTENCY_STORE can't be used. reject: clients get a retriable error; forward: messages are stored without a check of their ids"`
 	IdempotencyStoreUser               string   `env:"IDEMPOTENCY_STORE_USER" unset:"the default user" doc:"the user for IDEMPOTENCY_STORE"`
 	IdempotencyStorePassword           Secret   `env:"IDEMPOTENCY_STORE_PASSWORD" doc:"the password of IDEMPOTENCY_STORE_USER"`
 	IdempotencyStorePasswordFile       File     `env:"IDEMPOTENCY_STORE_PASSWORD_FILE" doc:"a file that holds IDEMPOTENCY_STORE_PASSWORD; read for each connection"`

@@ -164,7 +164,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "doubts_total", kind: counter,
-		help:   "Batches that have been counted in oncegate_open_batches since the start.",
+		help:   "Batches whose client had idempotence off and got no acknowledgement.",
 		values: single(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
 	},
 	{
@@ -220,7 +220,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_pending", kind: gauge,
-		help:   "Ids of messages that were sent to Kafka and may not be stored. Rises with errors; harmless.",
+		help:   "Ids of messages that were sent to Kafka, but that Kafka has not confirmed. Rises with errors; harmless.",
 		values: single(func(r *reading) int { return r.keys.Pending }),
 	},
 	{
