@@ -25,7 +25,7 @@ func TestRules(t *testing.T) {
 
 var (
 	goals   = []string{"fill", "write", "read-taken", "read-stored", "read-closed", "read-open"}
-	whys    = []string{"failure", "unreadable", "elsewhere", "erred", "full", "not-shown"}
+	whys    = []string{"failure", "unreadable", "elsewhere", "ambiguous", "full", "not-shown"}
 	repeats = []string{"once", "until-leader", "until-final"}
 	codes   = map[string]int16{
 		"NONE": 0, "NOT_LEADER_OR_FOLLOWER": 6, "REQUEST_TIMED_OUT": 7, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
@@ -45,8 +45,8 @@ func play(t *testing.T, td *datadriven.TestData, r *Resolver) {
 		td.MaybeScanArgs(t, "repeat", &repeat)
 		*r = New(Task{
 			Goal: Goal(goal), From: 10, Slot: produceerr.Mixed, Repeat: Repeat(slices.Index(repeats, repeat)),
-			Sure: has("sure"), Resent: has("resent"), Joins: has("joins"), Old: has("old"), Emulated: has("emulated"),
-			ReusesClientID: has("borrowed"), Coalesced: has("coalesced"), Limited: has("limited"), Foreign: has("foreign"), Whole: has("whole"),
+			SuccessIsProof: has("sure"), Resent: has("resent"), MustAddWriter: has("joins"), MayBeForgotten: has("old"), Emulated: has("emulated"),
+			ReusesProducerID: has("borrowed"), Joined: has("coalesced"), UsesClientLogin: has("limited"), InOtherPartition: has("foreign"), HasAllRecords: has("whole"),
 		})
 		return
 	}
@@ -77,7 +77,7 @@ func describe(r *Resolver) string {
 	case s.Pause:
 		return "pause, and append"
 	case s.Kind != Done:
-		return []string{Locate: "locate", TryRead: "try to read", Join: "join", Append: "append"}[s.Kind]
+		return []string{Locate: "locate", TryRead: "try to read", AddWriter: "join", Append: "append"}[s.Kind]
 	}
 	res := r.Result()
 	text := []string{

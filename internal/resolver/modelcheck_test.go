@@ -17,20 +17,20 @@ func (s small) check() model.Result {
 }
 
 var (
-	same      = small{owner: "a", takers: []string{"a", "a"}, task: Task{Sure: true}, faults: 1}
+	same      = small{owner: "a", takers: []string{"a", "a"}, task: Task{SuccessIsProof: true}, faults: 1}
 	parts     = small{owner: "ab", takers: []string{"a", "b"}, faults: 1}
 	overlap   = small{owner: "abc", takers: []string{"bc", "cba"}, faults: 1}
-	counted   = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{Joins: true}, faults: 1}
-	expired   = small{owner: "ab", takers: []string{"a"}, task: Task{Old: true}, faults: 2}
-	following = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, Sure: true, Repeat: UntilLeader}, faults: 2}
-	restarted = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, Sure: true, Repeat: UntilFinal}, faults: 2}
-	logins    = small{owner: "ab", takers: []string{"a", "b"}, task: Task{Limited: true, Foreign: true}, faults: 1}
+	counted   = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{MustAddWriter: true}, faults: 1}
+	expired   = small{owner: "ab", takers: []string{"a"}, task: Task{MayBeForgotten: true}, faults: 2}
+	following = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, SuccessIsProof: true, Repeat: UntilLeader}, faults: 2}
+	restarted = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, SuccessIsProof: true, Repeat: UntilFinal}, faults: 2}
+	logins    = small{owner: "ab", takers: []string{"a", "b"}, task: Task{UsesClientLogin: true, InOtherPartition: true}, faults: 1}
 	// Only records that were meant for the slot are written into it, so a batch of the owner's size has them all.
-	whole = small{owner: "ab", takers: []string{"ab", "a"}, task: Task{Limited: true}, faults: 1}
+	whole = small{owner: "ab", takers: []string{"ab", "a"}, task: Task{UsesClientLogin: true}, faults: 1}
 	// A borrowed slot counts as empty if the broker refuses it and the log has nothing there. That is wrong if
 	// the refusal was for a batch that is lost with its leader, and a late copy arrives afterwards. The records
 	// are then stored twice. So no leader is lost in this world.
-	borrowed = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{ReusesClientID: true}, faults: 1}
+	borrowed = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{ReusesProducerID: true}, faults: 1}
 )
 
 // Each result is true, and stays so. No slot is filled twice. Without further faults, each taker comes to an end.

@@ -17,8 +17,8 @@ const (
 	locating       state = iota
 	askingFollower       // the leader can't be reached
 	tryingToRead
-	readingOld
-	joining
+	readingForgotten
+	addingWriter
 	appending
 	readingBack
 	readingEarlier // before From
@@ -48,20 +48,22 @@ func New(t Task) Resolver {
 	return r
 }
 
-// prepare goes on with the first state that the task needs before its write, from one on.
+// prepare enters the first state that the task needs before its write. It skips the states before from.
 func (r *Resolver) prepare(from state) {
 	t := &r.task
 	switch {
-	case from <= locating && t.Limited && t.Foreign:
+	case from <= locating && t.UsesClientLogin && t.InOtherPartition:
 		r.state = locating
-	case from <= tryingToRead && t.Limited && !t.Sure:
+	case from <= tryingToRead && t.UsesClientLogin && !t.SuccessIsProof:
 		r.state = tryingToRead
-	case from <= readingOld && t.Old:
-		r.state = readingOld
-	case from <= joining && t.Joins:
-		r.state, r.result.Untouched = joining, false
+	case from <= readingForgotten && t.MayBeForgotten:
+		r.state = readingForgotten
+	case from <= addingWriter && t.MustAddWriter:
+		r.state = addingWriter
+		r.result.Untouched = false
 	default:
-		r.state, r.result.Untouched = appending, false
+		r.state = appending
+		r.result.Untouched = false
 	}
 }
 
@@ -73,14 +75,14 @@ func (r *Resolver) Next() Step {
 		return Step{Kind: Locate}
 	case tryingToRead:
 		return Step{Kind: TryRead}
-	case joining:
-		return Step{Kind: Join}
+	case addingWriter:
+		return Step{Kind: AddWriter}
 	case appending:
 		return Step{Kind: Append, Pause: r.mustRepeat}
 	case done:
 		return Step{Kind: Done}
-	case readingOld:
-		if !r.task.Emulated { // otherwise nothing stops a late copy, so it is waited for
+	case readingForgotten:
+		if !r.task.Emulated { // without idempotence no broker stops a late copy, so the search waits for it
 			find.Reach = Written
 		}
 	case readingBack:
@@ -104,7 +106,7 @@ func (r *Resolver) Result() Result {
 // Yes reports that the broker leads the partition, that the user may read, or that the caller is counted.
 func (r *Resolver) Yes() {
 	switch r.state {
-	case locating, tryingToRead, joining:
+	case locating, tryingToRead, addingWriter:
 		r.prepare(r.state + 1)
 	default:
 		panic("resolver: nothing was asked")
@@ -120,18 +122,18 @@ func (r *Resolver) No() {
 	case askingFollower:
 		r.unknown(Elsewhere)
 	case tryingToRead:
-		if !t.Whole || t.Old { // a write could only add a copy
+		if !t.HasAllRecords || t.MayBeForgotten { // a write could only add a copy
 			r.unknown(Unreadable)
 			return
 		}
-		t.Sure = true
-		r.prepare(joining)
-	case readingOld:
-		r.prepare(joining)
-	case joining: // a release that does not count its writers may have filled the slot
+		t.SuccessIsProof = true
+		r.prepare(addingWriter)
+	case readingForgotten:
+		r.prepare(addingWriter)
+	case addingWriter: // a release that does not count its writers may have filled the slot
 		r.state = readingClosed
 	case readingBack:
-		if t.ReusesClientID && r.result.Answer.Taken {
+		if t.ReusesProducerID && r.result.Answer.Taken {
 			r.state = readingEarlier
 			return
 		}
@@ -151,19 +153,20 @@ func (r *Resolver) Saw(offset int64) {
 	r.end(Holds, offset)
 }
 
-// Answered reports the broker's answer to the batch, and returns its meaning. a.Resent says that the step has
-// sent the batch more than once. a.Slot is ignored.
+// Answered reports the broker's response to the batch, and returns its meaning. resp.Resent says that the step has
+// sent the batch more than once. resp.Slot is ignored.
 func (r *Resolver) Answered(resp produceerr.Response) produceerr.Meaning {
 	r.expect(Append)
 	t := &r.task
-	resp.Resent, resp.Slot = resp.Resent || t.Resent || r.mustRepeat, t.Slot
+	resp.Resent = resp.Resent || t.Resent || r.mustRepeat
+	resp.Slot = t.Slot
 	m := produceerr.Of(resp)
 	r.result.Answer = m
 	isFull := m.Outcome == produceerr.Stored || m.Taken
 	switch {
 	case m.Outcome == produceerr.Deleted:
 		r.end(Empty, unknownOffset)
-	case m.Outcome == produceerr.Stored && t.Sure:
+	case m.Outcome == produceerr.Stored && t.SuccessIsProof:
 		r.end(Stored, m.Offset)
 	case isFull && t.Goal == Write:
 		r.unknown(Full)
@@ -171,12 +174,12 @@ func (r *Resolver) Answered(resp produceerr.Response) produceerr.Meaning {
 		r.state = readingBack
 	case t.Repeat == UntilLeader && m.Cause == produceerr.NotLeader, t.Repeat == UntilFinal && m.Retry != produceerr.Never:
 		r.mustRepeat = true
-	case t.Coalesced && m.Cause == produceerr.Records: // Kafka may refuse what it has stored before
+	case t.Joined && m.Cause == produceerr.Records: // Kafka may refuse what it has stored before
 		r.state = readingClosed
 	case m.Outcome == produceerr.Refused:
 		r.end(Refused, unknownOffset)
 	default:
-		r.unknown(Erred)
+		r.unknown(Ambiguous)
 	}
 	return m
 }
@@ -191,9 +194,9 @@ func (r *Resolver) Failed(why Why) {
 		r.mustRepeat = true
 	case r.state == askingFollower && why != Unreadable:
 		r.unknown(Elsewhere)
-	case r.state == readingOld && why == Unreadable: // a duplicate is better than a loss
-		r.prepare(joining)
-	case r.state == readingClosed && (why == Unreadable || why == Elsewhere && r.task.Limited): // the count of writers must do
+	case r.state == readingForgotten && why == Unreadable: // a duplicate is better than a loss
+		r.prepare(addingWriter)
+	case r.state == readingClosed && (why == Unreadable || (why == Elsewhere && r.task.UsesClientLogin)): // the count of writers has to be enough
 		r.end(Empty, unknownOffset)
 	case isReading && why == Unreadable:
 		r.unknown(Unreadable)
@@ -209,7 +212,9 @@ func (r *Resolver) GiveUp() {
 }
 
 func (r *Resolver) end(outcome Outcome, offset int64) {
-	r.state, r.result.Outcome, r.result.Offset = done, outcome, offset
+	r.state = done
+	r.result.Outcome = outcome
+	r.result.Offset = offset
 }
 
 func (r *Resolver) unknown(why Why) {

@@ -1,6 +1,6 @@
 // Package resolver finds out what a slot holds. A slot is a producer id, an epoch and a first sequence in a
-// partition. Kafka lets only one batch fill it. So whoever has a retry writes it into the slot of the first
-// attempt, and reads back what is there.
+// partition. Kafka lets only one batch fill it. So a retry is written into the slot of the first attempt, and then
+// the slot is read back.
 //
 // It is a pure core. The caller asks Next what to do, does it, and reports what happened, until the step is
 // Done. The rules are the dialogues in testdata.
@@ -13,31 +13,31 @@ type Task struct {
 	Goal Goal
 	From int64 // the slot's batch does not lie before this offset; −1 if that is not known
 
-	// The rest is for a goal that writes.
+	// The other fields are for a goal that writes.
 
-	Slot   produceerr.Slot // what else may have been written into it
-	Repeat Repeat
-	Sure   bool // a success needs no read-back, since the caller knows all that was written into the slot
-	Resent bool // the batch went out before, and may be stored
-	Joins  bool // the caller has to be counted as a writer first
-	// Old means that the broker may have forgotten the producer. It would then fill the slot again.
-	Old bool
-	// Emulated means that only Oncegate checks sequences. It does not know what another process has sent.
+	Slot           produceerr.Slot // what else may have been written into the slot
+	Repeat         Repeat
+	SuccessIsProof bool // a success needs no read-back, since the caller knows all that was written into the slot
+	Resent         bool // the batch was sent before, and may be stored
+	MustAddWriter  bool // the caller has to be counted as a writer first
+	// MayBeForgotten means that the broker may have forgotten the producer. The broker would then fill the slot again.
+	MayBeForgotten bool
+	// Emulated means that only Oncegate checks sequences. Oncegate does not know what another process has sent.
 	Emulated bool
-	// ReusesClientID means that the producer id is a client's. A batch may then lie before From, and a new epoch
+	// ReusesProducerID means that the producer id is a client's. A batch may then lie before From, and a new epoch
 	// may have ended the slot.
-	ReusesClientID bool
-	// Coalesced means that all writers send this same batch. If Kafka refuses its records, nobody can fill the slot.
-	Coalesced bool
+	ReusesProducerID bool
+	// Joined means that all writers send this same batch. If Kafka refuses its records, nobody can fill the slot.
+	Joined bool
 
-	// Limited means that the log is reached over a client's own login. Its user may lack the right to read,
+	// UsesClientLogin means that the log is reached over a client's own login. Its user may lack the right to read,
 	// and its broker may not lead the partition.
-	Limited bool
-	Foreign bool // the client has written to another partition than the slot's
-	Whole   bool // the batch has all records that were meant for the slot
+	UsesClientLogin  bool
+	InOtherPartition bool // the client has written to another partition than the slot's
+	HasAllRecords    bool // the batch has all records that were meant for the slot
 }
 
-// Goal says how far the resolver goes.
+// Goal says whether the resolver writes, reads, or does both.
 type Goal uint8
 
 const (
@@ -45,7 +45,7 @@ const (
 	Write                  // only write
 	ReadTaken              // only read; a broker has refused the slot as taken
 	ReadStored             // only read; a broker has acknowledged the slot, but perhaps in a topic that is gone
-	ReadClosed             // only read; all counted writers were refused, and no new one may join
+	ReadClosed             // only read; all counted writers were refused, and no new one may be added
 	ReadOpen               // only read; somebody may still fill the slot
 )
 
@@ -54,7 +54,7 @@ type Repeat uint8
 
 const (
 	Once        Repeat = iota
-	UntilLeader        // until a leader answers
+	UntilLeader        // until a leader responds
 	UntilFinal         // until an error comes after which no client would retry
 )
 
@@ -70,12 +70,12 @@ type Step struct {
 type Kind uint8
 
 const (
-	Done    Kind = iota // see Resolver.Result
-	Locate              // ask whether the broker leads the partition; call Yes or No
-	TryRead             // ask whether the user may read; call Yes or No
-	Join                // get counted as a writer; call Yes, or No if the slot is closed
-	Append              // write the batch; call Answered
-	Find                // search the log below the high watermark; call Saw or No
+	Done      Kind = iota // see Resolver.Result
+	Locate                // ask whether the broker leads the partition; call Yes or No
+	TryRead               // ask whether the user may read; call Yes or No
+	AddWriter             // count the caller as a writer; call Yes, or No if the slot is closed
+	Append                // write the batch; call Answered
+	Find                  // search the log below the high watermark; call Saw or No
 )
 
 // Reach says where a search ends if it finds nothing.
@@ -96,8 +96,8 @@ type Outcome uint8
 const (
 	Unknown Outcome = iota // see Why
 	Stored                 // the slot holds the caller's records
-	Holds                  // it holds the batch that the last search has seen
-	Empty                  // it holds nothing, and never will
+	Holds                  // the slot holds the batch that the last search has seen
+	Empty                  // the slot holds nothing, and never will
 	Refused                // the caller's write has stored nothing, and never will; other writes may
 )
 
@@ -105,12 +105,12 @@ const (
 type Why uint8
 
 const (
-	Failure    Why = iota // a step got no answer, or an error that has no meaning here
+	Failure    Why = iota // a step got no response, or an error that has no meaning here
 	Unreadable            // the user may not read the log
 	Elsewhere             // the broker does not lead the partition
-	Erred                 // the broker's error leaves open whether the batch is stored
-	Full                  // writing is of no more use, and the goal was not to read
-	NotShown              // the log shows nothing in the slot, yet
+	Ambiguous             // the broker's error leaves open whether the batch is stored
+	Full                  // the slot is full, and the goal was not to read it
+	NotShown              // the log shows nothing in the slot so far
 )
 
 // Result is the end of a task.
@@ -119,6 +119,6 @@ type Result struct {
 	Why     Why
 	Offset  int64              // of the batch, for Stored and Holds; −1 if the broker did not say
 	Answer  produceerr.Meaning // of the last write that was answered
-	// Untouched is set if the caller has neither tried to join the writers, nor written, nor closed the slot.
+	// Untouched is set if the caller has neither tried to become a writer, nor written, nor closed the slot.
 	Untouched bool
 }

@@ -82,10 +82,10 @@ func (w *world) begin(t *taker) {
 	task := w.task
 	task.Slot = produceerr.Mixed
 	alike := !slices.ContainsFunc(w.takers, func(records string) bool { return records != w.owner })
-	task.Sure = task.Sure && alike || w.bug == noReadBack
-	task.Whole = t.records == w.owner || w.bug == partIsWhole
-	task.Old = task.Old && w.bug != ageIgnored
-	task.Joins = task.Joins && (w.bug != notCounted || t.records != w.takers[0])
+	task.SuccessIsProof = task.SuccessIsProof && alike || w.bug == noReadBack
+	task.HasAllRecords = t.records == w.owner || w.bug == partIsWhole
+	task.MayBeForgotten = task.MayBeForgotten && w.bug != ageIgnored
+	task.MustAddWriter = task.MustAddWriter && (w.bug != notCounted || t.records != w.takers[0])
 	if w.bug == lookOnly {
 		task.Goal = ReadClosed
 	}
@@ -147,24 +147,24 @@ func (w *world) actions() []model.Action {
 		gone := func() { w.late = slices.Delete(w.late, i, i+1) }
 		resp.add("a late copy of %s arrives", func() { gone(); w.arrive(c) }, c.records)
 		resp.add("a late copy of %s is lost", gone, c.records)
-		if c.writer == 0 && w.task.Joins {
+		if c.writer == 0 && w.task.MustAddWriter {
 			resp.add("the owner wakes, and is refused", func() { gone(); w.writers-- })
 		}
 	}
 	if w.held.records != "" && !w.committed {
 		resp.add("the followers catch up", func() { w.committed = true })
-		if !w.task.ReusesClientID { // see the worlds
+		if !w.task.ReusesProducerID { // see the worlds
 			resp.fault("the leader is lost with its batch", func() { w.held = write{} })
 		}
 	}
 	isAtRest := len(w.late) == 0 && !slices.ContainsFunc(w.all, func(t taker) bool { return t.r != w.fresh(t) })
-	if w.task.Old && w.committed && !w.forgotten && isAtRest {
+	if w.task.MayBeForgotten && w.committed && !w.forgotten && isAtRest {
 		resp.add("a day passes", func() { w.forgotten = true })
 	}
-	if w.task.ReusesClientID && !w.fenced {
+	if w.task.ReusesProducerID && !w.fenced {
 		resp.fault("the producer begins a new epoch", func() { w.fenced = true })
 	}
-	if w.task.Joins && w.writers == 0 && !w.closed {
+	if w.task.MustAddWriter && w.writers == 0 && !w.closed {
 		resp.add("the slot is closed", func() { w.closed = true })
 	}
 	for i := range w.all {
@@ -201,7 +201,7 @@ func (w *world) takerActions(resp *actions, n int, t *taker) {
 	case TryRead:
 		resp.add("%d learns whether it may read", func() { tell(t.mayRead) }, n)
 		resp.fault("%d may not read", func() { t.mayRead = false; r.No() }, n)
-	case Join:
+	case AddWriter:
 		resp.add("%d joins the writers", func() {
 			if !w.closed {
 				w.writers = min(w.writers+1, 4) // more never get back to 0 in these worlds
@@ -276,13 +276,13 @@ func (w *world) retry(t *taker) {
 // conclude acts on a result as a caller does.
 func (w *world) conclude(t *taker) {
 	res := t.r.Result()
-	if res.Outcome == Refused && t.r.task.Joins {
+	if res.Outcome == Refused && t.r.task.MustAddWriter {
 		w.writers--
 	}
 	switch {
 	case res.Outcome == Refused && w.bug == usedAgain:
 		t.records, t.wrote = "z", true
-		t.r = New(Task{Sure: true})
+		t.r = New(Task{SuccessIsProof: true})
 	case res.Outcome != Unknown, res.Why == Elsewhere, res.Why == Unreadable, res.Why == Full:
 		t.ended = true
 	default:

@@ -136,7 +136,7 @@ func (kb *Batch) copyFields(inward bool) {
 	copyField(&kb.Verdict, &in.Verdict, inward)
 	copyField(&kb.Blind, &in.SlotUnreadable, inward)
 	copyField(&kb.Unused, &in.UnusedSlots, inward)
-	copyField(&kb.Borrows, &in.ReusesClientID, inward)
+	copyField(&kb.Borrows, &in.ReusesProducerID, inward)
 	copyField(&kb.Link, &in.Link, inward)
 	copyField(&kb.Joined, &in.JoinedBytes, inward)
 	copyField(&kb.Made, &in.NewClaim, inward)
@@ -155,10 +155,10 @@ func copyField[T any](outer, inner *T, inward bool) {
 	}
 }
 
-func (kb *Batch) Continues() bool                      { return kb.in().HasPendingWork() }
+func (kb *Batch) Continues() bool                      { return kb.in().CanSkipLookup() }
 func (kb *Batch) EndsTombstones() bool                 { return kb.in().HasValuesAfterTombstone() }
-func (kb *Batch) MayLend(k *Keys) bool                 { return kb.in().MayReuseClientID(k.in()) }
-func (kb *Batch) MeetsTombstone(k *Keys) bool          { return kb.in().MeetsTombstone(k.in()) }
+func (kb *Batch) MayLend(k *Keys) bool                 { return kb.in().MayReuseProducerID(k.in()) }
+func (kb *Batch) MeetsTombstone(k *Keys) bool          { return kb.in().HasDeletedRecordKey(k.in()) }
 func (kb *Batch) ToWrite(raw []byte) ([]byte, error)   { return kb.in().ToWrite(raw) }
 func (kb *Batch) Offsets(k *Keys, whole int64) []int64 { return kb.in().Offsets(k.in(), whole) }
 func (kb *Batch) Unsettled(k *Keys) map[keys.Key]bool  { return kb.in().UnsettledIDs(k.in()) }
@@ -192,7 +192,6 @@ func (k *Keys) AreVolatile() bool                         { return k.in().AreVol
 func (k *Keys) Claims() []*keys.Claim                     { return k.in().Claims() }
 func (k *Keys) Forget(kb *Batch)                          { k.in().ForgetProducer(kb.Producer) }
 func (k *Keys) IsExpired(kb *Batch) bool                  { return k.in().KeyStore().IsExpired(kb.in()) }
-func (k *Keys) IsLate(now time.Time) bool                 { return k.in().IsShutdownLate(now) }
 func (k *Keys) IsPaused(of Partition, now time.Time) bool { return k.in().IsPaused(of, now) }
 func (k *Keys) IsUnread(topic string) bool                { return k.in().IsRebuilding(topic) }
 func (k *Keys) Knows(kb *Batch) bool                      { return k.in().HasKnownIDs(kb.in()) }
@@ -201,11 +200,11 @@ func (k *Keys) Passed(of topics.Partition, offset int64)  { k.in().NoteLogEnd(of
 func (k *Keys) Pause(of Partition, until time.Time)       { k.in().Pause(of, until) }
 func (k *Keys) Refused(kb *Batch)                         { k.in().KeyStore().Refused(kb.in()) }
 func (k *Keys) RepeatOf(kb *Batch, i int) keys.Repeat     { return k.in().RepeatOf(kb.in(), i) }
-func (k *Keys) Resumes(kb *Batch, link uint64) bool       { return k.in().MayResume(kb.in(), link) }
+func (k *Keys) Resumes(kb *Batch, link uint64) bool       { return k.in().TryResume(kb.in(), link) }
 func (k *Keys) RuleStats() (all []RuleStats)              { return k.in().RuleStats() }
 func (k *Keys) Rules() *Rules                             { return k.in().Rules() }
 func (k *Keys) RulesChanged() bool                        { return k.in().RulesChanged() }
-func (k *Keys) SearchedInVain(c *keys.Claim) bool         { return k.in().KeyStore().SearchedInVain(c) }
+func (k *Keys) SearchedInVain(c *keys.Claim) bool         { return k.in().KeyStore().CountFailedSearch(c) }
 func (k *Keys) SetRules(all []Rule)                       { k.in().SetRules(all) }
 func (k *Keys) Stats() (stats Stats)                      { return k.in().Stats() }
 func (k *Keys) Stored(kb *Batch)                          { k.in().NoteStored(kb.in()) }
@@ -213,12 +212,17 @@ func (k *Keys) StoredOf(kb *Batch) (stored []bool)        { return k.in().Stored
 func (k *Keys) Taken(kb *Batch)                           { k.in().NoteSlotTaken(kb.in()) }
 func (k *Keys) WindowOf(rule *Rule) time.Duration         { return k.in().WindowOf(rule) }
 
+func (k *Keys) IsLate(now time.Time) bool {
+	k.in().NoteShutdown(now)
+	return k.in().IsShutdownLate(now)
+}
+
 func (k *Keys) Told(kb *Batch, state *keys.ProducerState) {
 	k.in().NoteProducerState(kb.in(), state)
 }
 
 func (k *Keys) Check(kb *Batch, now uint32) keys.Standing {
-	return k.in().CheckSequence(kb.in(), now)
+	return k.in().RecordSequence(kb.in(), now)
 }
 
 func (k *Keys) CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error) {
@@ -270,7 +274,7 @@ func (k *Keys) GiveUp(kb *Batch) {
 
 func (k *Keys) Join(ctx context.Context, kb *Batch) (open bool, err error) {
 	defer kb.out()
-	return k.in().KeyStore().Join(ctx, kb.in())
+	return k.in().KeyStore().AddWriter(ctx, kb.in())
 }
 
 func (k *Keys) Release(ctx context.Context, kb *Batch) {

@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/internal/replay"
 )
 
-// Batch is a batch of a topic with an enforced rule. Its parts are filled in this order.
+// Batch is a batch of a topic with an enforced rule. Its embedded structs are filled in this order.
 type Batch struct {
 	Origin
 	Content
@@ -48,8 +48,8 @@ type Content struct {
 type Lookup struct {
 	// NewSlot is reserved for the batch's new records before each lookup.
 	NewSlot keys.Slot
-	// ReusesClientID says that NewSlot has the client's own producer id and sequence; see keys.Table.Borrow.
-	ReusesClientID bool
+	// ReusesProducerID says that NewSlot has the client's own producer id and sequence; see keys.Table.Borrow.
+	ReusesProducerID bool
 
 	LookedUp   bool        // the next three fields are current
 	LookedUpAt int64       // in milliseconds
@@ -58,13 +58,13 @@ type Lookup struct {
 	// UnusedSlots are the slots for which the batch has claimed ids in the shared store, and written nothing yet.
 	UnusedSlots []keys.Slot
 
-	keyless keyless
+	withoutDigest undigested
 }
 
-// Decision is what the core has decided on a batch, and what has come of it.
+// Decision is what the core has decided on a batch, and the result.
 type Decision struct {
 	Verdict  keys.Verdict
-	Missing  keys.Lack   // what the core needs before the verdict counts
+	Missing  keys.Lack   // what the core needs before its verdict is valid
 	NewClaim *keys.Claim // the last claim that was made for this batch
 	// JoinedBytes is the encoded batch, if it reuses its client's producer id and has several Parts.
 	JoinedBytes    []byte
@@ -75,11 +75,10 @@ type Decision struct {
 	end    int64          // see replay.Memory.Stored
 }
 
-// HasPendingWork reports whether the batch's next turn writes into a slot that its table knows. Then it
-// needs no new lookup. If slots can't be read, all old slots come first. Otherwise each turn would leave
-// another slot to be read.
-func (kb *Batch) HasPendingWork() bool {
-	return kb.Table.Continues(kb.Records) || kb.SlotUnreadable && kb.Table.Pending() > 0
+// CanSkipLookup reports whether the batch's next turn writes into a slot that its table knows. If slots can't be
+// read, all old slots come first. Otherwise each turn would leave another slot to be read.
+func (kb *Batch) CanSkipLookup() bool {
+	return kb.Table.Continues(kb.Records) || (kb.SlotUnreadable && kb.Table.Pending() > 0)
 }
 
 // Restart prepares a batch with acks=0 for another attempt, in which it has a new index. If the last attempt
@@ -89,7 +88,7 @@ func (kb *Batch) Restart(index int, inDoubt bool) {
 	kb.Claimed = false
 	kb.LookedUp = inDoubt && !kb.Verdict.Claim.Over() && kb.Table.Continues(kb.Records)
 	kb.NewSlot = keys.Slot{Topic: kb.TopicID, Partition: kb.Producer.Partition, ProducerID: -1}
-	kb.keyless = keyless{recordKeys: kb.RecordKeys}
+	kb.withoutDigest = undigested{recordKeys: kb.RecordKeys}
 }
 
 // UseSlot records that the batch writes into a slot. It reports whether the shared store counts the
@@ -103,7 +102,8 @@ func (kb *Batch) UseSlot(slot keys.Slot) (counted bool) {
 	return true
 }
 
-// LacksID reports whether record i has no id. It may have a keys.Key all the same, which only its own retry shares.
+// LacksID reports whether record i has no id. The record may still have a synthetic keys.Key. Only a retry of this
+// record gets the same one.
 func (kb *Batch) LacksID(i int) bool {
 	_, lacks := slices.BinarySearchFunc(kb.WithoutID, i, func(l records.Lacking, i int) int { return l.Record - i })
 	return lacks

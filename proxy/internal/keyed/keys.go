@@ -20,7 +20,7 @@ import (
 
 // Config says which topics have ids, and where the ids are kept.
 type Config struct {
-	Rules  []Rule        // the first one that names a topic counts. If it is nil, no topic ever has a rule
+	Rules  []Rule        // the first rule that names a topic applies. If Rules is nil, no topic ever has a rule
 	Window time.Duration // how long a stored id is remembered, unless its rule says otherwise
 	Bytes  int64         // the memory for ids
 	// Rebuild reads the ids from the topics if the journal has none.
@@ -29,7 +29,7 @@ type Config struct {
 	Journal journal.Config
 	// Store is shared with other Oncegates. If it is nil, ids are in memory.
 	Store *keystore.Store
-	// Forward stores records without checking their ids while the store is down.
+	// Forward means that records are stored without checking their ids while the store is down.
 	Forward bool
 	// Registry has the schemas for identities with avro: parts. It may be nil. The proxy closes it.
 	Registry *identity.Registry
@@ -58,7 +58,7 @@ type Keys struct {
 	sweptAt  time.Time
 
 	order     *keys.Order
-	firstRule map[keys.Producer]*Rule // for each producer in order
+	firstRule map[keys.Producer]*Rule // for each producer that the field order knows
 
 	compacted  map[[16]byte]bool // by topic id
 	logEnds    logEnds
@@ -93,7 +93,7 @@ func New(cfg Config) (*Keys, error) {
 	return k, nil
 }
 
-// makeTable makes the table, with room for so many ids.
+// makeTable makes the table, with room for the given number of ids.
 func (k *Keys) makeTable(room int) {
 	k.enforced = keys.NewMemory(room, k.startedAt)
 	k.table = keys.NewTableIn(k.enforced)
@@ -121,7 +121,7 @@ func (k *Keys) Close() {
 type Stats struct {
 	Stored, Pending int
 	Dropped         uint64        // ids that were forgotten early, for lack of room
-	Whole           time.Duration // for how long no id was forgotten early; at most Config.Window
+	Whole           time.Duration // the real window: for how long no id was forgotten early; at most Config.Window
 	Errors          uint64        // how often the journal of ids could not be written
 	Rules           uint32        // a checksum of the rules; 0 if there are none
 	Rebuilding      bool          // ids are being read from their topics
@@ -164,6 +164,7 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	}
 	if now > idle {
 		k.order.Sweep(now - idle)
+		// Forget the reused producer ids of idle clients.
 		k.table.SweepLoans(at.Add(-time.Duration(idle) * time.Second).UnixMilli())
 	}
 }

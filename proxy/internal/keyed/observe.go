@@ -9,7 +9,7 @@ import (
 // This file remembers records only to count them. Nothing here changes what is stored.
 
 // Observe records that a broker has stored a batch under a rule that only observes. It calls onRepeat for each
-// record that enforce would have left out or refused. onRepeat must not call k.
+// record that an enforced rule would have skipped or refused. onRepeat must not call k.
 func (k *Keys) Observe(rule *Rule, topic string, topicID [16]byte, batch []keys.Record, partition int32, offset int64, onRepeat func(keys.Repeat)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

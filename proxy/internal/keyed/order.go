@@ -7,8 +7,9 @@ import (
 
 // Under a rule, the broker does not see an idempotent client's own sequences. So Oncegate checks their order.
 
-// CheckSequence returns how a batch with a producer id stands to that producer's stored batches.
-func (k *Keys) CheckSequence(kb *Batch, now uint32) keys.Standing {
+// RecordSequence checks the sequence numbers of a batch against its producer's stored batches, and records that the
+// batch has arrived.
+func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.firstRule[kb.Producer] == nil {
@@ -17,8 +18,8 @@ func (k *Keys) CheckSequence(kb *Batch, now uint32) keys.Standing {
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
-// MayResume is keys.Order.Resumes under the lock.
-func (k *Keys) MayResume(kb *Batch, link uint64) bool {
+// TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
+func (k *Keys) TryResume(kb *Batch, link uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.order.Resumes(kb.Producer, kb.Epoch, kb.BaseSequence, link)
@@ -31,7 +32,7 @@ func (k *Keys) FirstRule(p keys.Producer) *Rule {
 	return k.firstRule[p]
 }
 
-// ForgetProducer forgets a producer's sequences. Its next batch may have any.
+// ForgetProducer forgets a producer's sequences. Its next batch may have any sequence number.
 func (k *Keys) ForgetProducer(p keys.Producer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -13,32 +13,38 @@ type Partition struct {
 }
 
 // Pause stops the checks of a partition's batches with acks=0 until a time.
-func (k *Keys) Pause(of Partition, until time.Time) {
+func (k *Keys) Pause(partition Partition, until time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.paused == nil || len(k.paused) >= maxRemembered {
 		k.paused = make(map[Partition]time.Time)
 	}
-	k.paused[of] = until
+	k.paused[partition] = until
 }
 
-// IsPaused reports whether these checks are stopped now.
-func (k *Keys) IsPaused(of Partition, now time.Time) bool {
+// IsPaused reports whether Pause has stopped the checks of a partition.
+func (k *Keys) IsPaused(partition Partition, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return now.Before(k.paused[of])
+	return now.Before(k.paused[partition])
 }
 
-// shutdownChecks is for how long a shutdown goes on checking the ids of batches with acks=0.
+// shutdownChecks is for how long a shutdown keeps checking the ids of batches with acks=0.
 const shutdownChecks = time.Second
 
-// IsShutdownLate is called during a shutdown. It reports whether batches with acks=0 must be forwarded unchecked
-// now, so that Kafka gets them before the process ends.
-func (k *Keys) IsShutdownLate(now time.Time) bool {
+// NoteShutdown records that the proxy shuts down. Only the time of the first call counts.
+func (k *Keys) NoteShutdown(now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.shutdownAt.IsZero() {
 		k.shutdownAt = now
 	}
+}
+
+// IsShutdownLate reports whether batches with acks=0 must be forwarded unchecked now, so that Kafka gets them before
+// the process ends. NoteShutdown must be called first.
+func (k *Keys) IsShutdownLate(now time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	return now.Sub(k.shutdownAt) > shutdownChecks
 }

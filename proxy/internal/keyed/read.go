@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	// ErrUnreadable says that a batch is too large or damaged. That never changes.
+	// ErrUnreadable says that a batch is too large or damaged. A retry can't succeed.
 	ErrUnreadable = errors.New("the batch can't be read")
 	// ErrNoSchema says that the Schema Registry did not answer. Nothing is known of the batch's ids then.
 	ErrNoSchema = errors.New("the ids of a batch can't be read yet")
@@ -40,8 +40,8 @@ func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *recor
 	return k.read(ctx, raw, true, rule, id, beforeWait)
 }
 
-// maxSchemaWaits is how many batches may wait for the registry with their records decompressed. The memory
-// budget has no room for those. Others wait for their turn without them.
+// maxSchemaWaits is how many batches may wait for the registry with their records decompressed. The memory budget
+// has no room for decompressed records. Further batches wait before they are decompressed.
 const maxSchemaWaits = 2
 
 // NoWait is a context that has ended. A read with it uses only the schemas that are known already. It
@@ -82,7 +82,8 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 		without.Sequences = false
 		id = &without
 	}
-	if got.Keyed, err = got.Batch.ReadKeys(ctx, id); err != nil {
+	got.Keyed, err = got.Batch.ReadKeys(ctx, id)
+	if err != nil {
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)
 	}
 	if rule.RejectConflicts {

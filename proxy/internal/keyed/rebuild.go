@@ -23,13 +23,13 @@ type reader struct {
 	idOf    func(topic string) [16]byte
 	log     *zap.Logger
 
-	began      time.Time
-	read       int64 // records
-	lastLogged time.Time
-	whole      int64           // since when no id is missing
-	lacking    map[*Rule]bool  // the rules with a topic that may not be read
-	rules      *Rules          // as they were at the beginning
-	warned     map[string]bool // the topics that could not be read at first
+	began         time.Time
+	read          int64 // records
+	lastLogged    time.Time
+	completeSince int64           // since when no id is missing
+	forbidden     map[*Rule]bool  // the rules with a topic that may not be read
+	rules         *Rules          // as they were at the beginning
+	warned        map[string]bool // the topics that could not be read at first
 }
 
 // unreadTopic is a topic whose log is not read to its end.
@@ -43,7 +43,7 @@ type unreadTopic struct {
 
 type unreadPartition struct {
 	index int32
-	next  int64 // the offset at which to go on; −1 at first
+	next  int64 // the offset at which to continue; −1 at first
 	at    int64 // when the record before it was stored
 }
 
@@ -60,10 +60,10 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 		began:      now,
 		lastLogged: now,
 		warned:     make(map[string]bool),
-		lacking:    make(map[*Rule]bool),
+		forbidden:  make(map[*Rule]bool),
 		rules:      k.Rules(),
 	}
-	r.whole = now.Add(-k.Window).UnixMilli()
+	r.completeSince = now.Add(-k.Window).UnixMilli()
 	var since time.Time // for the longest window
 	for i := range r.rules.all {
 		if rule := &r.rules.all[i]; rule.Enforced() && (since.IsZero() || r.since(rule).Before(since)) {
@@ -71,32 +71,39 @@ func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster,
 		}
 	}
 	log.Info("reading the ids of stored messages from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics", zap.Time("since", since))
-	var left []*unreadTopic
+	var unread []*unreadTopic
 	listed := r.retry(func() bool {
 		all, err := cluster.Topics()
-		left = r.enforcedTopics(all)
-		return cluster.Guarded() || r.isFinished("all topics", nil, err)
+		unread = r.enforcedTopics(all)
+		if cluster.Guarded() {
+			return true
+		}
+		return r.handleResult("all topics", nil, err)
 	})
 	if cluster.Guarded() { // Oncegate has no login, so it can't read any topic; that is logged elsewhere
 		k.rebuilding.Store(false)
 		return
 	}
-	if len(left) == 0 { // a rule that is enforced later knows no earlier ids
-		r.whole = now.UnixMilli()
+	if len(unread) == 0 { // a rule that is enforced later knows no earlier ids
+		r.completeSince = now.UnixMilli()
 	}
 	if !listed {
 		return
 	}
 	done := r.retry(func() bool {
-		before := len(left)
-		left = slices.DeleteFunc(left, func(t *unreadTopic) bool {
+		before := len(unread)
+		unread = slices.DeleteFunc(unread, func(t *unreadTopic) bool {
 			err := r.readTopic(t)
-			return r.isDeleted(t, err) || r.isFinished(t.name, t.rule, err)
+			isDeleted := r.confirmDeleted(t, err)
+			if isDeleted {
+				return true
+			}
+			return r.handleResult(t.name, t.rule, err)
 		})
-		if len(left) == 0 || len(left) < before {
-			r.publish(left)
+		if len(unread) == 0 || len(unread) < before {
+			r.publish(unread)
 		}
-		return len(left) == 0
+		return len(unread) == 0
 	})
 	if done {
 		log.Info("the ids of stored messages are known again", zap.Int("keys", k.Stats().Stored), zap.Int64("records", r.read), zap.Duration("took", time.Since(now)))
@@ -118,14 +125,17 @@ func (r *reader) since(rule *Rule) time.Time { return r.began.Add(-r.k.WindowOf(
 
 // retry calls f once a second until it has succeeded. It returns false if ctx ends.
 func (r *reader) retry(f func() bool) bool {
-	for !f() {
+	for {
+		succeeded := f()
+		if succeeded {
+			return true
+		}
 		select {
 		case <-time.After(time.Second):
 		case <-r.ctx.Done():
 			return false
 		}
 	}
-	return true
 }
 
 // enforcedTopics returns the topics that have an enforced rule.
@@ -146,16 +156,16 @@ func (r *reader) enforcedTopics(all map[string][]int32) (unread []*unreadTopic) 
 	return unread
 }
 
-// publish puts the ids that were read so far into use. Only the producers of the topics in left still have
+// publish puts the ids that were read so far into use. Only the producers of the topics in unread still have
 // to wait.
-func (r *reader) publish(left []*unreadTopic) {
+func (r *reader) publish(unread []*unreadTopic) {
 	k := r.k
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.enforced.AddedSince(r.whole)
+	k.enforced.AddedSince(r.completeSince)
 	for i := range r.rules.all {
 		rule := &r.rules.all[i]
-		if !rule.Enforced() || r.lacking[rule] || r.lacking[nil] || slices.ContainsFunc(left, func(t *unreadTopic) bool { return t.rule == rule }) {
+		if !rule.Enforced() || r.forbidden[rule] || r.forbidden[nil] || slices.ContainsFunc(unread, func(t *unreadTopic) bool { return t.rule == rule }) {
 			continue
 		}
 		for _, s := range k.enforced.Shares() {
@@ -164,22 +174,23 @@ func (r *reader) publish(left []*unreadTopic) {
 			}
 		}
 	}
-	if len(left) == 0 && k.journal != nil {
+	if len(unread) == 0 && k.journal != nil {
 		if err := k.journal.Refill(); err != nil {
 			r.log.Error("the ids can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again", zap.Error(err))
 		}
 	}
 	k.unread = make(map[string]bool)
-	for _, t := range left {
+	for _, t := range unread {
 		k.unread[t.name] = true
 	}
-	k.rebuilding.Store(len(left) > 0)
+	k.rebuilding.Store(len(unread) > 0)
 }
 
-// readTopic reads a topic's log to its end. After an error, it goes on where it was.
+// readTopic reads a topic's log to its end. After an error, the next call continues at the same offset.
 func (r *reader) readTopic(t *unreadTopic) error {
 	if t.identity.SkipsCompacted() && t.rule.By != records.ByContent {
-		if compacted, err := r.cluster.Compacts(t.name); compacted || err != nil {
+		compacted, err := r.cluster.Compacts(t.name)
+		if compacted || err != nil {
 			return err // the ids of a compacted topic are not used
 		}
 	}
@@ -218,9 +229,9 @@ func (r *reader) readPartition(t *unreadTopic, p *unreadPartition) error {
 	return err
 }
 
-// isDeleted reports whether an error means that a topic was deleted. A broker that has just started
+// confirmDeleted finds out whether an error means that a topic was deleted. A broker that has just started
 // gives the same error, so the list of all topics has to confirm it.
-func (r *reader) isDeleted(t *unreadTopic, err error) bool {
+func (r *reader) confirmDeleted(t *unreadTopic, err error) bool {
 	if !errors.Is(err, sarama.ErrUnknownTopicOrPartition) {
 		return false
 	}
@@ -232,15 +243,15 @@ func (r *reader) isDeleted(t *unreadTopic, err error) bool {
 	return all[t.name] == nil || string(id[:]) != t.identity.Scope
 }
 
-// isFinished reports whether nothing more is to be read from a topic. If Oncegate may not read, it
-// goes on without these ids. rule is nil if the error is about all topics.
-func (r *reader) isFinished(topic string, rule *Rule, err error) bool {
+// handleResult logs the error of an attempt to read a topic, and reports whether the topic is finished. If Oncegate
+// may not read, it continues without these ids. rule is nil if the error is about all topics.
+func (r *reader) handleResult(topic string, rule *Rule, err error) (isFinished bool) {
 	switch {
 	case err == nil:
 		return true
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
-		r.whole = time.Now().UnixMilli()
-		r.lacking[rule] = true
+		r.completeSince = time.Now().UnixMilli()
+		r.forbidden[rule] = true
 		r.log.Error("the ids of stored messages can't be read, so messages may be stored twice; Oncegate's user needs READ on the topic, and also DESCRIBE_CONFIGS if the rule compares record keys", zap.String("topic", topic), zap.Error(err))
 		return true
 	case !r.warned[topic] && r.ctx.Err() == nil:
@@ -258,7 +269,7 @@ func (r *reader) add(h *wire.BatchHeader, batch []byte, t *unreadTopic, index in
 	k := r.k
 	got, err := k.ReadStored(r.ctx, batch, t.rule, &t.identity, func() {})
 	if errors.Is(err, ErrUnreadable) {
-		return nil // its ids were not used before, either
+		return nil // the batch's ids were not used before, either
 	}
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Ba
 		return
 	}
 	kb.RecordKeys = make([]keys.Row, len(got.Records))
-	kb.keyless.recordKeys = kb.RecordKeys
+	kb.withoutDigest.recordKeys = kb.RecordKeys
 	topic := xxhash.Sum64(kb.TopicID[:])
 	var r identity.Record
 	for i := range kb.RecordKeys {
@@ -49,8 +49,8 @@ func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Ba
 	}
 }
 
-// MeetsTombstone reports whether a tombstone without an id has deleted one of the batch's record keys.
-func (kb *Batch) MeetsTombstone(k *Keys) bool {
+// HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
+func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
 	if kb.RecordKeys == nil {
 		return false
 	}
@@ -63,7 +63,7 @@ func (kb *Batch) MeetsTombstone(k *Keys) bool {
 func (kb *Batch) HasValuesAfterTombstone() bool { return kb.replay != nil && kb.replay.Ends != nil }
 
 // MarkReplays finds the repeats that must be stored again, and changes their ids so that they count as new.
-// It returns the cause for each. If the batch has ids, they must be looked up.
+// It returns the cause for each. If the batch has ids, they must be looked up first.
 func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	if kb.RecordKeys == nil {
 		return nil
@@ -91,7 +91,7 @@ func (k *Keys) replayOf(kb *Batch) replay.Batch {
 	if !kb.LookedUp { // no record has an id, and the client has no producer id
 		return b
 	}
-	k.store.meet(kb.TopicID, kb)
+	k.store.registerTopic(kb.TopicID, kb)
 	b.By = replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.BaseSequence}
 	clear(b.Records[:k.countRetried(kb)])
 	kb.setStates(b.Records)
@@ -110,7 +110,7 @@ func (k *Keys) changeIDs(kb *Batch) (causes []replay.Cause) {
 		}
 		switch {
 		case again.Tombstone == 0 && refusal != nil && slices.Contains(refusal.Records, again.Index):
-			continue // it is no repeat, but a conflict
+			continue // the record is a conflict, not a repeat
 		case salt == 0 || k.store.IsShared(): // in a shared store, another id would need another claim
 			kb.dropID(again.Index)
 		default:

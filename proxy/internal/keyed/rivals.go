@@ -10,8 +10,8 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// A rival is a batch that writes into another batch's slot, because it has some of the same ids. It may get
-// there first. The broker then acknowledges the owner's batch, too, without comparing the two. So the owner
+// A rival is a batch that writes into another batch's slot, because it has some of the same ids. The rival may reach
+// the broker first. The broker then acknowledges the owner's batch, too, without comparing the two. So the owner
 // can't tell from its success whose records are stored. Only rules with dead-letter= need to know.
 
 // rivals knows the rivals for each claim in memory. The zero value is empty.
@@ -22,38 +22,38 @@ type rivals struct {
 	byClaim map[weak.Pointer[keys.Claim]]map[keys.Key]bool
 }
 
-func (all *rivals) add(kb *Batch, followsOwner bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (r *rivals) add(kb *Batch, followsOwner bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	claim := weak.Make(kb.Verdict.Claim)
-	if all.byClaim == nil {
-		all.byClaim = make(map[weak.Pointer[keys.Claim]]map[keys.Key]bool)
+	if r.byClaim == nil {
+		r.byClaim = make(map[weak.Pointer[keys.Claim]]map[keys.Key]bool)
 	}
-	if all.byClaim[claim] == nil {
-		all.byClaim[claim] = make(map[keys.Key]bool)
-		runtime.AddCleanup(kb.Verdict.Claim, all.forget, claim)
+	if r.byClaim[claim] == nil {
+		r.byClaim[claim] = make(map[keys.Key]bool)
+		runtime.AddCleanup(kb.Verdict.Claim, r.forget, claim)
 	}
-	ids := all.byClaim[claim]
+	ids := r.byClaim[claim]
 	for _, i := range kb.Verdict.Write {
 		id := kb.Records[i].Key
 		ids[id] = ids[id] || !followsOwner
 	}
 }
 
-func (all *rivals) forget(claim weak.Pointer[keys.Claim]) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	delete(all.byClaim, claim)
+func (r *rivals) forget(claim weak.Pointer[keys.Claim]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.byClaim, claim)
 }
 
 // idsIn returns a copy of a claim's entry.
-func (all *rivals) idsIn(c *keys.Claim) map[keys.Key]bool {
-	all.mu.RLock()
-	defer all.mu.RUnlock()
-	if len(all.byClaim) == 0 {
+func (r *rivals) idsIn(c *keys.Claim) map[keys.Key]bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if len(r.byClaim) == 0 {
 		return nil
 	}
-	return maps.Clone(all.byClaim[weak.Make(c)])
+	return maps.Clone(r.byClaim[weak.Make(c)])
 }
 
 func (m *memoryStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim == kb.NewClaim }
@@ -72,10 +72,11 @@ func (m *memoryStore) Rivals(_ context.Context, owners []*Batch, resent bool) []
 	return all
 }
 
-// OwnsSlot takes a slot that the batch has claimed in an earlier turn for another batch's.
+// OwnsSlot is true only for the NewSlot. A slot that the batch has claimed in an earlier turn counts as another
+// batch's.
 func (s *sharedStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim.Slot == kb.NewSlot }
 
-// AddRival has nothing to do, since Join tells the server.
+// AddRival has nothing to do, since AddWriter tells the server.
 func (s *sharedStore) AddRival(*Batch, func() bool) {}
 
 // Rivals learns only whether a slot has had a rival, so each of its ids counts.

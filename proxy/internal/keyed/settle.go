@@ -6,24 +6,25 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// This file tells the core what has become of the slot of a batch's verdict, and reads the result.
+// This file tells the core what the slot of a batch's verdict holds, and reads the result.
 
 const unknownOffset = -1
 
-// settle calls tell, which tells the core what the slot holds. If that ends the claim, the store saves it.
-// byWriter says that the broker's answer to this batch has shown it.
-func (k *Keys) settle(kb *Batch, byWriter bool, tell func()) {
+// settle calls update, which tells the core what the slot holds. If that ends the claim, the store saves the
+// outcome. fromResponse is true if the broker's response to this batch has shown the content, and false if the log
+// has.
+func (k *Keys) settle(kb *Batch, fromResponse bool, update func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := kb.Verdict.Claim
 	if c.Over() {
 		return
 	}
-	k.store.meet(c.Slot.Topic, kb)
+	k.store.registerTopic(c.Slot.Topic, kb)
 	k.enforced.SetTime(time.Now().UnixMilli())
-	tell()
+	update()
 	if c.Over() && len(c.Records()) > 0 {
-		k.store.save(kb, c, byWriter)
+		k.store.save(kb, c, fromResponse)
 	}
 }
 
@@ -70,25 +71,25 @@ func (k *Keys) GiveUp(kb *Batch) {
 }
 
 // Offset is keys.Verdict.Offset under the lock. Other batches may write into the same slot meanwhile.
-func (k *Keys) Offset(kb *Batch, partition int32, written int64) int64 {
+func (k *Keys) Offset(kb *Batch, partition int32, writtenAt int64) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return kb.Verdict.Offset(partition, written)
+	return kb.Verdict.Offset(partition, writtenAt)
 }
 
-// Offsets returns the offset of each of the Parts of a stored batch. whole is the batch's own offset, or −1.
-func (kb *Batch) Offsets(k *Keys, whole int64) []int64 {
-	if whole < 0 {
+// Offsets returns the offset of each of the Parts of a stored batch. baseOffset is the batch's own offset, or −1.
+func (kb *Batch) Offsets(k *Keys, baseOffset int64) []int64 {
+	if baseOffset < 0 {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 	}
 	offsets := make([]int64, len(kb.Parts))
 	first := 0
 	for i, count := range kb.Parts {
-		if whole < 0 {
+		if baseOffset < 0 {
 			offsets[i] = kb.Table.Offset(kb.Records[first:first+int(count)], kb.Producer.Partition)
 		} else {
-			offsets[i] = whole + int64(first)
+			offsets[i] = baseOffset + int64(first)
 		}
 		first += int(count)
 	}
@@ -97,7 +98,7 @@ func (kb *Batch) Offsets(k *Keys, whole int64) []int64 {
 
 // StoredRecords reports for each record of a batch whether it is known to be stored. It returns nil if none is.
 func (k *Keys) StoredRecords(kb *Batch) (stored []bool) {
-	if kb.Verdict.Claim == nil { // its topic may have been created again
+	if kb.Verdict.Claim == nil { // the batch's topic may have been created again
 		return nil
 	}
 	k.mu.Lock()
@@ -134,7 +135,7 @@ func (k *Keys) RepeatOf(kb *Batch, i int) keys.Repeat {
 	defer k.mu.Unlock()
 	r := &kb.Records[i]
 	at, stored := kb.Table.Place(r.Key)
-	if !stored { // it is forgotten already
+	if !stored { // the id is forgotten already
 		at = keys.Place{Partition: kb.Producer.Partition, Offset: unknownOffset}
 	}
 	return keys.Repeat{Index: i, Original: at, Conflicts: r.Differs(at)}

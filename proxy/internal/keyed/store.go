@@ -11,7 +11,7 @@ import (
 //
 //   - In memory (store_memory.go), all batches share one keys.Table, and a verdict claims their ids.
 //   - In a shared store (store_shared.go), the lookup claims the ids. Each batch then gets a keys.Table
-//     of its own, which knows only the store's answers.
+//     of its own, which knows only the store's responses.
 //
 // Unless a method names another slot, it is about the slot of the batch's verdict.
 type KeyStore interface {
@@ -24,17 +24,17 @@ type KeyStore interface {
 	LookUp(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error)
 	// BeginTurn is called before a batch is submitted. A batch takes one turn for each slot into which it writes.
 	BeginTurn(kb *Batch)
-	// EndTurn is called after a turn that is not the last. It says in LookedUp whether the next one can do without
-	// a lookup. isStale says that others may have settled the batch's ids meanwhile.
+	// EndTurn is called after a turn that is not the last. It clears LookedUp if the next turn needs a lookup.
+	// isStale says that other batches may have stored or freed the batch's ids meanwhile.
 	EndTurn(kb *Batch, isStale bool)
 
-	// Join counts the batch as a writer of the slot, before it writes there. It reports whether the slot is
+	// AddWriter counts the batch as a writer of the slot, before it writes there. It reports whether the slot is
 	// still open; see keys.Writers.
-	Join(ctx context.Context, kb *Batch) (open bool, err error)
+	AddWriter(ctx context.Context, kb *Batch) (open bool, err error)
 	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
 	// must be called before the client gets the error, and it may wait.
 	Refused(kb *Batch)
-	// Withdraw takes back a verdict for which Join was not called.
+	// Withdraw cancels a verdict for which AddWriter was not called.
 	Withdraw(kb *Batch)
 	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
 	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)
@@ -42,15 +42,15 @@ type KeyStore interface {
 	Release(ctx context.Context, kb *Batch)
 	// Abandon frees the ids that the batch should write into a slot that it can't reach. It returns their number.
 	Abandon(kb *Batch) int
-	// SearchedInVain counts a search that has not shown what the slot holds. It reports whether to give up.
-	SearchedInVain(c *keys.Claim) bool
+	// CountFailedSearch counts a search that has not shown what the slot holds. It reports whether to give up.
+	CountFailedSearch(c *keys.Claim) (giveUp bool)
 	// IsExpired reports whether the slot's ids have been pending for longer than their window. The batch's
 	// records are then new messages.
 	IsExpired(kb *Batch) bool
 
 	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival; see rivals.go.
 	OwnsSlot(kb *Batch) bool
-	// AddRival is called before a rival writes. followsOwner reports whether it comes after the
+	// AddRival is called before a rival writes. followsOwner reports whether the rival comes after the
 	// slot's owner on the same connection.
 	AddRival(kb *Batch, followsOwner func() bool)
 	// Rivals returns a function for each batch that has written into its own slot. The function reports whether the
@@ -60,17 +60,17 @@ type KeyStore interface {
 	open() error
 	close()
 	stats() Stats
-	// leaveUnused counts the batch out as a writer of its UnusedSlots.
+	// leaveUnused removes the batch from the writers of its UnusedSlots.
 	leaveUnused(kb *Batch)
-	// watch is called regularly.
+	// watch records whether the store is down. It is called regularly.
 	watch(now time.Time)
 
 	// The following are called with Keys.mu held.
 
-	// meet tells the store the name and the window of the topic with this id.
-	meet(topicID [16]byte, kb *Batch)
-	// save saves what has become of a claim that is over. byWriter says that the broker's answer has shown it.
-	save(kb *Batch, c *keys.Claim, byWriter bool)
+	// registerTopic tells the store the name and the window of the topic with this id.
+	registerTopic(topicID [16]byte, kb *Batch)
+	// save saves the outcome of a claim that is over. For fromResponse, see Keys.settle.
+	save(kb *Batch, c *keys.Claim, fromResponse bool)
 	// beforeNewRules is called before the rules' shares of the memory change.
 	beforeNewRules(now int64)
 	// completeSince returns the time since which the store itself has lost no id, in milliseconds.

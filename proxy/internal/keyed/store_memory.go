@@ -64,8 +64,8 @@ func (m *memoryStore) LookUp(_ context.Context, all []*Batch, _ func()) (uncheck
 // EndTurn always asks for a lookup: that costs nothing, and brings a new slot.
 func (m *memoryStore) EndTurn(kb *Batch, _ bool) { kb.LookedUp = false }
 
-// Join has nothing to do, since the verdict has counted the batch as a writer.
-func (m *memoryStore) Join(context.Context, *Batch) (open bool, err error) { return true, nil }
+// AddWriter has nothing to do, since the verdict has counted the batch as a writer.
+func (m *memoryStore) AddWriter(context.Context, *Batch) (open bool, err error) { return true, nil }
 
 func (m *memoryStore) Refused(kb *Batch) {
 	m.k.settle(kb, true, func() { kb.Table.Refused(kb.Verdict.Claim) })
@@ -92,12 +92,12 @@ func (m *memoryStore) Abandon(kb *Batch) int {
 	for _, i := range kb.Verdict.Write {
 		abandoned = append(abandoned, kb.Records[i])
 	}
-	own := kb.Table.Restore(c.Slot, c.At, abandoned) // they move to a claim of their own, which ends at once
+	own := kb.Table.Restore(c.Slot, c.At, abandoned) // the ids move to a claim of their own, which ends at once
 	kb.Table.Found(own, nil, unknownOffset)
 	return len(abandoned)
 }
 
-func (m *memoryStore) SearchedInVain(c *keys.Claim) bool {
+func (m *memoryStore) CountFailedSearch(c *keys.Claim) bool {
 	m.k.mu.Lock()
 	defer m.k.mu.Unlock()
 	c.Searches++
@@ -121,7 +121,7 @@ func (m *memoryStore) stats() Stats {
 	return stats
 }
 
-func (m *memoryStore) meet(topicID [16]byte, kb *Batch) {
+func (m *memoryStore) registerTopic(topicID [16]byte, kb *Batch) {
 	m.k.enforced.Meet(topicID, kb.Topic, m.k.WindowOf(kb.Rule).Milliseconds())
 }
 
@@ -131,7 +131,7 @@ func (m *memoryStore) save(_ *Batch, c *keys.Claim, _ bool) {
 	}
 }
 
-// The table knows all that these methods are about.
+// These methods have nothing to do, since all batches share one table.
 
 func (m *memoryStore) BeginTurn(*Batch)                {}
 func (m *memoryStore) Release(context.Context, *Batch) {}

@@ -17,14 +17,14 @@ type sharedStore struct {
 	k        *Keys
 	server   *keystore.Store
 	downAt   atomic.Int64               // when the server was last seen down, in milliseconds
-	searches recent.Map[keys.Slot, int] // those that have failed; guarded by Keys.mu
+	searches recent.Map[keys.Slot, int] // the number of failed searches; guarded by Keys.mu
 }
 
 func (s *sharedStore) open() error {
 	s.searches.Min = maxRemembered / 2
-	s.k.makeTable(1) // it holds only the rules' windows
+	s.k.makeTable(1) // the table holds only the rules' windows
 	for _, share := range s.k.enforced.Shares() {
-		share.AddedSince(0) // others may have had these rules for a long time
+		share.AddedSince(0) // other Oncegates may have had these rules for a long time
 	}
 	return nil
 }
@@ -68,20 +68,21 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beforeWait func(
 	return unchecked, nil
 }
 
-func (s *sharedStore) BeginTurn(kb *Batch) { kb.keyless.note(kb) }
+func (s *sharedStore) BeginTurn(kb *Batch) { kb.withoutDigest.note(kb) }
 
 func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
-	kb.keyless.reset(s.k, kb)
-	kb.LookedUp = !isStale && kb.HasPendingWork()
+	kb.withoutDigest.reset(s.k, kb)
+	kb.LookedUp = !isStale && kb.CanSkipLookup()
 }
 
-func (s *sharedStore) Join(ctx context.Context, kb *Batch) (open bool, err error) {
+func (s *sharedStore) AddWriter(ctx context.Context, kb *Batch) (open bool, err error) {
 	slot := kb.Verdict.Claim.Slot
-	if kb.UseSlot(slot) {
+	isCounted := kb.UseSlot(slot)
+	if isCounted {
 		return true, nil
 	}
-	isForeign := slot.Partition != kb.NewSlot.Partition
-	writers, err := s.changeWriters(ctx, kb, slot, func(w keys.Writers) keys.Writers { return w.Join(isForeign) })
+	inOtherPartition := slot.Partition != kb.NewSlot.Partition
+	writers, err := s.changeWriters(ctx, kb, slot, func(w keys.Writers) keys.Writers { return w.Join(inOtherPartition) })
 	return writers != keys.Closed, err
 }
 
@@ -93,7 +94,8 @@ func (s *sharedStore) leaveUnused(kb *Batch) {
 	}
 }
 
-// leave counts a writer out. If the server is down, the slot stays open; package keystore logs that.
+// leave removes the batch from the writers of a slot. If the server is down, the slot stays open; package keystore
+// logs that.
 func (s *sharedStore) leave(kb *Batch, slot keys.Slot) {
 	s.changeWriters(context.Background(), kb, slot, keys.Writers.Leave)
 }
@@ -105,7 +107,8 @@ func (s *sharedStore) CloseSlot(ctx context.Context, kb *Batch) (closed bool, er
 
 // Release leaves the ids pending if another batch has begun to write one of them, or if the server is down.
 func (s *sharedStore) Release(ctx context.Context, kb *Batch) {
-	if !kb.UseSlot(kb.NewSlot) {
+	hasClaimed := kb.UseSlot(kb.NewSlot)
+	if !hasClaimed {
 		return
 	}
 	writers, _ := s.changeWriters(ctx, kb, kb.NewSlot, func(w keys.Writers) keys.Writers { return w.Leave().Close() })
@@ -124,8 +127,8 @@ func (s *sharedStore) Abandon(kb *Batch) int {
 	return len(kb.Verdict.Claim.Records())
 }
 
-// SearchedInVain counts by slot, since each batch has its own claim for that slot.
-func (s *sharedStore) SearchedInVain(c *keys.Claim) bool {
+// CountFailedSearch counts by slot, since each batch has its own claim for that slot.
+func (s *sharedStore) CountFailedSearch(c *keys.Claim) bool {
 	s.k.mu.Lock()
 	defer s.k.mu.Unlock()
 	before, _ := s.searches.Get(c.Slot)
@@ -141,8 +144,8 @@ func (s *sharedStore) IsExpired(kb *Batch) bool {
 }
 
 func (s *sharedStore) stats() Stats {
-	now := s.server.Stats()
-	return Stats{Stored: now.Near, Whole: now.Whole, StoreErrors: now.Errors, StoreDown: now.Down, StoreLost: now.Lost}
+	server := s.server.Stats()
+	return Stats{Stored: server.Near, Whole: server.Whole, StoreErrors: server.Errors, StoreDown: server.Down, StoreLost: server.Lost}
 }
 
 func (s *sharedStore) watch(now time.Time) {
@@ -151,8 +154,8 @@ func (s *sharedStore) watch(now time.Time) {
 	}
 }
 
-func (s *sharedStore) save(kb *Batch, c *keys.Claim, byWriter bool) {
-	s.server.Settle(kb.Table, c, byWriter, s.k.WindowOf(kb.Rule))
+func (s *sharedStore) save(kb *Batch, c *keys.Claim, fromResponse bool) {
+	s.server.Settle(kb.Table, c, fromResponse, s.k.WindowOf(kb.Rule))
 }
 
 // beforeNewRules notes that the server has forgotten what is older than each window. A longer window does
@@ -165,12 +168,13 @@ func (s *sharedStore) beforeNewRules(now int64) {
 
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
-// checkedSince has to assume the worst. The server does not tell whether a rule was enforced before this
-// process began. And while it is down, others may store records without a check.
+// checkedSince can't be earlier than the start of this process, or the server's last failure. The server does not
+// tell whether a rule was enforced before this process began. And while the server is down, other Oncegates may
+// store records without a check.
 func (s *sharedStore) checkedSince() int64 { return max(s.k.startedAt, s.downAt.Load()) }
 
-// Withdraw has nothing to do. Keys.GiveUp counts the batch out of the slots that it has claimed.
+// Withdraw has nothing to do. Keys.GiveUp removes the batch from the writers of the slots that it has claimed.
 func (s *sharedStore) Withdraw(*Batch) {}
 
-// meet has nothing to do, since each claim carries its window.
-func (s *sharedStore) meet([16]byte, *Batch) {}
+// registerTopic has nothing to do, since each claim carries its window.
+func (s *sharedStore) registerTopic([16]byte, *Batch) {}

@@ -12,36 +12,36 @@ import (
 func (k *Keys) HasKnownIDs(kb *Batch) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.store.meet(kb.TopicID, kb)
+	k.store.registerTopic(kb.TopicID, kb)
 	return kb.Table.LookUp(kb.Records).Knows()
 }
 
-// Submit decides on a batch, and writes a new claim to the journal. The verdict counts only if Batch.Missing is
-// keys.LacksNothing. isForgotten reports whether the brokers may have forgotten the producer id of a claim's slot.
-func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
+// Submit decides on a batch, and writes a new claim to the journal. The verdict is valid only if Batch.Missing is
+// keys.LacksNothing. mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot.
+func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.store.meet(kb.TopicID, kb)
-	return k.submit(kb, kb.Table.LookUp(kb.Records), isForgotten)
+	k.store.registerTopic(kb.TopicID, kb)
+	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
 }
 
 // SubmitIfAllNew sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it did.
-func (k *Keys) SubmitIfAllNew(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) bool {
+func (k *Keys) SubmitIfAllNew(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.store.meet(kb.TopicID, kb)
+	k.store.registerTopic(kb.TopicID, kb)
 	found := kb.Table.LookUp(kb.Records)
 	if found.Knows() {
 		return false
 	}
-	kb.Verdict = k.submit(kb, found, isForgotten)
+	kb.Verdict = k.submit(kb, found, mayBeForgotten)
 	return true
 }
 
 // submit is called with the lock held. found is what the batch's table knows of its ids.
-func (k *Keys) submit(kb *Batch, found keys.Lookup, isForgotten func(*Batch, *keys.Claim) bool) (v keys.Verdict) {
+func (k *Keys) submit(kb *Batch, found keys.Lookup, mayBeForgotten func(*Batch, *keys.Claim) bool) (v keys.Verdict) {
 	kb.Missing = keys.LacksNothing
-	if kb.ReusesClientID {
+	if kb.ReusesProducerID {
 		v, kb.Missing = found.Borrow(kb.NewSlot, kb.Link, kb.LookedUpAt)
 	} else {
 		v = found.Submit(kb.NewSlot)
@@ -61,7 +61,7 @@ func (k *Keys) submit(kb *Batch, found keys.Lookup, isForgotten func(*Batch, *ke
 		if k.usesJournal() && len(c.Records()) > 0 {
 			k.journal.Claimed(c)
 		}
-	case isForgotten(kb, c):
+	case mayBeForgotten(kb, c):
 		kb.Table.Taken(c) // so that the log is read
 		v = kb.Table.Submit(kb.Records, kb.NewSlot)
 	}
@@ -69,7 +69,7 @@ func (k *Keys) submit(kb *Batch, found keys.Lookup, isForgotten func(*Batch, *ke
 }
 
 // NoteProducerState tells the core what the broker knows of a client whose producer id is to be reused. state is nil
-// if the broker will never tell.
+// if the broker will never return it.
 func (k *Keys) NoteProducerState(kb *Batch, state *keys.ProducerState) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -77,13 +77,13 @@ func (k *Keys) NoteProducerState(kb *Batch, state *keys.ProducerState) {
 		kb.Table.NotTold(kb.NewSlot)
 		return
 	}
-	k.store.meet(kb.NewSlot.Topic, kb)
+	k.store.registerTopic(kb.NewSlot.Topic, kb)
 	k.enforced.SetTime(time.Now().UnixMilli())
 	kb.Table.Told(kb.NewSlot, *state)
 }
 
-// MayReuseClientID is keys.Table.MayLend under the lock.
-func (kb *Batch) MayReuseClientID(k *Keys) bool {
+// MayReuseProducerID is keys.Table.MayLend under the lock.
+func (kb *Batch) MayReuseProducerID(k *Keys) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return kb.Table.MayLend(kb.NewSlot)

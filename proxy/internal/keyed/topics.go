@@ -2,7 +2,7 @@ package keyed
 
 import "github.com/oncegate/oncegate/proxy/internal/topics"
 
-// This file remembers what the brokers have said of topics and partitions, so that no connection asks again.
+// This file remembers what the brokers have said about topics and partitions, so that no connection asks again.
 
 // IsCompacted reports whether the topic with this id is compacted. It calls ask until that has succeeded once.
 func (k *Keys) IsCompacted(topicID [16]byte, ask func() (bool, error)) (bool, error) {
@@ -33,19 +33,19 @@ func (e *logEnds) age() {
 }
 
 // LogEnd returns a lower bound for the offset of a partition's next batch, if one is known.
-func (k *Keys) LogEnd(of topics.Partition) (offset int64, known bool) {
+func (k *Keys) LogEnd(partition topics.Partition) (offset int64, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	offset, known = k.logEnds.current[of]
+	offset, known = k.logEnds.current[partition]
 	if !known {
-		offset, known = k.logEnds.previous[of]
+		offset, known = k.logEnds.previous[partition]
 	}
 	return offset, known
 }
 
 // NoteLogEnd records that a partition's log reaches at least to an offset.
-func (k *Keys) NoteLogEnd(of topics.Partition, offset int64) {
+func (k *Keys) NoteLogEnd(partition topics.Partition, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.logEnds.current[of] = max(k.logEnds.current[of], offset)
+	k.logEnds.current[partition] = max(k.logEnds.current[partition], offset)
 }

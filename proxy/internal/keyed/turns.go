@@ -6,9 +6,9 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// With a shared store, a batch may need a new claim before each of its turns. This file carries what one
-// turn has found out over to the next. The store can't be relied on for that: it may be down by then, or
-// may have lost what earlier turns have stored.
+// With a shared store, a batch may need a new claim before each of its turns. This file passes the findings of one
+// turn on to the next. The store can't be relied on for that: it may be down by then, or may have lost what earlier
+// turns have stored.
 
 // recordsToClaim returns the batch's records, without the ids that are known to be stored.
 func (kb *Batch) recordsToClaim() []keys.Record {
@@ -24,7 +24,7 @@ func (kb *Batch) recordsToClaim() []keys.Record {
 	return toClaim
 }
 
-// addStored adds the ids that recordsToClaim has left out to the store's answers.
+// addStored adds the ids that recordsToClaim has omitted to the store's response.
 func (kb *Batch) addStored(held []keys.Held) {
 	if kb.Table == nil {
 		return
@@ -36,7 +36,7 @@ func (kb *Batch) addStored(held []keys.Held) {
 	}
 }
 
-// dropUnstoredIDs takes the id from each record that is not known to be stored, and returns their number.
+// dropUnstoredIDs removes the id from each record that is not known to be stored, and returns their number.
 // It is for a claim that has failed. All these records must be written, since any may be pending in the new slot.
 func (kb *Batch) dropUnstoredIDs(held []keys.Held) (dropped int) {
 	for i := range kb.Records {
@@ -54,50 +54,50 @@ func (kb *Batch) dropID(i int) {
 	kb.Records[i].Fine = keys.Fine{}
 }
 
-// keyless lists the records of a batch that have no keys.Key. The core gives them a temporary one for the
+// undigested lists the records of a batch that have no keys.Key. The core gives them a synthetic one for the
 // turn in which they are written.
-type keyless struct {
+type undigested struct {
 	recordKeys []keys.Row // as in Content
 	indexes    []int
 }
 
 // note lists these records, unless that was done before.
-func (all *keyless) note(kb *Batch) {
-	if all.indexes != nil {
+func (u *undigested) note(kb *Batch) {
+	if u.indexes != nil {
 		return
 	}
 	for i := range kb.Records {
 		if kb.Records[i].Key == (keys.Key{}) {
-			all.indexes = append(all.indexes, i)
+			u.indexes = append(u.indexes, i)
 		}
 	}
 }
 
-// reset takes the temporary key from each record that the turn has not stored, since the store must not be
+// reset removes the synthetic keys.Key from each record that the turn has not stored, since the store must not be
 // asked for it. That record is written later. If it is a tombstone, it would delete the values that follow it
 // in the batch, so those are written again, too.
-func (all *keyless) reset(k *Keys, kb *Batch) {
-	if len(all.indexes) == 0 || kb.Verdict.Claim == nil || !kb.Verdict.Claim.Over() {
+func (u *undigested) reset(k *Keys, kb *Batch) {
+	if len(u.indexes) == 0 || kb.Verdict.Claim == nil || !kb.Verdict.Claim.Over() {
 		return
 	}
 	stored := k.StoredRecords(kb)
 	if stored == nil {
 		stored = make([]bool, len(kb.Records))
 	}
-	for _, i := range all.indexes {
+	for _, i := range u.indexes {
 		if !stored[i] {
 			kb.Records[i].Key = keys.Key{}
 		}
 	}
 	deletedLater := make(map[uint64]bool)
-	for i, row := range all.recordKeys {
+	for i, row := range u.recordKeys {
 		switch {
 		case row.Key == 0:
 		case row.Deletes && !stored[i]:
 			deletedLater[row.Key] = true
 		case stored[i] && deletedLater[row.Key]:
 			kb.dropID(i)
-			all.indexes = append(all.indexes, i)
+			u.indexes = append(u.indexes, i)
 		}
 	}
 }

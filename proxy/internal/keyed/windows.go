@@ -10,8 +10,8 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 )
 
-// Each rule has its own window. It has a share in the memory of enforced ids, and one in the memory of
-// observed ids. It uses one of the two.
+// Each rule has its own window. A rule has a share in the memory of enforced ids, and another in the memory of
+// observed ids. It uses only one of the two.
 
 // WindowOf returns how long the ids of a rule are remembered.
 func (k *Keys) WindowOf(rule *Rule) time.Duration { return cmp.Or(rule.Window, k.Window) }
@@ -95,11 +95,11 @@ func (k *Keys) RuleStats() (all []RuleStats) {
 	rules := k.Rules().all
 	for i := range rules {
 		rule, share := &rules[i], k.shareOf(i)
-		one := RuleStats{Rule: rule, Window: k.WindowOf(rule), Whole: k.realWindow(i, now), Keys: share.Len(), Dropped: share.Dropped()}
+		entry := RuleStats{Rule: rule, Window: k.WindowOf(rule), Whole: k.realWindow(i, now), Keys: share.Len(), Dropped: share.Dropped()}
 		if k.store.IsShared() && !rule.Observe {
-			one.Keys = -1
+			entry.Keys = -1
 		}
-		all = append(all, one)
+		all = append(all, entry)
 	}
 	return all
 }

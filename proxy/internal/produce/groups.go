@@ -46,7 +46,7 @@ func (s *Pipeline) Joining() (view *wire.Produce, joining Joining) {
 // JoiningOf returns how one batch may be joined. It assumes the acks of the current request.
 func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 	plain := part.Problem == wire.BatchOK && part.Batch.Attributes&^codecBits == 0
-	hasRule, keptApart := s.keying.JoinRule(part)
+	hasRule, keptApart := s.keying.JoinConditions(part)
 	switch {
 	case hasRule && plain && !keptApart:
 		return ByIDs
@@ -71,7 +71,7 @@ func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
 	if queued == 0 {
 		return 0, false, nil
 	}
-	waited, err := s.keying.AwaitTurn()
+	waited, err := s.keying.AwaitEarlierBatches()
 	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
 		full = true
 		err = s.pids.AwaitResponse()

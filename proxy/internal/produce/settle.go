@@ -32,7 +32,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	if p.Resent && p.HasClientSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, step.ErrCopyRefused
 	}
-	if err := s.keying.KeepReplaced(p, r, &s.sent); err != nil {
+	if err := s.keying.WriteRivalLetters(p, r, &s.sent); err != nil {
 		return nil, step.ErrCopyRefused
 	}
 	if !p.Resent {

@@ -141,7 +141,7 @@ func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int
 	if ctx.Err() != nil {
 		return 0, errTooOld
 	}
-	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, Sure: true, Resent: true}
+	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, SuccessIsProof: true, Resent: true}
 	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.batch.note.Bytes()})
 	if res.Outcome == resolver.Stored || res.Err != nil {
 		return res.Offset, res.Err

@@ -34,7 +34,7 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 	}
 	r.change(func(t *stamp.Table) {
 		// The task is created after the write, since others may have written into the slot meanwhile.
-		task := resolver.New(resolver.Task{Goal: resolver.Write, Sure: true, Slot: slotHistory(v.Copy, true)})
+		task := resolver.New(resolver.Task{Goal: resolver.Write, SuccessIsProof: true, Slot: slotHistory(v.Copy, true)})
 		if err != nil {
 			task.Failed(resolver.Failure)
 		} else {

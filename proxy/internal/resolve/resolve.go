@@ -22,9 +22,9 @@ type Job struct {
 	Batch  []byte          // the batch to write; it has the slot's stamp
 	Until  time.Time       // no write is repeated after this time; if it is zero, only the context limits them
 
-	Join    func(context.Context) (open bool, err error)                   // required if Task.Joins is set
-	MayRead func(ctx context.Context, offset int64) (bool, error)          // required if Task.Limited is set
-	Wrote   func(a kafkalog.Appended, m produceerr.Meaning, failure error) // called after each write; may be nil
+	AddWriter func(context.Context) (open bool, err error)                   // required if Task.MustAddWriter is set
+	MayRead   func(ctx context.Context, offset int64) (bool, error)          // required if Task.UsesClientLogin is set
+	Wrote     func(a kafkalog.Appended, m produceerr.Meaning, failure error) // called after each write; may be nil
 }
 
 // Result is the result of a job.
@@ -105,8 +105,8 @@ func (job *Job) ask(ctx context.Context, r *resolver.Resolver, kind resolver.Kin
 		}
 	case resolver.TryRead:
 		yes, err = job.MayRead(ctx, job.From)
-	case resolver.Join:
-		yes, err = job.Join(ctx)
+	case resolver.AddWriter:
+		yes, err = job.AddWriter(ctx)
 	}
 	switch {
 	case err != nil:

@@ -71,7 +71,7 @@ func TestFailedSearchProvesNothing(t *testing.T) {
 
 func TestFollowerIsOnlyRead(t *testing.T) {
 	log := &fakeLog{endErr: sarama.ErrNotLeaderForPartition}
-	res := Run(t.Context(), Job{Task: resolver.Task{Limited: true, Foreign: true, Sure: true}, Log: log})
+	res := Run(t.Context(), Job{Task: resolver.Task{UsesClientLogin: true, InOtherPartition: true, SuccessIsProof: true}, Log: log})
 	if res.Outcome != resolver.Holds || log.appends != 0 {
 		t.Errorf("%+v after %d writes", res, log.appends)
 	}

@@ -45,7 +45,7 @@ type acks0Writer struct {
 // decider handles an attempt with acks=0 in the same way as any other request. Step implements it.
 type decider interface {
 	Decide(p *step.Request) error
-	KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.View) error
+	WriteRivalLetters(p *step.Request, r *wire.ProduceResponse, v *step.View) error
 	recordResponse(p *step.Request, i int, m produceerr.Meaning)
 }
 
@@ -109,16 +109,21 @@ func (w *acks0Writer) write(request []byte, group *step.Group) (rest []byte, err
 
 // retry makes attempts until no batch is left to be written. It fails only if the connection has ended.
 func (w *acks0Writer) retry(r *acks0Request, group *step.Group) error {
-	k, began := w.cfg.Keys, time.Now()
-	isLate := w.cfg.Draining.Load() && k.IsShutdownLate(began)
+	k := w.cfg.Keys
+	began := time.Now()
+	isLate := false
+	if w.cfg.Draining.Load() {
+		k.NoteShutdown(began)
+		isLate = k.IsShutdownLate(began)
+	}
 	for i := range r.batches {
 		if isLate || k.IsPaused(r.partition(i), began) {
 			r.batches[i].Next = acks0.GiveUp
 		}
 	}
 	for {
-		w.dropStranded(r)
-		request, indexes, err := r.only(w.view, acks0.Write)
+		w.dropUnreachable(r)
+		request, indexes, err := r.requestFor(w.view, acks0.Write)
 		if request == nil {
 			return nil
 		}
@@ -127,7 +132,7 @@ func (w *acks0Writer) retry(r *acks0Request, group *step.Group) error {
 				Version: w.view.Header.Version, Since: w.cfg.Clock.Now(), Acks0: true,
 				Frame: request, Sent: request, Group: group.Subset(indexes),
 			}
-			err = w.attempt(p, r.at(indexes))
+			err = w.attempt(p, r.batchesAt(indexes))
 		}
 		if err != nil && w.client.Ctx.Err() != nil {
 			return err
@@ -135,7 +140,8 @@ func (w *acks0Writer) retry(r *acks0Request, group *step.Group) error {
 		took := time.Since(began).Milliseconds()
 		for _, i := range indexes {
 			b := &r.batches[i]
-			pause := b.EndAttempt(took, b.done != nil && !slices.Contains(b.done, false))
+			allDone := b.done != nil && !slices.Contains(b.done, false)
+			pause := b.EndAttempt(took, allDone)
 			if pause > 0 {
 				k.Pause(r.partition(i), time.Now().Add(time.Duration(pause)*time.Millisecond))
 			}
@@ -143,10 +149,10 @@ func (w *acks0Writer) retry(r *acks0Request, group *step.Group) error {
 	}
 }
 
-// dropStranded drops the batches whose leader has moved, if the client logs in itself. Its login can't follow
-// the leader. Forwarding such a batch would make the former leader end the connection, and the backlog of the
-// other partitions would be lost, too.
-func (w *acks0Writer) dropStranded(r *acks0Request) {
+// dropUnreachable drops the batches whose leader has moved, if the client logs in itself. Oncegate then has no
+// connection to the new leader. Forwarding such a batch would make the former leader end the connection, and the
+// backlog of the other partitions would be lost, too.
+func (w *acks0Writer) dropUnreachable(r *acks0Request) {
 	if !w.login.IsPassthrough() {
 		return
 	}
@@ -154,7 +160,7 @@ func (w *acks0Writer) dropStranded(r *acks0Request) {
 		part := &r.view.Partitions[i]
 		if r.batches[i].Next == acks0.Write && w.leaderChange.HasMoved(part) {
 			r.batches[i].Next = acks0.Done
-			w.leaderChange.Stranded(part)
+			w.leaderChange.NoteLeaderUnreachable(part)
 		}
 	}
 }
@@ -177,11 +183,11 @@ func (r *acks0Request) splitUnwritten(group *step.Group) {
 // restOf returns a request with the records that remain to be forwarded, or nil. It counts the records whose ids are
 // not checked.
 func (w *acks0Writer) restOf(r *acks0Request) ([]byte, error) {
-	rest, indexes, err := r.only(w.view, acks0.Forward, acks0.GiveUp)
+	rest, indexes, err := r.requestFor(w.view, acks0.Forward, acks0.GiveUp)
 	if rest == nil || err != nil {
 		return nil, err
 	}
-	batches := r.at(indexes)
+	batches := r.batchesAt(indexes)
 	rest = withoutDone(w.view, rest, batches)
 	for i, b := range batches {
 		part := &w.view.Partitions[i]
@@ -199,7 +205,7 @@ func (w *acks0Writer) restOf(r *acks0Request) ([]byte, error) {
 
 // withoutDone returns the request without the records that the attempts have written. v is the view of the request.
 func withoutDone(v *step.View, request []byte, batches []*acks0Batch) []byte {
-	var shorter step.Replacements
+	var shortened step.Replacements
 	for i, b := range batches {
 		if b.done == nil {
 			continue
@@ -210,19 +216,19 @@ func withoutDone(v *step.View, request []byte, batches []*acks0Batch) []byte {
 		}
 		rest, err := decoded.Subset(func(n int) bool { return !b.done[n] })
 		if err == nil {
-			shorter.Add(i, rest)
+			shortened.Add(i, rest)
 		}
 	}
 	p := step.Request{Frame: request}
-	if v.Replace(&p, shorter) != nil {
+	if err := v.Replace(&p, shortened); err != nil {
 		return request
 	}
 	return p.Frame
 }
 
-// only returns a copy of the request that has only the batches whose next action is one of actions. It also returns
-// their indexes, and reads the copy into v. It returns nil if there is no such batch.
-func (r *acks0Request) only(v *step.View, actions ...acks0.Action) (request []byte, indexes []int, err error) {
+// requestFor returns a copy of the request that has only the batches whose next action is one of actions. It also
+// returns their indexes, and reads the copy into v. It returns nil if there is no such batch.
+func (r *acks0Request) requestFor(v *step.View, actions ...acks0.Action) (request []byte, indexes []int, err error) {
 	keep := func(i int) bool { return slices.Contains(actions, r.batches[i].Next) }
 	for i := range r.batches {
 		if keep(i) {
@@ -237,8 +243,8 @@ func (r *acks0Request) only(v *step.View, actions ...acks0.Action) (request []by
 	return request, indexes, v.Read(request)
 }
 
-// at returns the batches with the given indexes.
-func (r *acks0Request) at(indexes []int) []*acks0Batch {
+// batchesAt returns the batches with the given indexes.
+func (r *acks0Request) batchesAt(indexes []int) []*acks0Batch {
 	batches := make([]*acks0Batch, len(indexes))
 	for n, i := range indexes {
 		batches[n] = &r.batches[i]

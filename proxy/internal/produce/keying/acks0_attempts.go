@@ -7,8 +7,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 )
 
-// attempts carries what is known of a batch with acks=0 from one attempt to the next, so that no record is
-// stored twice. The shared store can't be relied on for that: it may be down by then, or have lost the ids.
+// attempts keeps what is known of a batch with acks=0 from one attempt to the next, so that no record is
+// stored twice. The shared store can't be relied on for that: the store may be down by then, or have lost the ids.
 //
 // A batch with acks has a nil *attempts, which records nothing.
 type attempts struct {
@@ -16,7 +16,7 @@ type attempts struct {
 	slots map[keys.Slot]progress // the slots that were reserved for the batch
 }
 
-// progress says how far a batch has come with a slot that was reserved for it.
+// progress is the state of a slot that was reserved for a batch.
 type progress uint8
 
 const (
@@ -51,15 +51,15 @@ func (a *attempts) resume(store keyed.KeyStore, kb *keyed.Batch) *keyed.Batch {
 	return last
 }
 
-// note records the batch's progress with a slot. It ignores the slots of other batches.
-func (a *attempts) note(slot keys.Slot, now progress) {
-	if a == nil || now != reserved && a.slots[slot] == 0 {
+// note records the state of a slot. It ignores the slots of other batches. It does nothing if a is nil.
+func (a *attempts) note(slot keys.Slot, state progress) {
+	if a == nil || (state != reserved && a.slots[slot] == 0) {
 		return
 	}
 	if a.slots == nil {
 		a.slots = make(map[keys.Slot]progress)
 	}
-	a.slots[slot] = max(a.slots[slot], now)
+	a.slots[slot] = max(a.slots[slot], state)
 }
 
 // noteWrite records the result of a write that the resolver has made. m classifies the result, unless err is set.
@@ -76,7 +76,7 @@ func (a *attempts) noteWrite(slot keys.Slot, result kafkalog.Appended, m produce
 // mayHaveFilled reports whether a write of the batch may have filled a slot.
 func (a *attempts) mayHaveFilled(slot keys.Slot) bool { return a != nil && a.slots[slot] >= inDoubt }
 
-// hasClaim reports whether the last attempt has reached a verdict with a claim. If it has not, done must not be
+// hasClaim reports whether the last attempt has reached a verdict with a claim. Otherwise done must not be
 // called, since the topic may have been created again.
 func (a *attempts) hasClaim() bool { return a.last != nil && a.last.Verdict.Claim != nil }
 

@@ -94,7 +94,7 @@ func (w *acks0Writer) handleLocalResponse(p *step.Request, i int) {
 		b.Next = acks0.Done
 		w.brokerRefused(resp.ErrorCode)
 	case m.Cause == produceerr.NotLeader && w.login.IsPassthrough() && !b.attempts.hasClaim() && w.report.topicOf(part) != "":
-		w.leaderChange.Moved(part) // without a claim, the error is about this partition, not about the slot of another
+		w.leaderChange.NoteMoved(part) // without a claim, the error is about this partition, not about the slot of another
 	case resp.ErrorCode != wire.RequestTimedOut:
 		b.Next = acks0.GiveUp
 	}
@@ -111,8 +111,8 @@ func (w *acks0Writer) send(p *step.Request) error {
 	if err != nil {
 		return err
 	}
-	answeredAt := time.Now()
-	_ = w.decider.KeepReplaced(p, nil, w.view) // it reports its own failure, and no client waits for a success
+	respondedAt := time.Now()
+	_ = w.decider.WriteRivalLetters(p, nil, w.view) // a failure is reported there, and no client waits for a success
 	ctx, cancel := context.WithTimeout(w.client.Ctx, acks0Timeout)
 	defer cancel()
 	for _, topic := range response.(*kmsg.ProduceResponse).Topics {
@@ -120,7 +120,7 @@ func (w *acks0Writer) send(p *step.Request) error {
 			resp := &topic.Partitions[n]
 			i := w.view.Find([]byte(topic.Topic), topic.TopicID, resp.Partition)
 			if i >= 0 && p.Batches[i].Disposition == step.Keyed {
-				w.handleBrokerResponse(ctx, p, i, resp, answeredAt)
+				w.handleBrokerResponse(ctx, p, i, resp, respondedAt)
 			}
 		}
 	}
@@ -168,15 +168,17 @@ func (w *acks0Writer) noteBrokenConnection(p *step.Request) {
 }
 
 // handleBrokerResponse handles the broker's response to batch i.
-func (w *acks0Writer) handleBrokerResponse(ctx context.Context, p *step.Request, i int, resp *kmsg.ProduceResponseTopicPartition, answeredAt time.Time) {
+func (w *acks0Writer) handleBrokerResponse(ctx context.Context, p *step.Request, i int, resp *kmsg.ProduceResponseTopicPartition, respondedAt time.Time) {
 	b := w.current[i]
 	kb := p.Stamps[i].Keyed
 	part := &w.view.Partitions[i]
 	resent := p.Resent
 	if produceerr.OfCode(resp.ErrorCode).Cause == produceerr.NotLeader {
-		w.leaderChange.Moved(part)
-		if newer := w.followLeader(ctx, kb, answeredAt); newer != nil {
-			resp, resent = newer, true
+		w.leaderChange.NoteMoved(part)
+		fromNewLeader := w.sendToNewLeader(ctx, kb, respondedAt)
+		if fromNewLeader != nil {
+			resp = fromNewLeader
+			resent = true
 		}
 	}
 	m := meaningOf(resp.ErrorCode, resp.BaseOffset, resent)
@@ -184,7 +186,7 @@ func (w *acks0Writer) handleBrokerResponse(ctx context.Context, p *step.Request,
 	if m.Outcome == produceerr.Unknown {
 		b.attempts.note(kb.NewSlot, inDoubt)
 	}
-	if p.Group != nil && m.AboutBatch() { // perhaps only one of its parts has caused the error
+	if p.Group != nil && m.AboutBatch() { // perhaps only one part of the joined batch has caused the error
 		b.Next = acks0.Forward
 		p.Group.Joined[i].Code = resp.ErrorCode
 		return
@@ -197,17 +199,17 @@ func (w *acks0Writer) handleBrokerResponse(ctx context.Context, p *step.Request,
 		b.StopRetries()
 	}
 	if m.Cause == produceerr.NotLeader && b.Next == acks0.GiveUp {
-		w.leaderChange.Stranded(part)
+		w.leaderChange.NoteLeaderUnreachable(part)
 	}
 }
 
 // electionTime is how long Oncegate looks for the next leader after the former leader's response.
 const electionTime = 500 * time.Millisecond
 
-// followLeader sends a batch to its partition's new leader, exactly as it went to the former leader, which may have
+// sendToNewLeader sends a batch to its partition's new leader, exactly as it went to the former leader, which may have
 // stored it. The stamp makes that safe even for records without an id; a new attempt would store those again.
-// followLeader returns the new leader's response if it shows that the slot is full, and nil otherwise.
-func (w *acks0Writer) followLeader(ctx context.Context, kb *keyed.Batch, answeredAt time.Time) *kmsg.ProduceResponseTopicPartition {
+// sendToNewLeader returns the new leader's response if it shows that the slot is full, and nil otherwise.
+func (w *acks0Writer) sendToNewLeader(ctx context.Context, kb *keyed.Batch, respondedAt time.Time) *kmsg.ProduceResponseTopicPartition {
 	if w.login.IsPassthrough() { // the client's login reaches no other broker
 		return nil
 	}
@@ -215,7 +217,7 @@ func (w *acks0Writer) followLeader(ctx context.Context, kb *keyed.Batch, answere
 		Task:  resolver.Task{Goal: resolver.Write, Slot: produceerr.Mixed, Repeat: resolver.UntilLeader, Resent: true},
 		Log:   w.ask.Log(kb.Topic, kb.Producer.Partition),
 		Batch: w.view.RecordsOf(kb.Index),
-		Until: answeredAt.Add(electionTime),
+		Until: respondedAt.Add(electionTime),
 		Wrote: func(result kafkalog.Appended, m produceerr.Meaning, err error) {
 			w.attemptsOn(kb.Index).noteWrite(kb.NewSlot, result, m, err)
 		},
@@ -237,7 +239,8 @@ func (w *acks0Writer) brokerRefused(code int16) {
 }
 
 // closeForRefusal ends the connection, as a broker does after it has refused a batch with acks=0. The client
-// then asks for metadata again. Its waiting requests are handled first, or its next connection would overtake them.
+// then asks for metadata again. The waiting requests are handled first. Otherwise the client's next connection would
+// overtake them.
 func (w *acks0Writer) closeForRefusal(code int16) {
 	w.cfg.Stats.Clients.Failed(w.client.Name(), code)
 	w.client.Conn.StopWhenCaughtUp()

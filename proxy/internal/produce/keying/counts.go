@@ -35,16 +35,16 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, n int) {
 		rep.noticeUnknownPolicy(kb)
 	}
 	if n > 0 && len(kb.RetryCounters) > 0 {
-		written := writtenOf(kb)
+		written := writtenRecords(kb)
 		for _, c := range kb.RetryCounters {
 			if !written[c.Record] {
 				rep.noticeCounter(kb.Topic, c.Header)
 			}
 		}
 	}
-	changed := kb.Verdict.Changed
-	rep.cfg.Stats.KeysChanged.Add(uint64(changed))
-	if changed > 0 {
+	conflicts := kb.Verdict.Changed
+	rep.cfg.Stats.KeysChanged.Add(uint64(conflicts))
+	if conflicts > 0 {
 		rep.client.NoticeOnce(notices.Notice{
 			What:   "a client sends messages with a known id but other content; these messages are skipped",
 			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
@@ -65,9 +65,9 @@ func (rep *reporter) countPartlySkipped(kb *keyed.Batch) {
 	}
 }
 
-// writtenOf reports for each record of a batch whether it is written for this batch. That includes the records that
-// an earlier turn has written into a slot that this batch has claimed.
-func writtenOf(kb *keyed.Batch) []bool {
+// writtenRecords reports for each record of a batch whether it is written for this batch. That includes the records
+// that an earlier turn has written into a slot that this batch has claimed.
+func writtenRecords(kb *keyed.Batch) []bool {
 	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
 	if kb.NewClaim != nil {
 		for _, r := range kb.NewClaim.Records() {
@@ -91,11 +91,14 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 	if k == nil || p.Version < wire.MinProduce {
 		return
 	}
-	concerned := k.Rules().Observes()
+	needsCounting := k.Rules().Observes()
 	for i := range p.Batches {
-		concerned = concerned || p.Batches[i].NoIDs != nil
+		needsCounting = needsCounting || p.Batches[i].NoIDs != nil
 	}
-	if !concerned || s.sent.ReadOnce(p.Frame) != nil {
+	if !needsCounting {
+		return
+	}
+	if err := s.sent.ReadOnce(p.Frame); err != nil {
 		return
 	}
 	for j := range r.Partitions {
@@ -114,7 +117,7 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 
 // countObserved counts the records of a batch whose rule only observes. The batch is stored at offset.
 func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule *keyed.Rule, offset int64) {
-	if part.Batch.Transactional() { // enforce would not check it either
+	if part.Batch.Transactional() { // an enforced rule would not check this batch either
 		rep.skipRule(part, clientInTransaction)
 		return
 	}
@@ -134,22 +137,24 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	rep.noticeLacking(part, rule, got.Lacking)
 	t := tally{rule: rule, topic: topic}
 	counters := decoded.Counters(&identity)
-	var named []string // the retry counters that repeats have
+	var repeatCounters []string // the retry counters that repeats have
 	rep.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
 		t.repeat(r)
 		for ; len(counters) > 0 && counters[0].Record <= r.Index; counters = counters[1:] {
 			if counters[0].Record == r.Index {
-				named = append(named, counters[0].Header)
+				repeatCounters = append(repeatCounters, counters[0].Header)
 			}
 		}
 	})
-	for _, header := range named {
+	for _, header := range repeatCounters {
 		rep.noticeCounter(topic, header)
 	}
-	if !rep.isUncountedAt(topic, part, offset) { // the broker has recognised a retry
+	isNew := rep.noteCountedAt(topic, part, offset)
+	if !isNew { // the broker has recognised a retry
 		return
 	}
-	t.NoID, t.Stored = uint64(len(got.Lacking)), uint64(got.Declared)-t.Repeated
+	t.NoID = uint64(len(got.Lacking))
+	t.Stored = uint64(got.Declared) - t.Repeated
 	rep.add(&t)
 	rep.cfg.Stats.KeysRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
@@ -165,7 +170,11 @@ func (rep *reporter) countOtherValues(kb *keyed.Batch) {
 	}
 	n := rep.cfg.Keys.CountOtherValues(kb)
 	rep.cfg.Stats.OtherValues.Add(uint64(n))
-	if n > 0 && rep.cfg.loggedOtherValues.ForName(rep.client.Name()) {
+	if n == 0 {
+		return
+	}
+	isFirst := rep.cfg.loggedOtherValues.ForName(rep.client.Name())
+	if isFirst {
 		rep.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
 	}
 }

@@ -21,9 +21,9 @@ import (
 // rival has written into that slot (rivals.go). So a record that goes into another batch's slot needs a letter, too:
 // the broker would acknowledge it even if the slot holds the other batch.
 //
-// The letters of a verdict are written before the verdict is carried out. So neither a broker nor a receipt can
-// answer the retry of a batch whose letters are missing. The batches of a request wait together for the letters of
-// their last turns. The requests that arrive meanwhile are joined.
+// The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
+// receipt can answer the retry of a batch whose letters are missing. The batches of a request wait together for the
+// letters of their last turns. The requests that arrive meanwhile are joined.
 
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
@@ -36,35 +36,35 @@ func deadLetterOf(kb *keyed.Batch) string {
 	return topic
 }
 
-// letters remembers which records of one batch need no more letters, from turn to turn.
-type letters struct {
+// letterState remembers which records of one batch need no more letters, from turn to turn.
+type letterState struct {
 	safe     []bool // for each record: it is surely stored, or its letter is written; nil if none is
 	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
 }
 
-// heldBatch is a batch whose last verdict waits for its letters.
-type heldBatch struct {
-	kb       *keyed.Batch
-	written  int // see storeBatch
-	delivery *deadletter.Delivery
+// waitingBatch is a batch whose last verdict waits for its letters.
+type waitingBatch struct {
+	kb           *keyed.Batch
+	writtenCount int // see storeBatch
+	delivery     *deadletter.Delivery
 }
 
-// errHeld means that releaseHeld will finish the decision on a batch.
-var errHeld = errors.New("the batch waits for its dead letters")
+// errWaitsForLetters means that finishWaitingBatches will finish the decision on a batch.
+var errWaitsForLetters = errors.New("the batch waits for its dead letters")
 
-// holdForLetters begins to write the letters for a batch's last verdict. It returns nil if there are none, and
-// errHeld if they are being written.
-func (s *Step) holdForLetters(p *step.Request, kb *keyed.Batch, l *letters, written int) error {
+// beginLastLetters begins to write the letters for a batch's last verdict. It returns nil if there are none, and
+// errWaitsForLetters if they are being written.
+func (s *Step) beginLastLetters(p *step.Request, kb *keyed.Batch, l *letterState, writtenCount int) error {
 	d, err := s.postLetters(p, kb, l)
 	if d == nil {
 		return err
 	}
-	s.held = append(s.held, heldBatch{kb, written, d})
-	return errHeld
+	s.waiting = append(s.waiting, waitingBatch{kb, writtenCount, d})
+	return errWaitsForLetters
 }
 
 // writeLetters writes the letters for a turn that is not the last one, and waits for them.
-func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letters) error {
+func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letterState) error {
 	d, err := s.postLetters(p, kb, l)
 	if d == nil {
 		return err
@@ -73,20 +73,20 @@ func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letters) error 
 }
 
 // noteSurelyStored records which of a batch's records a turn has surely stored.
-func (s *Step) noteSurelyStored(kb *keyed.Batch, l *letters) {
+func (s *Step) noteSurelyStored(kb *keyed.Batch, l *letterState) {
 	if !l.ownsSlot {
 		return
 	}
 	stored := s.cfg.Keys.StoredRecords(kb)
-	rivalled := s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
+	hasRival := s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
 	for _, i := range kb.Verdict.Write {
-		if stored != nil && stored[i] && !rivalled(kb.Records[i].Key) {
+		if stored != nil && stored[i] && !hasRival(kb.Records[i].Key) {
 			l.setSafe(kb, i)
 		}
 	}
 }
 
-func (l *letters) setSafe(kb *keyed.Batch, i int) {
+func (l *letterState) setSafe(kb *keyed.Batch, i int) {
 	if l.safe == nil {
 		l.safe = make([]bool, len(kb.Records))
 	}
@@ -95,7 +95,7 @@ func (l *letters) setSafe(kb *keyed.Batch, i int) {
 
 // noteSlotOwner records whether the slot of a new verdict belongs to the batch. If not, the batch becomes a rival.
 // It must be called before anything is written into the slot.
-func (s *Step) noteSlotOwner(kb *keyed.Batch, l *letters) {
+func (s *Step) noteSlotOwner(kb *keyed.Batch, l *letterState) {
 	c := kb.Verdict.Claim
 	l.ownsSlot = c != nil && s.store.OwnsSlot(kb)
 	if c != nil && !l.ownsSlot {
@@ -106,7 +106,7 @@ func (s *Step) noteSlotOwner(kb *keyed.Batch, l *letters) {
 }
 
 // postLetters begins to write the letters for a verdict. It returns nil if there are none, or after an error.
-func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letters) (*deadletter.Delivery, error) {
+func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letterState) (*deadletter.Delivery, error) {
 	if deadLetterOf(kb) == "" {
 		return nil, nil
 	}
@@ -115,7 +115,7 @@ func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letters) (*deadl
 	if len(due) == 0 {
 		return nil, nil
 	}
-	if kb.Verdict.Claim != nil { // from now on others may fill the slot, so it is not free if the batch fails
+	if kb.Verdict.Claim != nil { // other batches may fill the slot from now on, so it must not be freed if this batch fails
 		p.Stamps[kb.Index].Keyed = kb
 	}
 	if err := s.ask.MayWrite(kb.Index); err != nil { // the letters are written with Oncegate's rights
@@ -132,7 +132,7 @@ func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letters) (*deadl
 }
 
 // due returns the records of a verdict that need a letter, in their order.
-func (l *letters) due(kb *keyed.Batch) (due []keys.Repeat) {
+func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
 	v := &kb.Verdict
 	for r := range v.Repeats() {
 		due = append(due, r)
@@ -211,32 +211,32 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 	n := lettersNotWritten
 	n.Topic, n.Detail = kb.Topic, deadLetterOf(kb)
 	s.client.Notice(n)
-	return fmt.Errorf("the dead letters are not written: %v", err) // not wrapped: its code is about another topic
+	return fmt.Errorf("the dead letters are not written: %v", err) // not wrapped: the error code is about another topic
 }
 
-// withdraw takes back a verdict for which nothing was written.
+// withdraw cancels a verdict for which nothing was written.
 func (s *Step) withdraw(kb *keyed.Batch) {
 	s.store.Withdraw(kb)
-	kb.Verdict = keys.Verdict{} // or an attempt with acks=0 would treat its repeats as done
+	kb.Verdict = keys.Verdict{} // otherwise an attempt with acks=0 would treat the repeats as done
 }
 
-// releaseHeld waits for the letters of the request's batches, and then carries out their verdicts.
-func (s *Step) releaseHeld(p *step.Request, shorter *step.Replacements) error {
-	if len(s.held) == 0 {
+// finishWaitingBatches waits for the letters of the request's batches, and then finishes their last turns.
+func (s *Step) finishWaitingBatches(p *step.Request, shortened *step.Replacements) error {
+	if len(s.waiting) == 0 {
 		return nil
 	}
 	since := time.Now()
-	for _, h := range s.held {
+	for _, h := range s.waiting {
 		var rest []byte
 		err := s.awaitLetters(p, h.kb, h.delivery, since)
 		if err == nil {
-			rest, err = s.carryOut(p, h.kb, h.written)
+			rest, err = s.finishLastTurn(p, h.kb, h.writtenCount)
 		}
 		if err := s.finishBatch(p, h.kb, err); err != nil {
 			return err
 		}
-		shorter.Add(h.kb.Index, rest)
+		shortened.Add(h.kb.Index, rest)
 	}
-	s.held = nil
+	s.waiting = nil
 	return nil
 }

@@ -15,9 +15,9 @@ import (
 // are then the parts of a joined batch. A joined batch is decided like any other. But if the result could differ
 // from what its parts would get one by one, the batch is split again.
 
-// JoinRule reports whether a batch has an enforced rule. keptApart reports whether the batch can't be joined with
+// JoinConditions reports whether a batch has an enforced rule. keptApart reports whether the batch can't be joined with
 // others, because the user may not read its topic.
-func (s *Step) JoinRule(part *wire.ProducePartition) (enforced, keptApart bool) {
+func (s *Step) JoinConditions(part *wire.ProducePartition) (enforced, keptApart bool) {
 	if s.cfg.Keys == nil || s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule == nil {
 		return false, false
 	}
@@ -28,9 +28,9 @@ func (s *Step) JoinRule(part *wire.ProducePartition) (enforced, keptApart bool) 
 // may have to wait for its response; see awaitOrder.
 func (s *Step) EndsTombstones() bool { return s.endsTombstones }
 
-// AwaitTurn waits for the earlier batches that Decide may have to wait for: those of the same idempotent producer,
-// and those with new values for deleted record keys. It reports whether there were any.
-func (s *Step) AwaitTurn() (waited bool, err error) {
+// AwaitEarlierBatches waits for the earlier batches that Decide may have to wait for: those of the same idempotent
+// producer, and those with new values for deleted record keys. It reports whether there were any.
+func (s *Step) AwaitEarlierBatches() (waited bool, err error) {
 	if s.cfg.Keys == nil {
 		return false, nil
 	}
@@ -57,42 +57,43 @@ func (s *Step) AwaitTurn() (waited bool, err error) {
 	return waited, nil
 }
 
-// mayDecideJoined reports whether a joined batch can be decided as a whole.
-func (s *Step) mayDecideJoined(p *step.Request, kb *keyed.Batch, got *keyed.Reading) bool {
+// prepareJoined sets the Parts of a joined batch, and finds out whether it can be decided as a whole. If nothing
+// else prevents that, it records the batch's sequence numbers, which must be in order.
+func (s *Step) prepareJoined(p *step.Request, kb *keyed.Batch, got *keyed.Reading) (asWhole bool) {
 	j := p.Group.Joined[kb.Index]
 	kb.Parts = j.Counts
 	if j.Remaining != nil {
 		kb.Parts = j.Remaining
 	}
 	idempotent := s.view.Partitions[kb.Index].Batch.ProducerID >= 0
-	hasValues := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone }) // without an id
+	hasValueWithoutID := slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return !l.Tombstone })
 	switch {
-	case got.Batch == nil: // it can't be read
+	case got.Batch == nil: // the batch can't be read
 		return false
 	case len(got.Lacking) == 0:
-	case kb.Rule.RejectMissing && hasValues:
+	case kb.Rule.RejectMissing && hasValueWithoutID:
 		return false
 	case idempotent:
-		if kb.Identity.Shared && hasEqualMarks(got) { // their synthetic ids depend on where their batch begins and ends
+		if kb.Identity.Shared && hasEqualMarks(got) { // the synthetic ids of equal records depend on where their batch begins and ends
 			return false
 		}
 	case p.Acks0:
 		if got.Declared == 0 {
 			return false
 		}
-	case hasValues && !p.Group.Backlog:
+	case hasValueWithoutID && !p.Group.Backlog:
 		return false
 	}
-	return s.checkOrder(kb.Index, kb) == keys.InOrder
+	return s.recordOrder(kb.Index, kb) == keys.InOrder
 }
 
 // hasEqualMarks reports whether two records without an id are equal.
 func hasEqualMarks(got *keyed.Reading) bool {
-	met := make(map[uint64]bool, len(got.Lacking))
+	seen := make(map[uint64]bool, len(got.Lacking))
 	for _, l := range got.Lacking {
-		met[got.Records[l.Record].Mark] = true
+		seen[got.Records[l.Record].Mark] = true
 	}
-	return len(met) < len(got.Lacking)
+	return len(seen) < len(got.Lacking)
 }
 
 // splitIfWithoutIDs splits batch i of a group if this step has not taken it, unless it can be stamped like a batch
@@ -108,35 +109,35 @@ func splitIfWithoutIDs(p *step.Request, i int) {
 
 // postponeDependent postpones the batches of a group that can't be decided now, and returns the others. If one batch is split,
 // it postpones all others, since a part of that batch may be the first to have one of their ids.
-func postponeDependent(p *step.Request, all []*keyed.Batch) []*keyed.Batch {
+func postponeDependent(p *step.Request, batches []*keyed.Batch) []*keyed.Batch {
 	if p.Group == nil {
-		return all
+		return batches
 	}
-	var then []joinplan.Action
+	var actions []joinplan.Action
 	if slices.ContainsFunc(p.Group.Joined, func(j *step.Joined) bool { return j.Action == joinplan.Split }) {
-		then = slices.Repeat([]joinplan.Action{joinplan.Postpone}, len(all))
-	} else if len(all) > 1 {
-		then = joinplan.Apart(len(all), func(n int, yield func(joinplan.Use)) {
-			records := all[n].Records
-			for part, request := range p.Group.Joined[all[n].Index].Requests {
-				for _, r := range records[:all[n].Parts[part]] {
+		actions = slices.Repeat([]joinplan.Action{joinplan.Postpone}, len(batches))
+	} else if len(batches) > 1 {
+		actions = joinplan.Apart(len(batches), func(n int, yield func(joinplan.Use)) {
+			records := batches[n].Records
+			for part, request := range p.Group.Joined[batches[n].Index].Requests {
+				for _, r := range records[:batches[n].Parts[part]] {
 					if r.Key != (keys.Key{}) {
 						yield(joinplan.Use{Key: r.Key[0], Content: r.Sum, Request: request})
 					}
 				}
-				records = records[all[n].Parts[part]:]
+				records = records[batches[n].Parts[part]:]
 			}
 		})
 	}
-	stay := all[:0]
-	for n, kb := range all {
-		if then == nil || then[n] == joinplan.Respond {
-			stay = append(stay, kb)
+	remaining := batches[:0]
+	for n, kb := range batches {
+		if actions == nil || actions[n] == joinplan.Respond {
+			remaining = append(remaining, kb)
 		} else {
-			p.Postpone(kb.Index, then[n])
+			p.Postpone(kb.Index, actions[n])
 		}
 	}
-	return stay
+	return remaining
 }
 
 // splitIfNeeded undoes the verdict on a joined batch and splits the batch, if its parts need separate verdicts. It
@@ -147,9 +148,12 @@ func (s *Step) splitIfNeeded(p *step.Request, kb *keyed.Batch) bool {
 	case p.Group == nil:
 		return false
 	case v.Refusal != nil:
+		// Only the parts that have a conflict must be rejected.
 		s.store.Release(s.client.Ctx, kb)
-	case len(kb.Parts) > 1 && kb.Missing == keys.LacksSlot && kb.MayReuseClientID(k):
+	case len(kb.Parts) > 1 && kb.Missing == keys.LacksSlot && kb.MayReuseProducerID(k):
+		// The broker may have the first part under the client's producer id already.
 	case len(kb.Parts) > 1 && v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence):
+		// The stored sequence numbers would no longer match the client's.
 		s.store.Refused(kb)
 	default:
 		return false
@@ -160,16 +164,16 @@ func (s *Step) splitIfNeeded(p *step.Request, kb *keyed.Batch) bool {
 	return true
 }
 
-// noteStored tells a group what became of each part of a stored batch. whole is the offset of the whole batch.
-// written is the offset of the records that its last verdict has written.
-func (s *Step) noteStored(p *step.Request, kb *keyed.Batch, whole, written int64) {
+// noteStored tells a group the outcome of each part of a stored batch. baseOffset is the offset of the whole batch.
+// writtenAt is the offset of the records that the last turn has written.
+func (s *Step) noteStored(p *step.Request, kb *keyed.Batch, baseOffset, writtenAt int64) {
 	if p.Group == nil {
 		return
 	}
 	j := p.Group.Joined[kb.Index]
-	j.Offsets = kb.Offsets(s.cfg.Keys, whole)
+	j.Offsets = kb.Offsets(s.cfg.Keys, baseOffset)
 	j.Known, _ = knownParts(kb)
-	if whole >= 0 || written < 0 || kb.Verdict.Claim != kb.NewClaim {
+	if baseOffset >= 0 || writtenAt < 0 || kb.Verdict.Claim != kb.NewClaim {
 		return
 	}
 	// No table knows the offsets of records without an id, so they are computed here.
@@ -179,7 +183,7 @@ func (s *Step) noteStored(p *step.Request, kb *keyed.Batch, whole, written int64
 		first += int(count)
 		last := rank + int(count) - 1
 		if count > 0 && last < len(write) && write[last] == first-1 {
-			j.Offsets[n] = written + int64(rank)
+			j.Offsets[n] = writtenAt + int64(rank)
 		}
 	}
 }
@@ -190,7 +194,7 @@ func knownParts(kb *keyed.Batch) (known []bool, partly uint64) {
 	if len(kb.Verdict.Write) == len(kb.Records) {
 		return nil, 0
 	}
-	written := writtenOf(kb)
+	written := writtenRecords(kb)
 	for i, counted := range kb.Counted {
 		written[i] = written[i] || counted
 	}

@@ -43,21 +43,21 @@ type Config struct {
 	Keys    *keyed.Keys // nil if no topic has a rule
 	Windows *windows.Table
 
-	loggedOtherValues notices.Once // by client id
-	loggedRejected    notices.Once // by topic
-	registry          registryFailures
-	policies          sync.Map      // the policy of each topic id; see isCompacted
-	valuesWithoutID   recentMarks   // recent records that have a record key and a value, but no id
-	answered          stats.Counted // the idempotent producers' batches that were acknowledged; see noteSequences
-	history           ruleHistory
-	sent              passthrough.Sent
-	leaderChanges     leaderchange.Registry
+	loggedOtherValues   notices.Once // by client id
+	loggedRejected      notices.Once // by topic
+	registry            registryFailures
+	policies            sync.Map      // the policy of each topic id; see isCompacted
+	valuesWithoutID     markSet       // recent records that have a record key and a value, but no id
+	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
+	history             ruleHistory
+	sent                passthrough.Sent
+	leaderChanges       leaderchange.Registry
 }
 
 // Step handles the batches of one connection. The goroutine that reads the requests calls Decide. The goroutine that
-// reads the responses calls KeepReplaced, Settle and Observe.
+// reads the responses calls WriteRivalLetters, Settle and Observe.
 type Step struct {
-	LeaderChange leaderchange.Conn // the caller of Init must call Leave when the connection ends
+	LeaderChange leaderchange.Conn // the caller of Init must call its Leave when the connection ends
 
 	cfg    *Config
 	store  keyed.KeyStore // nil if no topic has a rule
@@ -77,25 +77,25 @@ type Step struct {
 	flush         func()      // sends the requests that are buffered for the broker
 	replaceValues func(i int) // see Init
 
-	endRefused     set[topics.Partition] // the broker has refused to return their end offsets
+	endRefused     set[topics.Partition] // the partitions whose end offsets the broker has refused to return
 	claimFailed    bool                  // the last lookup has failed; see waitsForStore
 	endsTombstones bool                  // see EndsTombstones
 
-	// These are about the current request.
-	verifiedTopics []string    // see verifyTopic
-	held           []heldBatch // the batches that wait for their dead letters
+	// The state of the current request.
+	verifiedTopics []string       // see verifyTopic
+	waiting        []waitingBatch // the batches that wait for their dead letters
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
 // its record keys.
-func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers, replaceValues func(i int)) {
+func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, pids *producerids.Producers, replaceValues func(i int)) {
 	s.cfg = cfg
 	s.client = client
 	s.conn = client.Conn
 	s.view = view
 	s.sent = sent
 	s.ask = broker
-	s.pids = ids
+	s.pids = pids
 	s.replaceValues = replaceValues
 	s.flush = client.Conn.Flush
 	s.LeaderChange = leaderchange.Conn{Registry: &cfg.leaderChanges, Client: client}
@@ -116,50 +116,50 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 // stamps the others with one of Oncegate's producer ids, even if the client has its own. So a retry can be written
 // into the same slot later, whoever sends it. See reuse.go for the exception.
 func (s *Step) Decide(p *step.Request) error {
-	var all []*keyed.Batch
+	var batches []*keyed.Batch
 	s.verifiedTopics = s.verifiedTopics[:0]
-	s.held = nil
+	s.waiting = nil
 	for i := range s.view.Partitions {
 		kb, err := s.takeBatch(p, i)
 		if err != nil {
 			return err
 		}
 		if kb != nil {
-			all = append(all, kb)
+			batches = append(batches, kb)
 		}
 	}
-	all = postponeDependent(p, all)
-	if len(all) == 0 {
+	batches = postponeDependent(p, batches)
+	if len(batches) == 0 {
 		return nil
 	}
-	toLookUp := all
+	toLookUp := batches
 	if p.Acks0 {
-		for n, kb := range all {
-			all[n] = s.acks0.attemptsOn(kb.Index).resume(s.store, kb)
+		for n, kb := range batches {
+			batches[n] = s.acks0.attemptsOn(kb.Index).resume(s.store, kb)
 		}
-		toLookUp = slices.DeleteFunc(slices.Clone(all), func(kb *keyed.Batch) bool { return kb.LookedUp })
+		toLookUp = slices.DeleteFunc(slices.Clone(batches), func(kb *keyed.Batch) bool { return kb.LookedUp })
 	}
 	if err := s.lookUp(p, toLookUp...); err != nil {
 		s.client.Log().Debug("can't look up the ids of a request; its batches are looked up one by one", zap.Error(err))
 	}
-	s.producers.beginRequest(all)
+	s.producers.beginRequest(batches)
 	defer s.producers.endRequest()
-	var shorter step.Replacements
-	for _, kb := range all {
+	var shortened step.Replacements
+	for _, kb := range batches {
 		rest, err := s.storeBatch(p, kb)
-		if err == errHeld {
+		if err == errWaitsForLetters {
 			continue
 		}
 		if err := s.finishBatch(p, kb, err); err != nil {
 			return err
 		}
-		shorter.Add(kb.Index, rest)
+		shortened.Add(kb.Index, rest)
 	}
-	if err := s.releaseHeld(p, &shorter); err != nil {
+	if err := s.finishWaitingBatches(p, &shortened); err != nil {
 		return err
 	}
-	s.endsTombstones = slices.ContainsFunc(all, (*keyed.Batch).HasValuesAfterTombstone)
-	return s.view.Replace(p, shorter)
+	s.endsTombstones = slices.ContainsFunc(batches, (*keyed.Batch).HasValuesAfterTombstone)
+	return s.view.Replace(p, shortened)
 }
 
 // finishBatch ends the decision on a batch. err is set if the decision has failed. It returns an error only if the
@@ -168,7 +168,7 @@ func (s *Step) finishBatch(p *step.Request, kb *keyed.Batch, err error) error {
 	if err != nil || p.Batches[kb.Index].Response.ErrorCode != wire.None {
 		s.cfg.Keys.GiveUp(kb)
 	}
-	if err := s.handleFailure(p, kb.Index, kb.Rule, err); err != nil {
+	if err := s.finishStage(p, kb.Index, kb.Rule, err); err != nil {
 		return err
 	}
 	if p.Batches[kb.Index].Disposition != step.Keyed {
@@ -184,17 +184,18 @@ func (s *Step) finishBatch(p *step.Request, kb *keyed.Batch, err error) error {
 func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	part, b := &s.view.Partitions[i], &p.Batches[i]
 	if part.Problem != wire.BatchOK || part.Batch.Control() || b.Disposition != step.Untracked {
-		return nil, nil // the broker will refuse it, or it is a retry, or it is answered
+		return nil, nil // the batch is invalid, so the broker will refuse it; or an earlier step has taken it
 	}
-	if code := s.learnName(i); code != wire.None {
+	code := s.learnName(i)
+	if code != wire.None {
 		s.refuse(p, i, nil, code) // the topic may have a rule
 		return nil, nil
 	}
-	c, err := s.ruleFor(p, i)
+	chosen, err := s.ruleFor(p, i)
 	if err != nil {
 		return nil, err
 	}
-	if c.rule == nil {
+	if chosen.rule == nil {
 		s.rules.noteRule(p, i, nil)
 		return nil, nil
 	}
@@ -204,24 +205,25 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 		s.report.skipRule(part, clientInTransaction)
 		return nil, nil
 	case s.cfg.Keys.IsRebuilding(topic):
-		s.refuse(p, i, c.rule, wire.NotEnoughReplicas)
+		s.refuse(p, i, chosen.rule, wire.NotEnoughReplicas)
 		return nil, nil
 	case !p.Acks0 && s.ask.HasMoved(part):
-		s.refuse(p, i, c.rule, wire.NotLeaderOrFollower)
+		s.refuse(p, i, chosen.rule, wire.NotLeaderOrFollower)
 		return nil, nil
 	}
 	p.EnsureStamps()
-	kb, err := s.openBatch(p, i, topic, c.rule)
-	if kb == nil && err == nil && c.stamped && p.Group == nil && b.Disposition == step.Untracked { // the new rule can't be used
+	kb, err := s.openBatch(p, i, topic, chosen.rule)
+	ruleIsUnusable := kb == nil && err == nil && b.Disposition == step.Untracked
+	if ruleIsUnusable && chosen.stamped && p.Group == nil { // the broker lacks the client's sequence numbers
 		kb, err = s.openBatch(p, i, topic, withoutIDs)
 	}
-	if err := s.handleFailure(p, i, c.rule, err); err != nil {
+	if err := s.finishStage(p, i, chosen.rule, err); err != nil {
 		return nil, err
 	}
 	switch {
-	case kb == nil && b.Disposition == step.Untracked: // it may still be recognised as a retry
+	case kb == nil && b.Disposition == step.Untracked: // a later step may still recognise the batch as a retry
 		splitIfWithoutIDs(p, i)
-		s.rules.noteRule(p, i, c.rule)
+		s.rules.noteRule(p, i, chosen.rule)
 	case kb != nil && !p.Stamps[i].IsCheckedForRetries():
 		s.replaceValues(i)
 	}
@@ -232,7 +234,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 // fail, too.
 func (s *Step) refuse(p *step.Request, i int, rule *keyed.Rule, code int16) {
 	p.Batches[i].RespondLocally(step.Failure(code))
-	s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
+	s.recordFailedSequence(i, rule)
 }
 
 // RecordBytes is the memory that a record with an id takes while it is in flight.
@@ -245,27 +247,27 @@ func (s *Step) Memory() (need int64) {
 		return 0
 	}
 	var rule *keyed.Rule
-	unnamed := false // the topic's name is not known yet, so it may have a rule
+	nameUnknown := false // the topic's name is not known yet, so it may have a rule
 	topicIndex := -1
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		if part.TopicIndex != topicIndex {
-			unnamed = len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
+			nameUnknown = len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
 			rule = s.rules.topicRule(part.Topic, part.TopicID)
 			topicIndex = part.TopicIndex
 		}
 		n := part.Batch.RecordCount
-		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (unnamed || s.rules.chooseRule(part, rule).rule != nil) {
+		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (nameUnknown || s.rules.chooseRule(part, rule).rule != nil) {
 			need += int64(n) * RecordBytes
 		}
 	}
 	return need
 }
 
-// handleFailure is called after each stage of the decision on batch i. If err is set, the client gets a retriable error
+// finishStage is called after each stage of the decision on batch i. If err is set, the client gets a retriable error
 // for the batch, or the broker's refusal. If the batch has got any error, the later batches of its producer will
-// fail, too. handleFailure returns err only if the connection has ended.
-func (s *Step) handleFailure(p *step.Request, i int, rule *keyed.Rule, err error) error {
+// fail, too. finishStage returns err only if the connection has ended.
+func (s *Step) finishStage(p *step.Request, i int, rule *keyed.Rule, err error) error {
 	if err != nil {
 		if s.client.Ctx.Err() != nil {
 			return err
@@ -285,7 +287,7 @@ func (s *Step) handleFailure(p *step.Request, i int, rule *keyed.Rule, err error
 	// A client that may not write must not change a producer's state, since it could name another client's producer id.
 	if b := &p.Batches[i]; b.Disposition == step.Local && b.Response.ErrorCode != wire.None && !errors.Is(err, ask.Forbidden) {
 		// The producer's later batches must fail, too, even if this was its first one.
-		s.checkOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
+		s.recordFailedSequence(i, rule)
 	}
 	return nil
 }
@@ -298,19 +300,21 @@ func (s *Step) learnName(i int) (code int16) {
 	if len(part.Topic) > 0 {
 		return wire.None
 	}
-	switch name, err := s.ask.NameOf(part); {
+	name, err := s.ask.NameOf(part)
+	switch {
 	case name != "":
 		return wire.None
 	case err != nil:
 		return wire.NotLeaderOrFollower // the client will ask for the topic again, and then Oncegate learns its name
 	}
-	return s.refusalOfUnnamed(i)
+	return s.errorForUnknownTopicID(i)
 }
 
 // openBatch reads the ids of batch i, and waits for the earlier batches on which it depends. It returns nil if the
 // batch needs no slot from this step.
 func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
-	if admitted, err := s.admit(p, i, rule); !admitted {
+	mayLookUp, err := s.checkLogin(p, i, rule)
+	if !mayLookUp {
 		return nil, err
 	}
 	kb, err := s.readIDs(p, i, topic, rule)
@@ -324,19 +328,21 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 	if code != wire.None || err != nil {
 		return nil, err
 	}
-	kb.ReusesClientID = s.cfg.reusesClientID(&s.view.Partitions[i].Batch)
+	kb.ReusesProducerID = s.cfg.reusesProducerID(&s.view.Partitions[i].Batch)
 	kb.Link = uint64(s.client.Link)
 	return kb, nil
 }
 
-// admit reports whether the ids of batch i may be looked up. That depends on what the client's login can do.
-func (s *Step) admit(p *step.Request, i int, rule *keyed.Rule) (bool, error) {
-	switch err := s.login.Admit(i, rule); err {
+// checkLogin finds out whether the client's login allows a lookup of the ids of batch i. It may send requests to the
+// broker. If the rule can't be applied, it counts the records and gives a notice.
+func (s *Step) checkLogin(p *step.Request, i int, rule *keyed.Rule) (mayLookUp bool, err error) {
+	err = s.login.CheckRights(i, rule)
+	switch err {
 	case nil:
 		if p.Group == nil {
 			return true, nil
 		}
-		return s.login.MayJoin(i, p.Group.Parts, s.cfg.reusesClientID(&s.view.Partitions[i].Batch))
+		return s.login.CheckJoin(i, p.Group.Parts, s.cfg.reusesProducerID(&s.view.Partitions[i].Batch))
 	case passthrough.ErrNoLogin:
 		return false, nil
 	case passthrough.ErrNoTopicIDs:
@@ -350,9 +356,9 @@ func (s *Step) admit(p *step.Request, i int, rule *keyed.Rule) (bool, error) {
 	}
 }
 
-// refusalOfUnnamed returns the error for batch i, for whose topic id the broker has returned no name. The topic may
-// not exist, or the client's user may not see it.
-func (s *Step) refusalOfUnnamed(i int) (code int16) {
+// errorForUnknownTopicID returns the error for batch i, for whose topic id the broker has returned no name. The
+// topic may not exist, or the client's user may not see it.
+func (s *Step) errorForUnknownTopicID(i int) (code int16) {
 	if s.login.IsPassthrough() && errors.Is(s.ask.TryWriting(i), ask.Forbidden) {
 		return wire.TopicAuthorizationFailed
 	}

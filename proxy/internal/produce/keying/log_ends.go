@@ -13,14 +13,14 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// maxRemembered is how many entries a set holds. When a set is full, it is emptied.
-const maxRemembered = 100_000
+// maxSetSize is how many entries a set holds. When a set is full, it is emptied.
+const maxSetSize = 100_000
 
 // set holds partitions, or the producers in them. The zero value is ready for use.
 type set[K comparable] map[K]bool
 
 func (s *set[K]) add(key K) {
-	if *s == nil || len(*s) >= maxRemembered {
+	if *s == nil || len(*s) >= maxSetSize {
 		*s = make(set[K])
 	}
 	(*s)[key] = true
@@ -48,8 +48,8 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 	return from, err
 }
 
-// listEndOffsets asks the connection's broker for the end offset of a partition. The same request asks for the topic's
-// other partitions on that broker, since some clients send only one partition in each request.
+// listEndOffsets asks the connection's broker for the end offset of a partition. The same request asks for the
+// topic's other partitions on that broker, since some clients send only one partition in each request.
 func (s *Step) listEndOffsets(topic string, at topics.Partition) (end int64, err error) {
 	indexes := append(s.otherUnknownEnds(topic, at), at.Index)
 	resp, err := s.ask.SendIfOffered(s.client.Ctx, kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, kafkalog.Newest, indexes...))
@@ -59,17 +59,17 @@ func (s *Step) listEndOffsets(topic string, at topics.Partition) (end int64, err
 	err = sarama.ErrIncompleteResponse
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
-			one := topics.Partition{Topic: at.Topic, Index: p.Partition}
+			partition := topics.Partition{Topic: at.Topic, Index: p.Partition}
 			switch {
 			case p.ErrorCode != wire.None:
-				s.endRefused.add(one)
-				if one == at {
+				s.endRefused.add(partition)
+				if partition == at {
 					err = fmt.Errorf("can't get the end of %s/%d: %w", topic, at.Index, sarama.KError(p.ErrorCode))
 				}
-			case one == at:
+			case partition == at:
 				end, err = p.Offset, nil
 			default:
-				s.cfg.Keys.NoteLogEnd(one, p.Offset)
+				s.cfg.Keys.NoteLogEnd(partition, p.Offset)
 			}
 		}
 	}
@@ -77,9 +77,9 @@ func (s *Step) listEndOffsets(topic string, at topics.Partition) (end int64, err
 }
 
 // otherUnknownEnds returns the other partitions that have the same leader as at, and whose end offsets are not known. It
-// omits those that the broker has refused. Otherwise each miss would ask for all of them again.
+// omits those that the broker has refused. Otherwise each later request would ask for all of them again.
 func (s *Step) otherUnknownEnds(topic string, at topics.Partition) (indexes []int32) {
-	ours, ok := s.cfg.Cluster.Leader(topic, at.Index)
+	ownLeader, ok := s.cfg.Cluster.Leader(topic, at.Index)
 	if !ok || s.endRefused[at] {
 		return nil
 	}
@@ -88,11 +88,11 @@ func (s *Step) otherUnknownEnds(topic string, at topics.Partition) (indexes []in
 		if !ok {
 			return indexes
 		}
-		one := topics.Partition{Topic: at.Topic, Index: index}
-		if leader != ours || one == at || s.endRefused[one] {
+		partition := topics.Partition{Topic: at.Topic, Index: index}
+		if leader != ownLeader || partition == at || s.endRefused[partition] {
 			continue
 		}
-		if _, known := s.cfg.Keys.LogEnd(one); !known {
+		if _, known := s.cfg.Keys.LogEnd(partition); !known {
 			indexes = append(indexes, index)
 		}
 	}

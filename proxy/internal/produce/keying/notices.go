@@ -74,7 +74,7 @@ var (
 	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
 	conflictsSkipped = notices.Notice{
 		What: "many messages of a rule have a known id but other content, and are skipped",
-		Remedy: "if they are repeats that only have a new time or schema, all is well. " + findID +
+		Remedy: "if they are repeats that only have a new time or schema, all is well. " + findIDAdvice +
 			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
 	}
 	conflictsObserved = notices.Notice{
@@ -83,13 +83,13 @@ var (
 	}
 	conflictsRejected = notices.Notice{
 		What:   "many messages of a rule have a known id but other content, and are rejected",
-		Remedy: "if they are repeats that only have a new time or schema, remove conflict=reject. " + findID,
+		Remedy: "if they are repeats that only have a new time or schema, remove conflict=reject. " + findIDAdvice,
 	}
 )
 
-const findID = "If they are different messages, find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records"
+const findIDAdvice = "If they are different messages, find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records"
 
-const orCorrect = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
+const correctRuleAdvice = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
 
 // remedyFor returns advice about records that have no id.
 func remedyFor(why identity.Why) string {
@@ -98,17 +98,17 @@ func remedyFor(why identity.Why) string {
 	}
 	switch why {
 	case identity.Missing:
-		return "send that part in every message (names must match exactly)" + orCorrect
+		return "send that part in every message (names must match exactly)" + correctRuleAdvice
 	case identity.NoValue, identity.Unreadable:
-		return "send values in the format that the rule names" + orCorrect
+		return "send values in the format that the rule names" + correctRuleAdvice
 	case identity.Ambiguous:
-		return "send each name on the id's path only once in a value" + orCorrect
+		return "send each name on the id's path only once in a value" + correctRuleAdvice
 	case identity.TooLarge:
 		return "send smaller or flatter values, or send the id in a header and use header:NAME in the rule"
 	case identity.UnknownSchema:
-		return "set SCHEMA_REGISTRY_URL to the registry that the producers use" + orCorrect
+		return "set SCHEMA_REGISTRY_URL to the registry that the producers use" + correctRuleAdvice
 	}
-	return "give that part a value in every message" + orCorrect
+	return "give that part a value in every message" + correctRuleAdvice
 }
 
 // noticeRule gives a notice about the rule of a batch's topic. A severe notice is about the whole topic. Any other
@@ -130,7 +130,7 @@ func (rep *reporter) noticeBatch(kb *keyed.Batch, why notices.Notice) {
 	rep.noticeRule(&rep.view.Partitions[kb.Index], why)
 }
 
-// skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice why.
+// skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
 func (rep *reporter) skipRule(part *wire.ProducePartition, why notices.Notice) {
 	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 	rep.noticeRule(part, why)
@@ -144,7 +144,7 @@ func (rep *reporter) noteLacking(p *step.Request, kb *keyed.Batch, lacking []rec
 	rep.countNoID(p, kb.Index, len(lacking))
 	rep.noticeLacking(part, kb.Rule, lacking)
 	switch {
-	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // it gets a slot
+	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // the batch gets a slot
 	case p.Acks0:
 		rep.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
 	default:
@@ -215,8 +215,8 @@ func (rep *reporter) countNoID(p *step.Request, i, n int) {
 	j.NoIDs = n == int(rep.view.Partitions[i].Batch.RecordCount)
 }
 
-// skipBatch counts the records of batch i as stored without a check of their ids, and gives the notice why. Unlike
-// skipRule, it works for a joined batch.
+// skipBatch counts the records of batch i as stored without a check of their ids, and gives the notice that says
+// why. Unlike skipRule, it works for a joined batch.
 func (rep *reporter) skipBatch(p *step.Request, i int, why notices.Notice) {
 	part := &rep.view.Partitions[i]
 	rep.countNoID(p, i, int(part.Batch.RecordCount))

@@ -11,48 +11,60 @@ import (
 // If the client has a producer id, its earlier batches are settled first. Otherwise some clients would conclude from
 // this batch's acknowledgement that the earlier ones are stored, too.
 func (s *Step) awaitOrder(i int, kb *keyed.Batch) (code int16, err error) {
-	s.readStamp(i, kb)
+	s.readClientSequence(i, kb)
 	if kb.Producer.ID >= 0 {
 		if err := s.awaitKeyed(func(other *keyed.Batch) bool { return other.Producer == kb.Producer }); err != nil {
 			return wire.None, err
 		}
 	}
 	k := s.cfg.Keys
-	if kb.MeetsTombstone(k) { // it matters whether a new value before it is stored
+	if kb.HasDeletedRecordKey(k) { // the verdict depends on whether the earlier new values are stored
 		if err := s.awaitKeyed((*keyed.Batch).HasValuesAfterTombstone); err != nil {
 			return wire.None, err
 		}
 	}
-	switch standing := s.checkOrder(i, kb); {
-	case standing == keys.InOrder:
+	order := s.recordOrder(i, kb)
+	switch {
+	case order == keys.InOrder:
 		return wire.None, nil
-	case standing == keys.OldEpoch:
+	case order == keys.OldEpoch:
 		return wire.InvalidProducerEpoch, nil
-	case standing == keys.Stale, !s.store.IsShared():
+	case order == keys.Stale, !s.store.IsShared():
 		return wire.OutOfOrderSequenceNumber, nil
 	}
-	// The missing batches may have gone through another Oncegate. The client's retry will tell.
-	if k.MayResume(kb, uint64(s.client.Link)) {
+	// The missing batches may have gone through another Oncegate. If the client sends this same batch again, nothing
+	// is missing, and the batch is accepted.
+	resumed := k.TryResume(kb, uint64(s.client.Link))
+	if resumed {
 		return wire.None, nil
 	}
 	return wire.NotEnoughReplicas, nil
 }
 
-// checkOrder checks a batch's sequence numbers against the earlier batches of its producer. It does not wait.
-func (s *Step) checkOrder(i int, kb *keyed.Batch) keys.Standing {
-	s.readStamp(i, kb)
+// recordOrder checks a batch's sequence numbers against the earlier batches of its producer, and records that the
+// batch has arrived. It does not wait.
+func (s *Step) recordOrder(i int, kb *keyed.Batch) keys.Standing {
+	s.readClientSequence(i, kb)
 	if kb.Producer.ID < 0 {
 		return keys.InOrder
 	}
-	return s.cfg.Keys.CheckSequence(kb, s.cfg.Clock.Seconds())
+	return s.cfg.Keys.RecordSequence(kb, s.cfg.Clock.Seconds())
 }
 
-// readStamp copies the client's producer id, epoch and sequence numbers from batch i into kb.
-func (s *Step) readStamp(i int, kb *keyed.Batch) {
+// recordFailedSequence records the sequence numbers of batch i, which gets an error. So the later batches of its
+// producer fail, too.
+func (s *Step) recordFailedSequence(i int, rule *keyed.Rule) {
+	s.recordOrder(i, &keyed.Batch{Origin: keyed.Origin{Rule: rule}})
+}
+
+// readClientSequence copies the client's producer id, epoch and sequence numbers from batch i into kb.
+func (s *Step) readClientSequence(i int, kb *keyed.Batch) {
 	part := &s.view.Partitions[i]
 	h := &part.Batch
 	kb.Producer = s.rules.producerOf(part)
-	kb.Epoch, kb.BaseSequence, kb.LastSequence = h.ProducerEpoch, h.BaseSequence, h.LastSequence()
+	kb.Epoch = h.ProducerEpoch
+	kb.BaseSequence = h.BaseSequence
+	kb.LastSequence = h.LastSequence()
 }
 
 // awaitKeyed waits until the broker has answered the connection's batches with ids that match.

@@ -61,7 +61,9 @@ func (pr *producerReader) readState(kb *keyed.Batch, deadline time.Time) error {
 		return nil
 	}
 	pr.client.Conn.Flush()
-	if pr.states[kb] == nil && !k.HasKnownIDs(kb) { // no repeat explains the gap, so other partitions will have one, too
+	// Without a repeat, the state is missing because the producer has written before this process started. Then its
+	// other partitions need their state, too.
+	if pr.states[kb] == nil && !k.HasKnownIDs(kb) {
 		pr.prefetch(ctx, kb, deadline)
 	}
 	state := pr.states[kb]
@@ -94,18 +96,19 @@ const maxPrefetched = 128
 // error.
 func (pr *producerReader) prefetch(ctx context.Context, kb *keyed.Batch, deadline time.Time) {
 	all := pr.batches
-	var some []*keyed.Batch
+	var selected []*keyed.Batch
 	var indexes []int32
 	for _, other := range all[max(0, slices.Index(all, kb)):] {
-		by := other.Producer
-		isAlike := other.ReusesClientID && other.LookedUp && other.BaseSequence != 0 && by.Topic == kb.Producer.Topic && by.ID == kb.Producer.ID
-		if isAlike && !pr.prefetched[by] && len(some) < maxPrefetched {
-			pr.prefetched.add(by)
-			some = append(some, other)
-			indexes = append(indexes, by.Partition)
+		producer := other.Producer
+		needsState := other.ReusesProducerID && other.LookedUp && other.BaseSequence != 0
+		isSameProducer := producer.Topic == kb.Producer.Topic && producer.ID == kb.Producer.ID
+		if needsState && isSameProducer && !pr.prefetched[producer] && len(selected) < maxPrefetched {
+			pr.prefetched.add(producer)
+			selected = append(selected, other)
+			indexes = append(indexes, producer.Partition)
 		}
 	}
-	if len(some) < 2 {
+	if len(selected) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -113,8 +116,9 @@ func (pr *producerReader) prefetch(ctx context.Context, kb *keyed.Batch, deadlin
 	pr.states = make(map[*keyed.Batch]*keys.ProducerState)
 	err := pr.ask.LogOf(kb.Index).Run(ctx, func(r *kafkalog.Reader) error {
 		return r.Each(ctx, indexes, func(n int, r *kafkalog.Reader) {
-			if state, err := pr.readProducer(ctx, r, some[n]); err == nil {
-				pr.states[some[n]] = state
+			state, err := pr.readProducer(ctx, r, selected[n])
+			if err == nil {
+				pr.states[selected[n]] = state
 			}
 		})
 	})
@@ -142,8 +146,8 @@ func (pr *producerReader) readProducer(ctx context.Context, r *kafkalog.Reader, 
 	return state, err
 }
 
-// reachesBack reports whether a producer's last batches begin at or before its retry kb.
-func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
+// startsAtOrBefore reports whether a producer's last batches begin at or before its retry kb.
+func startsAtOrBefore(batches [][]byte, kb *keyed.Batch) bool {
 	if len(batches) == 0 {
 		return false
 	}
@@ -155,7 +159,7 @@ func reachesBack(batches [][]byte, kb *keyed.Batch) bool {
 const maxSearchBytes = 64 << 20
 
 // lastBatches reads the producer's batches that may hold the records of its retries. It does so even if
-// last is nil: some brokers name only producers with transactions.
+// last is nil: some brokers list only transactional producers.
 func (pr *producerReader) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *keyed.Batch, last *kafkalog.Producer) (all []keys.Logged, err error) {
 	since := kb.OldestTimestamp
 	isRetry := false // as far as the sequence numbers show
@@ -178,7 +182,7 @@ func (pr *producerReader) lastBatches(ctx context.Context, r *kafkalog.Reader, k
 	if since >= 0 {
 		batches, err = r.LastBatches(ctx, kb.NewSlot.ProducerID, time.UnixMilli(since), maxBytes)
 	}
-	if since < 0 || err == nil && isRetry && !reachesBack(batches, kb) { // the timestamps are missing, or mislead
+	if since < 0 || (err == nil && isRetry && !startsAtOrBefore(batches, kb)) { // the timestamps are missing, or wrong
 		batches, err = r.LastBatches(ctx, kb.NewSlot.ProducerID, time.Time{}, maxBytes)
 	}
 	for _, raw := range batches {

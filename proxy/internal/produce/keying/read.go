@@ -23,9 +23,10 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 	kb := &keyed.Batch{Origin: keyed.Origin{Index: i, Topic: topic, TopicID: s.client.Topics.ID(part.Topic, part.TopicID), Rule: rule}}
 	kb.OldestTimestamp = part.Batch.BaseTimestamp
 	if kb.TopicID == [16]byte{} { // a topic that was created again would look like the old one
-		metadata, err := s.ask.Newest(kmsg.Metadata)
-		if exists := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID)); metadata >= ask.WithTopicIDs && !exists {
-			return nil, sarama.ErrUnknownTopicOrPartition // it may be so new that the broker does not know it yet
+		metadataVersion, err := s.ask.Newest(kmsg.Metadata)
+		exists := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID))
+		if metadataVersion >= ask.WithTopicIDs && !exists {
+			return nil, sarama.ErrUnknownTopicOrPartition // the topic may be so new that the broker does not know it yet
 		}
 		if err == nil {
 			s.report.skipBatch(p, i, ruleNeedsTopicIDs)
@@ -35,7 +36,7 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 	kb.Identity = s.cfg.Keys.Identity(rule, kb.TopicID)
 	kb.Identity.Topic = topic
 	if kb.Identity.SkipsCompacted() {
-		compacted, err := s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return s.askCompacts(i, topic, rule) })
+		compacted, err := s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return s.askIsCompacted(i, topic, rule) })
 		if err != nil {
 			return nil, err
 		}
@@ -44,7 +45,9 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 			return nil, nil
 		}
 	}
-	kb.Identity.Sequences, kb.Identity.Partition, kb.Identity.Shared = true, part.Index, s.store.IsShared()
+	kb.Identity.Sequences = true
+	kb.Identity.Partition = part.Index
+	kb.Identity.Shared = s.store.IsShared()
 	raw := s.view.RecordsOf(i)
 	if wire.SumBatch(raw) != part.Batch.CRC { // if records are skipped, no broker sees this checksum
 		p.Batches[i].RespondLocally(step.Failure(wire.CorruptMessage))
@@ -55,35 +58,43 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 		return nil, err
 	}
 	defer got.Batch.Release()
-	if p.Group != nil && !s.mayDecideJoined(p, kb, &got) {
-		return nil, nil
+	if p.Group != nil {
+		asWhole := s.prepareJoined(p, kb, &got)
+		if !asWhole {
+			return nil, nil
+		}
 	}
 	if err != nil {
 		if part.Batch.ProducerID < 0 {
 			s.report.skipRule(part, batchUnreadable)
-			return nil, nil // it is too large, or the broker will refuse it
+			return nil, nil // the batch is too large, or the broker will refuse it
 		}
 		if part.Batch.RecordCount > records.MaxRecords {
-			p.Batches[i].RespondLocally(step.Failure(wire.MessageTooLarge)) // some clients then split it
+			p.Batches[i].RespondLocally(step.Failure(wire.MessageTooLarge)) // some clients then split the batch
 			return nil, nil
 		}
 		s.report.skipRule(part, batchUnreadable)
-		// It still needs a slot, since the brokers don't know the client's sequence numbers.
+		// The batch still needs a slot, since the brokers don't know the client's sequence numbers.
 		kb.Records = make([]keys.Record, part.Batch.RecordCount)
 		return kb, nil
 	}
-	if got.Declared == 0 && !p.Acks0 && s.waitsForStore() {
-		return nil, errAfterRefused
+	hasIDs := got.Declared != 0
+	if !hasIDs && !p.Acks0 && s.waitsForStore() {
+		return nil, errEarlierBatchRefused
 	}
-	if rule.RejectMissing && s.rejectMissing(p, kb, got.Lacking) {
-		s.report.noticeLacking(part, rule, got.Lacking)
-		return nil, nil
+	if rule.RejectMissing {
+		rejected := s.rejectMissing(p, kb, got.Lacking)
+		if rejected {
+			s.report.noticeLacking(part, rule, got.Lacking)
+			return nil, nil
+		}
 	}
-	decoded, declared := got.Batch, got.Declared
+	decoded := got.Batch
 	if rule.By == records.ByKey {
 		kb.ValueDigests = decoded.Values(kb.Identity.Scope)
 	}
-	kb.Records, kb.OldestTimestamp = got.Records, decoded.Oldest()
+	kb.Records = got.Records
+	kb.OldestTimestamp = decoded.Oldest()
 	if rule == withoutIDs {
 		return kb, nil
 	}
@@ -92,22 +103,22 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 	}
 	kb.RetryCounters = decoded.Counters(&kb.Identity)
 	s.report.noteLacking(p, kb, got.Lacking)
-	if declared == 0 && part.Batch.ProducerID < 0 {
+	if !hasIDs && part.Batch.ProducerID < 0 {
 		s.markReplays(kb)
-		return nil, nil // it is stamped like any batch without a producer id
+		return nil, nil // the batch is stamped like any other without a producer id
 	}
 	return kb, nil
 }
 
-var errAfterRefused = errors.New("earlier records with ids were refused, since the store is down")
+var errEarlierBatchRefused = errors.New("earlier records with ids were refused, since the store is down")
 
 // waitsForStore reports whether the connection's last claim has failed, and the store is still down. A batch without
 // ids must not overtake the batches that were refused: the retry of an older value would undo a tombstone.
 func (s *Step) waitsForStore() bool { return s.claimFailed && s.cfg.Keys.Stats().StoreDown }
 
-// askCompacts asks whether batch i's topic is compacted. The brokers may refuse to say so. Then a rule by record key
+// askIsCompacted asks whether batch i's topic is compacted. The brokers may refuse to say so. Then a rule by record key
 // can't be used, but a rule by content is enforced as the user has asked.
-func (s *Step) askCompacts(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
+func (s *Step) askIsCompacted(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
 	s.conn.Flush()
 	if rule.By != records.ByContent {
 		compacted, err = s.cfg.Cluster.Compacts(topic)

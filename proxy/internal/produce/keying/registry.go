@@ -21,14 +21,16 @@ var ruleNeedsRegistry = notices.Notice{
 
 // registryFailures holds what all connections know about failures of the Schema Registry.
 type registryFailures struct {
-	logged notices.Once
-	waits  atomic.Int64 // before this time of Clock.Now, readObservedIDs does not wait for the registry
+	logged      notices.Once
+	pausedUntil atomic.Int64 // before this time of Clock.Now, readObservedIDs does not wait for the registry
 }
 
 // noticeNoSchema gives a notice that the ids of a batch can't be read because its schema is not available.
 func (rep *reporter) noticeNoSchema(part *wire.ProducePartition, err error) {
 	rep.noticeRule(part, ruleNeedsRegistry)
-	if topic := rep.client.Topics.Name(part.Topic, part.TopicID); rep.cfg.registry.logged.ForName(topic) {
+	topic := rep.client.Topics.Name(part.Topic, part.TopicID)
+	isFirst := rep.cfg.registry.logged.ForName(topic)
+	if isFirst {
 		rep.client.Log().Error("the Schema Registry gives no schema for a topic's messages", zap.String("topic", topic), zap.Error(err))
 	}
 }
@@ -44,12 +46,12 @@ const (
 // counts the records as unchecked, and ok is false.
 func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Keyed, ok bool) {
 	got, err := decoded.ReadKeys(keyed.NoWait, id)
-	if errors.Is(err, context.Canceled) && rep.cfg.Clock.Now() >= rep.cfg.registry.waits.Load() {
+	if errors.Is(err, context.Canceled) && rep.cfg.Clock.Now() >= rep.cfg.registry.pausedUntil.Load() {
 		ctx, cancel := context.WithTimeout(rep.client.Ctx, observeTimeout)
 		defer cancel()
 		got, err = decoded.ReadKeys(ctx, id)
 		if ctx.Err() == context.DeadlineExceeded {
-			rep.cfg.registry.waits.Store(rep.cfg.Clock.Now() + int64(observePause))
+			rep.cfg.registry.pausedUntil.Store(rep.cfg.Clock.Now() + int64(observePause))
 		}
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // A rule may reject records. Oncegate then answers as a broker does for an invalid record: nothing of the batch is
-// stored, and its sequence numbers are not used up. So each client goes on as it would with Kafka.
+// stored, and its sequence numbers are not used up. So each client reacts as it would with Kafka alone.
 
 // rejectMissing rejects a batch if one of its records has no id, and reports whether it did. A tombstone needs no
 // id.
@@ -37,12 +37,12 @@ func (s *Step) rejectMissing(p *step.Request, kb *keyed.Batch, lacking []records
 
 // rejectConflicts rejects a batch because of the conflicts that its verdict lists.
 func (s *Step) rejectConflicts(p *step.Request, kb *keyed.Batch) {
-	all := kb.Verdict.Refusal.Records
+	conflicts := kb.Verdict.Refusal.Records
 	s.store.Release(s.client.Ctx, kb)
 	p.Stamps[kb.Index].ReleaseSlot()
-	s.report.countRejected(&s.view.Partitions[kb.Index], kb.Rule, len(all), 0)
-	s.reject(p, kb, len(all), func(n int) (int, string) {
-		return all[n], "its id is known with another record key or value (conflict=reject)"
+	s.report.countRejected(&s.view.Partitions[kb.Index], kb.Rule, len(conflicts), 0)
+	s.reject(p, kb, len(conflicts), func(n int) (int, string) {
+		return conflicts[n], "its id is known with another record key or value (conflict=reject)"
 	})
 }
 
@@ -57,7 +57,8 @@ var rejectedByRule = new(wire.Details)
 // is rejected. Produce versions before 8 have room only for the error code.
 func (s *Step) reject(p *step.Request, kb *keyed.Batch, count int, reason func(n int) (index int, why string)) {
 	first, why := reason(0)
-	if s.cfg.loggedRejected.ForName(kb.Topic) {
+	isFirst := s.cfg.loggedRejected.ForName(kb.Topic)
+	if isFirst {
 		s.client.Log().Warn("a rule refuses messages; their whole batch gets INVALID_RECORD", zap.String("topic", kb.Topic), zap.Int("records", count), zap.String("why", why))
 	}
 	resp := step.Failure(wire.InvalidRecord)
@@ -79,10 +80,10 @@ func (s *Step) reject(p *step.Request, kb *keyed.Batch, count int, reason func(n
 	p.Batches[kb.Index].RespondLocally(resp)
 }
 
-// checkRivals checks the slots of the pending ids with which a batch conflicts. Such a slot may be closed, or hold
-// other records, and then there is no conflict. checkRivals reports whether it has learnt something, so that the
-// batch needs a new verdict. It checks each slot once, and adds it to checked.
-func (s *Step) checkRivals(kb *keyed.Batch, checked *[]keys.Slot, deadline time.Time) (again bool, err error) {
+// checkPendingConflicts checks the slots of the pending ids with which a batch conflicts. Such a slot may be closed,
+// or hold other records, and then there is no conflict. checkPendingConflicts reports whether it has learnt
+// something, so that the batch needs a new verdict. It checks each slot once, and adds it to checked.
+func (s *Step) checkPendingConflicts(kb *keyed.Batch, checked *[]keys.Slot, deadline time.Time) (needsVerdict bool, err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	defer func() { kb.Verdict.Claim = nil }()
@@ -93,17 +94,17 @@ func (s *Step) checkRivals(kb *keyed.Batch, checked *[]keys.Slot, deadline time.
 		*checked = append(*checked, c.Slot)
 		kb.Verdict.Claim = c
 		s.conn.Flush()
-		again, err = s.checkRival(ctx, kb)
-		if again || err != nil {
-			kb.LookedUp = !s.store.IsShared() || kb.HasPendingWork() || kb.Table.Refuses(kb.Records) != nil
-			return again, err
+		needsVerdict, err = s.readConflictingSlot(ctx, kb)
+		if needsVerdict || err != nil {
+			kb.LookedUp = !s.store.IsShared() || kb.CanSkipLookup() || kb.Table.Refuses(kb.Records) != nil
+			return needsVerdict, err
 		}
 	}
 	return false, nil
 }
 
-// checkRival reads the slot of the verdict's claim, and reports whether it is now known what the slot holds.
-func (s *Step) checkRival(ctx context.Context, kb *keyed.Batch) (settled bool, err error) {
+// readConflictingSlot reads the slot of the verdict's claim, and reports whether it is now known what the slot holds.
+func (s *Step) readConflictingSlot(ctx context.Context, kb *keyed.Batch) (settled bool, err error) {
 	closed, err := s.store.CloseSlot(ctx, kb)
 	if err != nil {
 		return false, err

@@ -32,9 +32,15 @@ func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
 	for i := range found.Lacking {
 		l := &found.Lacking[i]
 		got.Batch.Record(l.Record, &r)
-		if !l.Tombstone && r.Key != nil {
-			l.Tombstone = compacted || s.cfg.valuesWithoutID.checkAndAdd(found.Records[l.Record].Mark) || r.Timestamp < started
+		if l.Tombstone || r.Key == nil {
+			continue
 		}
+		if compacted {
+			l.Tombstone = true
+			continue
+		}
+		seenBefore := s.cfg.valuesWithoutID.checkAndAdd(found.Records[l.Record].Mark)
+		l.Tombstone = seenBefore || r.Timestamp < started
 	}
 	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
 	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
@@ -44,13 +50,13 @@ func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
 // markReplays finds the repeats in a batch that must be stored again, and tells the user why.
 func (s *Step) markReplays(kb *keyed.Batch) {
 	for _, cause := range slices.Compact(kb.MarkReplays(s.cfg.Keys)) {
-		n := storedAgain[cause]
+		n := storedAgainNotices[cause]
 		n.Topic = kb.Topic
 		s.client.Notice(n)
 	}
 }
 
-var storedAgain = map[replay.Cause]notices.Notice{
+var storedAgainNotices = map[replay.Cause]notices.Notice{
 	replay.AfterTombstone: {
 		What:   "a repeat is stored again, since a message without an id has deleted or replaced the value of its record key in between",
 		Remedy: "put the id into a header that all messages have, tombstones too, and name that header in the rule",
@@ -65,23 +71,23 @@ var storedAgain = map[replay.Cause]notices.Notice{
 	},
 }
 
-// recentMarks remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.
-type recentMarks struct {
+// markSet remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.
+type markSet struct {
 	mu    sync.Mutex
 	marks recent.Map[uint64, struct{}]
 }
 
-// minRecentMarks limits the memory of recentMarks to about 2 MiB.
-const minRecentMarks = 50_000
+// minMarks limits the memory of markSet to about 2 MiB.
+const minMarks = 50_000
 
 // checkAndAdd adds a mark, and reports whether it was known before.
-func (m *recentMarks) checkAndAdd(mark uint64) bool {
+func (m *markSet) checkAndAdd(mark uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.marks.Min = minRecentMarks
-	was := m.marks.Has(mark)
+	m.marks.Min = minMarks
+	seenBefore := m.marks.Has(mark)
 	m.marks.Put(mark, struct{}{})
-	return was
+	return seenBefore
 }
 
 // policy is what a broker has said about a topic's cleanup.policy. isKnown is false if it has refused to say.
@@ -115,9 +121,9 @@ func (rep *reporter) noticeUnknownPolicy(kb *keyed.Batch) {
 	}
 }
 
-// overtakes reports whether a batch's verdict would write records ahead of an earlier record that has no id. That
-// can happen only if slots can't be read.
-func overtakes(kb *keyed.Batch) bool {
+// wouldOvertakeRecordWithoutID reports whether a batch's verdict would write records ahead of an earlier record that
+// has no id. That can happen only if slots can't be read.
+func wouldOvertakeRecordWithoutID(kb *keyed.Batch) bool {
 	v := &kb.Verdict
 	return !v.Last && slices.ContainsFunc(kb.Records[:v.Write[0]], func(r keys.Record) bool { return r.Key == keys.Key{} })
 }

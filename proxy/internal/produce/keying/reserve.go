@@ -20,7 +20,7 @@ import (
 // are claimed for it.
 func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err error) {
 	part := &s.view.Partitions[kb.Index]
-	for { // until the table of topics has not changed meanwhile
+	for { // repeat if the table of topics changes meanwhile
 		s.pids.HandlesAt = s.client.Topics.Version()
 		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
 		st.Place.Partition = part.Index
@@ -42,29 +42,36 @@ func (s *Step) reserveSlot(kb *keyed.Batch, st *step.Stamp) (slot keys.Slot, err
 // reserveSequence reserves the next sequence numbers of one of the connection's producers. A producer's sequence
 // counter for a partition is parked while nobody knows whether its last slot is filled.
 //
-// It prefers a free counter, then a parked one that can go on, then a new producer. Otherwise it waits. It avoids
-// Producers.ReserveSlot, which would retire the producer ids of parked counters.
+// It prefers a free counter, then a parked one whose slot is found to be filled, then a new producer. Otherwise it
+// waits. It avoids Producers.ReserveSlot, which would retire the producer ids of parked counters.
 func (s *Step) reserveSequence(kb *keyed.Batch, st *step.Stamp, at topics.Partition) error {
 	for {
 		parked := 0
-		for _, p := range s.pids.All() {
-			if _, _, is := p.Parked(at); is {
+		for _, producer := range s.pids.All() {
+			if _, _, isParked := producer.Parked(at); isParked {
 				parked++
-			} else if t, slot, ok := p.Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), true); ok {
-				st.Reservation, st.Slot = t, slot
+				continue
+			}
+			reservation, slot, ok := producer.Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), true)
+			if ok {
+				st.Reservation = reservation
+				st.Slot = slot
 				return nil
 			}
 		}
-		if parked > 0 && s.unpark(kb, at) {
-			if err := s.pids.Ensure(); err != nil {
-				return err
+		if parked > 0 {
+			hasRead := s.unpark(kb, at)
+			if hasRead {
+				if err := s.pids.Ensure(); err != nil {
+					return err
+				}
+				continue
 			}
-			continue
 		}
 		if parked >= producerids.MaxInFlight || s.ask.Unstampable() {
 			return s.pids.ReserveSlot(st, true)
 		}
-		err := s.pids.Ensure() // it gives back the retired producer ids
+		err := s.pids.Ensure() // Ensure gives back the retired producer ids
 		switch {
 		case err != nil:
 		case len(s.pids.All()) < producerids.MaxInFlight:
@@ -82,11 +89,11 @@ func (s *Step) reserveSequence(kb *keyed.Batch, st *step.Stamp, at topics.Partit
 }
 
 // unpark reads the slot at which one sequence counter is parked. If the slot is not filled, it retires the producer
-// id. It returns false if the batch still has to write into all such slots.
-func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
-	for _, p := range s.pids.All() {
-		slot, from, is := p.Parked(at)
-		if !is || slices.ContainsFunc(kb.UnusedSlots, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
+// id. It returns false if it has read no slot, because this batch has claimed ids in each of them.
+func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) (hasRead bool) {
+	for _, producer := range s.pids.All() {
+		slot, from, isParked := producer.Parked(at)
+		if !isParked || slices.ContainsFunc(kb.UnusedSlots, func(own keys.Slot) bool { return own.ProducerID == slot.ProducerID }) {
 			continue
 		}
 		s.conn.Flush()
@@ -95,23 +102,23 @@ func (s *Step) unpark(kb *keyed.Batch, at topics.Partition) bool {
 		res := resolve.Run(ctx, s.jobFor(kb, parked, resolver.ReadOpen))
 		cancel()
 		s.noteFilled(at, res.Held)
-		if _, _, still := p.Parked(at); still {
-			p.Retire()
+		if _, _, isParked := producer.Parked(at); isParked {
+			producer.Retire()
 		}
 		return true
 	}
 	return false
 }
 
-// noteFilled unparks the sequence counter that waits at the slot of held, which is a batch in the log. It does
+// noteFilled unparks the sequence counter that waits at the slot of logged, which is a batch in the log. It does
 // nothing if Kafka has no idempotence. Oncegate then checks the sequence numbers itself, and does not see what
 // others have written.
-func (s *Step) noteFilled(at topics.Partition, held []byte) {
-	if held == nil || s.cfg.Dialer.Emulates() {
+func (s *Step) noteFilled(at topics.Partition, logged []byte) {
+	if logged == nil || s.cfg.Dialer.Emulates() {
 		return
 	}
-	h, _ := wire.PeekBatch(held)
-	for _, p := range s.pids.All() {
-		p.Filled(at, stamp.Slot{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence}, h.LastOffsetDelta+1)
+	h, _ := wire.PeekBatch(logged)
+	for _, producer := range s.pids.All() {
+		producer.Filled(at, stamp.Slot{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, First: h.BaseSequence}, h.LastOffsetDelta+1)
 	}
 }

@@ -34,22 +34,22 @@ var (
 	}
 )
 
-// reusesClientID reports whether a batch with this header is written under its client's producer id, if possible.
-func (c *Config) reusesClientID(h *wire.BatchHeader) bool {
+// reusesProducerID reports whether a batch with this header is written under its client's producer id, if possible.
+func (c *Config) reusesProducerID(h *wire.BatchHeader) bool {
 	return h.ProducerID >= 0 && h.BaseSequence >= 0 && c.Keys.AreVolatile() && !c.Dialer.Emulates()
 }
 
 // clientSlot returns the slot that the client's producer id, epoch and sequence number name.
 func (s *Step) clientSlot(kb *keyed.Batch) (keys.Slot, error) {
-	by := kb.Producer
-	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: by.Topic, Index: by.Partition})
-	return keys.Slot{Topic: kb.TopicID, Partition: by.Partition, ProducerID: by.ID, Epoch: kb.Epoch, First: kb.BaseSequence, From: from}, err
+	producer := kb.Producer
+	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: producer.Topic, Index: producer.Partition})
+	return keys.Slot{Topic: kb.TopicID, Partition: producer.Partition, ProducerID: producer.ID, Epoch: kb.Epoch, First: kb.BaseSequence, From: from}, err
 }
 
 // noticeSequenceLag gives notices if a batch's verdict makes the broker's sequence numbers lag behind the producer's.
 func (rep *reporter) noticeSequenceLag(kb *keyed.Batch) {
 	v := &kb.Verdict
-	if v.Claim == nil || !rep.cfg.reusesClientID(&rep.view.Partitions[kb.Index].Batch) {
+	if v.Claim == nil || !rep.cfg.reusesProducerID(&rep.view.Partitions[kb.Index].Batch) {
 		return
 	}
 	if v.Claim.Slot.ProducerID == kb.Producer.ID && v.Claim.Slot.First == kb.BaseSequence && len(v.Write) == len(kb.Records) {

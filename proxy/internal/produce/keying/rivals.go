@@ -11,17 +11,17 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// A rival is a batch that writes into another batch's slot, because it has some of the same ids. It may get there
-// first. The broker then acknowledges the owner's batch, too, without comparing the two. So with dead-letter=, the
-// owner looks for rivals after its acknowledgement. It writes dead letters for the records that they may have
-// replaced.
+// A rival is a batch that writes into another batch's slot, because it has some of the same ids. The rival may reach
+// the broker first. The broker then acknowledges the owner's batch, too, without comparing the two. So with
+// dead-letter=, the owner looks for rivals after its acknowledgement. It writes dead letters for the records that
+// rivals may have replaced.
 
 // wasFullBeforeClaim reports whether the broker's response shows that a batch's slot was filled before it was
 // claimed. That can happen when a client's producer id is reused. Its first slot is used without asking the broker,
 // and the rivals in an earlier process are not known.
 func wasFullBeforeClaim(kb *keyed.Batch, r *wire.ProduceResponse, v *step.View) bool {
 	slot := kb.Verdict.Claim.Slot
-	if r == nil || !kb.ReusesClientID || slot.First != 0 {
+	if r == nil || !kb.ReusesProducerID || slot.First != 0 {
 		return false
 	}
 	for j := range r.Partitions {
@@ -32,10 +32,10 @@ func wasFullBeforeClaim(kb *keyed.Batch, r *wire.ProduceResponse, v *step.View) 
 	return false
 }
 
-// KeepReplaced writes dead letters for the records in p that rivals may have replaced. It must be called after the
-// broker has answered p, and before the response r is used. r may be nil for acks=0. KeepReplaced may read p into v.
-// After an error, the client must get no acknowledgement.
-func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.View) error {
+// WriteRivalLetters writes dead letters for the records in p that rivals may have replaced. It must be called after the
+// broker has answered p, and before the response r is used. r may be nil for acks=0. WriteRivalLetters may read p
+// into v. After an error, the client must get no acknowledgement.
+func (s *Step) WriteRivalLetters(p *step.Request, r *wire.ProduceResponse, v *step.View) error {
 	var owners []*keyed.Batch
 	for i := range p.Stamps {
 		kb := p.Stamps[i].Keyed
@@ -51,12 +51,12 @@ func (s *Step) KeepReplaced(p *step.Request, r *wire.ProduceResponse, v *step.Vi
 	}
 	until := time.Now().Add(s.lettersTimeout(p))
 	deliveries := make([]*deadletter.Delivery, len(owners))
-	for n, rivalled := range s.store.Rivals(s.client.Ctx, owners, p.Resent) {
+	for n, hasRival := range s.store.Rivals(s.client.Ctx, owners, p.Resent) {
 		kb := owners[n]
 		wasFull := wasFullBeforeClaim(kb, r, v)
 		var due []keys.Repeat
-		for rank, i := range kb.Verdict.Write { // p has only these
-			if (wasFull || rivalled(kb.Records[i].Key)) && !kb.LacksID(i) {
+		for rank, i := range kb.Verdict.Write { // p has only these records
+			if (wasFull || hasRival(kb.Records[i].Key)) && !kb.LacksID(i) {
 				due = append(due, keys.Repeat{Index: rank, Original: keys.Place{Partition: kb.Producer.Partition, Offset: step.UnknownOffset}})
 			}
 		}

@@ -19,7 +19,7 @@ import (
 //
 //   - A retry keeps the rule of its first attempt. Under another rule, it would not be recognised.
 //   - Once Oncegate has stamped a producer's batches, the broker lacks the client's sequence numbers, and would
-//     refuse the next ones. So Oncegate goes on stamping, even without an enforced rule; see withoutIDs.
+//     refuse the next ones. So Oncegate keeps stamping, even without an enforced rule; see withoutIDs.
 //   - Oncegate begins to stamp a producer's batches only when all earlier ones are stored. Until then, only the
 //     broker can refuse a batch that would leave a gap.
 
@@ -29,7 +29,7 @@ var withoutIDs = &keyed.Rule{By: records.ByNothing}
 // ruleHistory knows the rules under which idempotent producers have written. The zero value is empty.
 type ruleHistory struct {
 	mu    sync.Mutex
-	spans recent.Map[keys.Producer, [2]span] // the older one first
+	spans recent.Map[keys.Producer, [2]span] // the older span first
 }
 
 // minHistories limits the memory of ruleHistory to about 8 MiB.
@@ -49,19 +49,19 @@ func (s *span) covers(h *wire.BatchHeader) bool {
 	return s.exists && (h.ProducerEpoch < s.epoch || h.ProducerEpoch == s.epoch && sequence.AtOrAfter(s.last, h.BaseSequence))
 }
 
-func (r *ruleHistory) of(by keys.Producer) [2]span {
+func (r *ruleHistory) of(producer keys.Producer) [2]span {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	spans, _ := r.spans.Get(by)
+	spans, _ := r.spans.Get(producer)
 	return spans
 }
 
 // add records the rule of a batch, unless it is a retry.
-func (r *ruleHistory) add(by keys.Producer, h *wire.BatchHeader, rule *keyed.Rule, stamped bool) {
+func (r *ruleHistory) add(producer keys.Producer, h *wire.BatchHeader, rule *keyed.Rule, stamped bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spans.Min = minHistories
-	spans, _ := r.spans.Get(by)
+	spans, _ := r.spans.Get(producer)
 	newest := spans[1]
 	hasOlderEpoch := h.ProducerEpoch < newest.epoch
 	hasOldSequences := h.ProducerEpoch == newest.epoch && sequence.AtOrAfter(newest.last, h.LastSequence())
@@ -72,7 +72,7 @@ func (r *ruleHistory) add(by keys.Producer, h *wire.BatchHeader, rule *keyed.Rul
 		spans[0] = newest
 	}
 	spans[1] = span{rule: rule, last: h.LastSequence(), epoch: h.ProducerEpoch, exists: true, stamped: stamped}
-	r.spans.Put(by, spans)
+	r.spans.Put(producer, spans)
 }
 
 // ruleChooser chooses the rule for each batch of one connection, and keeps the ruleHistory up to date.
@@ -93,40 +93,40 @@ func (rc *ruleChooser) topicRule(name []byte, id [16]byte) *keyed.Rule {
 
 // choice is the rule for a batch, and the reason for it.
 type choice struct {
-	rule    *keyed.Rule // nil unless it is enforced
-	isRetry bool        // the batch was sent before, and the topic's rule has changed since
-	stamped bool        // Oncegate has stamped the producer's last batch
-	begins  bool        // Oncegate would begin to stamp with this batch; see mayBeginStamping
+	rule           *keyed.Rule // nil unless it is enforced
+	isRetry        bool        // the batch was sent before, and the topic's rule has changed since
+	stamped        bool        // Oncegate has stamped the producer's last batch
+	beginsStamping bool        // Oncegate would begin to stamp with this batch; see prepareStamping
 }
 
-// chooseRule returns the rule for a batch. now is the present rule of its topic. It changes nothing, and never
+// chooseRule returns the rule for a batch. current is the present rule of its topic. It changes nothing, and never
 // waits.
-func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, now *keyed.Rule) choice {
-	if !now.Enforced() {
-		now = nil
+func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, current *keyed.Rule) choice {
+	if !current.Enforced() {
+		current = nil
 	}
 	h := &part.Batch
 	if !isIdempotent(part) || !rc.cfg.Keys.RulesChanged() {
-		return choice{rule: now}
+		return choice{rule: current}
 	}
-	by := rc.producerOf(part)
-	spans := rc.cfg.history.of(by)
+	producer := rc.producerOf(part)
+	spans := rc.cfg.history.of(producer)
 	for _, earlier := range spans {
 		if earlier.covers(h) {
-			return choice{rule: earlier.rule, isRetry: earlier.rule != now, stamped: earlier.stamped}
+			return choice{rule: earlier.rule, isRetry: earlier.rule != current, stamped: earlier.stamped}
 		}
 	}
 	newest := spans[1]
-	if !newest.exists { // it is new, or the history had no room for it
-		newest.stamped = rc.cfg.Keys.FirstRule(by) != nil
-		if !newest.stamped && !rc.cfg.Windows.Knows(windowOf(by)) {
-			return choice{rule: now}
+	if !newest.exists { // the producer is new, or the history had no room for it
+		newest.stamped = rc.cfg.Keys.FirstRule(producer) != nil
+		if !newest.stamped && !rc.cfg.Windows.Knows(windowOf(producer)) {
+			return choice{rule: current}
 		}
 	}
-	if newest.stamped && now == nil {
+	if newest.stamped && current == nil {
 		return choice{rule: withoutIDs, stamped: true}
 	}
-	return choice{rule: now, stamped: newest.stamped, begins: !newest.stamped && now != nil && now != newest.rule}
+	return choice{rule: current, stamped: newest.stamped, beginsStamping: !newest.stamped && current != nil && current != newest.rule}
 }
 
 // ruleFor returns the rule for batch i of the current request. Unlike chooseRule, it may wait, or split a joined
@@ -134,24 +134,24 @@ func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, now *keyed.Rule) 
 func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 	part := &s.view.Partitions[i]
 	c := s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID))
-	if c.isRetry && p.Group != nil { // its later parts may be new
+	if c.isRetry && p.Group != nil { // the later parts of the joined batch may be new
 		p.Postpone(i, joinplan.Split)
 		return choice{}, nil
 	}
-	if !c.begins {
+	if !c.beginsStamping {
 		return c, nil
 	}
-	may, err := s.mayBeginStamping(part)
-	if !may {
+	mayStamp, err := s.prepareStamping(part)
+	if !mayStamp {
 		c.rule = nil
 		s.report.countNoID(p, i, int(part.Batch.RecordCount))
 	}
 	return c, err
 }
 
-// mayBeginStamping waits for the responses to the producer's batches that were sent with the client's sequence numbers. It
-// reports whether all batches before this one are stored.
-func (s *Step) mayBeginStamping(part *wire.ProducePartition) (bool, error) {
+// prepareStamping waits for the responses to the producer's batches that were sent with the client's sequence
+// numbers. Stamping may begin if all batches before this one are stored.
+func (s *Step) prepareStamping(part *wire.ProducePartition) (mayStamp bool, err error) {
 	window := windowOf(s.rules.producerOf(part))
 	isEarlier := func(p *step.Request, i int) bool {
 		return p.Batches[i].Disposition == step.Tracked && p.Batches[i].Tracked.Key == *window
@@ -177,8 +177,8 @@ func (rc *ruleChooser) noteRule(p *step.Request, i int, rule *keyed.Rule) {
 	part, b := &rc.view.Partitions[i], &p.Batches[i]
 	switch {
 	case !isIdempotent(part):
-	case p.Group != nil && (b.Disposition == step.Untracked || p.Group.Joined[i].Action != joinplan.Respond): // its parts come again
-	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // its sequence numbers may be used again
+	case p.Group != nil && (b.Disposition == step.Untracked || p.Group.Joined[i].Action != joinplan.Respond): // the parts are decided again
+	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // the batch's sequence numbers may be used again
 	default:
 		rc.cfg.history.add(rc.producerOf(part), &part.Batch, rule, b.Disposition != step.Untracked)
 	}
@@ -192,6 +192,6 @@ func (rc *ruleChooser) producerOf(part *wire.ProducePartition) keys.Producer {
 	return keys.Producer{Topic: rc.client.Topics.Handle(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
 }
 
-func windowOf(by keys.Producer) *dedup.Key {
-	return &dedup.Key{Topic: by.Topic, Partition: by.Partition, ProducerID: by.ID}
+func windowOf(producer keys.Producer) *dedup.Key {
+	return &dedup.Key{Topic: producer.Topic, Partition: producer.Partition, ProducerID: producer.ID}
 }

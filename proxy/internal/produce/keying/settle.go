@@ -23,13 +23,13 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 	return m
 }
 
-// recordResponse records what has become of batch i. Both goroutines of the connection may call it.
+// recordResponse records the outcome of batch i. Both goroutines of the connection may call it.
 func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	k := s.cfg.Keys
 	b := &p.Batches[i]
 	st := &p.Stamps[i]
 	kb := st.Keyed
-	s.login.Answered(kb, m)
+	s.login.NoteResponse(kb, m)
 	if m.Outcome == produceerr.Stored && kb.Verdict.Claim.Borrowed() {
 		s.report.showOnStatusPage(kb)
 	}
@@ -38,7 +38,8 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	}
 	if m.Outcome == produceerr.Refused {
 		s.store.Refused(kb)
-		if len(kb.Parts) > 1 && m.Cause == produceerr.Records { // so that its parts get new slots; an error only leaves it open
+		if len(kb.Parts) > 1 && m.Cause == produceerr.Records {
+			// Close the slot, so that the parts get new ones. If closing fails, the slot stays usable, which is safe.
 			s.store.CloseSlot(s.client.Ctx, kb)
 		}
 	}
@@ -47,21 +48,21 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	b.Disposition = step.Settled
 	switch {
 	case m.Outcome == produceerr.Stored:
-		written := m.Offset
-		k.NoteAcknowledged(kb, written)
+		writtenAt := m.Offset
+		k.NoteAcknowledged(kb, writtenAt)
 		k.NoteStored(kb)
-		s.report.countAnswered(kb)
-		k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, written)
-		offset := k.Offset(kb, b.Partition, written)
-		s.noteStored(p, kb, offset, written)
-		if offset != written || len(kb.Verdict.Write) < len(kb.Records) {
+		s.report.countAcknowledged(kb)
+		k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, writtenAt)
+		offset := k.Offset(kb, b.Partition, writtenAt)
+		s.noteStored(p, kb, offset, writtenAt)
+		if offset != writtenAt || len(kb.Verdict.Write) < len(kb.Records) {
 			b.ReplaceResponse(wire.None)
 			b.Response.BaseOffset = offset
 		}
 	case m.Taken: // the client's retry finds out what the slot holds
 		k.NoteSlotTaken(kb)
 		b.ReplaceResponse(wire.NotEnoughReplicas)
-		if len(kb.Parts) > 1 && !p.Acks0 { // not all parts have met another writer
+		if len(kb.Parts) > 1 && !p.Acks0 { // another writer may have sent only some of the parts
 			p.Group.Joined[i].Action = joinplan.Split
 		}
 	}

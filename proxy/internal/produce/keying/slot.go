@@ -20,11 +20,11 @@ import (
 )
 
 // lookUp reserves a new slot for each batch, and looks up their ids.
-func (s *Step) lookUp(p *step.Request, all ...*keyed.Batch) (err error) {
-	for _, kb := range all {
+func (s *Step) lookUp(p *step.Request, batches ...*keyed.Batch) (err error) {
+	for _, kb := range batches {
 		st := &p.Stamps[kb.Index]
 		st.ReleaseSlot()
-		if kb.ReusesClientID {
+		if kb.ReusesProducerID {
 			kb.NewSlot, err = s.clientSlot(kb)
 		} else {
 			kb.NewSlot, err = s.reserveSlot(kb, st)
@@ -32,12 +32,12 @@ func (s *Step) lookUp(p *step.Request, all ...*keyed.Batch) (err error) {
 		if err != nil {
 			return err
 		}
-		s.acks0.attemptsOn(kb.Index).note(kb.NewSlot, reserved)
+		s.acks0.attemptsOn(kb.Index).note(kb.NewSlot, reserved) // does nothing unless the client uses acks=0
 	}
-	unchecked, err := s.store.LookUp(s.client.Ctx, all, s.flush)
+	unchecked, err := s.store.LookUp(s.client.Ctx, batches, s.flush)
 	s.claimFailed = err != nil
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
-	for _, kb := range all {
+	for _, kb := range batches {
 		if unchecked > 0 {
 			s.report.noticeBatch(kb, storeWasDown)
 		}
@@ -51,12 +51,12 @@ func (s *Step) lookUp(p *step.Request, all ...*keyed.Batch) (err error) {
 // fillSlot writes records into the slot in which their ids are pending, and finds out what the slot holds.
 // Afterwards the batch needs a new verdict. The slot may be in another partition than the client's batch. If the
 // leader of that partition responds with an error, fillSlot returns that response.
-func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline time.Time) (refusal *wire.PartitionResponse, err error) {
+func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadline time.Time) (refusal *wire.PartitionResponse, err error) {
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	k, v := s.cfg.Keys, &kb.Verdict
-	s.producers.forget(kb) // the write may change it
-	detour.Stale = false
+	s.producers.forget(kb) // the write may change the producer's prefetched state
+	fallback.NeedsLookup = false
 	s.conn.Flush()
 	closed, err := s.login.CloseUnused(ctx, kb)
 	if closed || err != nil {
@@ -69,37 +69,50 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	if err != nil {
 		return nil, err
 	}
-	if !s.acks0.isAttempting() && s.hasLostLeadership(kb) {
-		s.store.Withdraw(kb)
-		notLeader := step.Failure(wire.NotLeaderOrFollower)
-		return &notLeader, nil
+	if !s.acks0.isAttempting() {
+		hasLost := s.askHasLostLeadership(kb)
+		if hasLost {
+			s.store.Withdraw(kb)
+			notLeader := step.Failure(wire.NotLeaderOrFollower)
+			return &notLeader, nil
+		}
 	}
 	job, err := s.fillJob(kb)
 	if err != nil {
 		return nil, err
 	}
 	res := resolve.Run(ctx, job)
-	s.report.foundFull = s.report.slotWasFull(kb, &res)
+	s.report.noteFill(kb, &res)
 	switch {
 	case res.Outcome == resolver.Stored:
+		// The slot holds the records that were written.
 		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)
 		if v.Sure {
 			k.NoteAcknowledged(kb, res.Offset)
 		} else {
 			k.NoteSlotMarks(kb, writtenMarks(kb), res.Offset)
 		}
-	case res.Outcome == resolver.Refused, res.Why == resolver.Erred:
-		a := wire.Refused(*res.Appended.Partition(), v.Write)
-		return &a, nil
+	case res.Outcome == resolver.Refused, res.Why == resolver.Ambiguous:
+		// The leader has responded with an error.
+		response := wire.Refused(*res.Appended.Partition(), v.Write)
+		return &response, nil
 	case res.Outcome != resolver.Unknown, res.Why == resolver.Failure:
+		// The log was read, or a request has failed.
 		return nil, s.noteSlot(ctx, kb, &res)
 	case res.Untouched:
-		return nil, detour.Take(ctx, &s.login, kb, res.Why)
-	case res.Why == resolver.Unreadable && s.login.IsPassthrough(): // another batch has filled the slot
-		detour.Abandon(&s.login, kb, res.Why)
-	case res.Why == resolver.NotShown && !s.store.SearchedInVain(v.Claim):
-		return nil, receipts.ErrNotFound
+		// The client's login can't reach the slot, and nothing was written.
+		return nil, fallback.Run(ctx, &s.login, kb, res.Why)
+	case res.Why == resolver.Unreadable && s.login.IsPassthrough():
+		// Another batch has filled the slot, and the client's user may not read it.
+		fallback.Abandon(&s.login, kb, res.Why)
 	default:
+		// The log shows nothing yet, or Oncegate's user may not read it.
+		if res.Why == resolver.NotShown {
+			giveUp := s.store.CountFailedSearch(v.Claim)
+			if !giveUp {
+				return nil, receipts.ErrNotFound
+			}
+		}
 		s.client.Log().Warn("can't find out whether messages are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
 			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
 		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
@@ -109,10 +122,10 @@ func (s *Step) fillSlot(kb *keyed.Batch, detour *passthrough.Detour, deadline ti
 	return nil, nil
 }
 
-// hasLostLeadership reports whether the connection's broker says that it no longer leads a batch's partition.
-// The batch must then go back to its client. Oncegate's own connections would follow the leader, and the batch
-// would overtake the earlier ones that the broker has refused.
-func (s *Step) hasLostLeadership(kb *keyed.Batch) bool {
+// askHasLostLeadership finds out whether the connection's broker no longer leads a batch's partition. The client
+// must then get an error for the batch. Oncegate's own connections would follow the leader, and the batch would
+// overtake the earlier ones that the broker has refused.
+func (s *Step) askHasLostLeadership(kb *keyed.Batch) bool {
 	part := &s.view.Partitions[kb.Index]
 	if s.ask.HasMoved(part) {
 		return true
@@ -130,26 +143,29 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
 	slot := v.Claim.Slot
 	job = s.jobFor(kb, slot, resolver.Fill)
-	job.Batch, job.Coalesced, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
+	job.Batch, job.Joined, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
 	if err != nil {
 		return job, err
 	}
 	wire.StampBatch(job.Batch, slot.ProducerID, slot.Epoch, slot.First)
 	s.conn.Flush()
 
-	earlier := s.acks0.attemptsOn(kb.Index)
-	isCounted := s.store.IsShared() && earlier.mayHaveFilled(slot) // the store still counts the batch as a writer
-	job.Sure = v.Sure
-	job.Joins = !isCounted
-	job.Old = s.store.IsExpired(kb) || s.isForgotten(kb, v.Claim)
+	earlierAttempts := s.acks0.attemptsOn(kb.Index)
+	isCounted := s.store.IsShared() && earlierAttempts.mayHaveFilled(slot) // the store still counts the batch as a writer
+	job.SuccessIsProof = v.Sure
+	job.MustAddWriter = !isCounted
+	job.MayBeForgotten = s.store.IsExpired(kb) || s.mayBeForgotten(kb, v.Claim)
 	job.Emulated = s.cfg.Dialer.Emulates()
-	job.ReusesClientID = v.Claim.Borrowed()
-	job.Foreign = slot.Partition != kb.NewSlot.Partition
-	job.Whole = job.Limited && !v.Sure && s.login.IsWhole(kb)
-	job.Join = func(ctx context.Context) (bool, error) { return s.store.Join(ctx, kb) }
+	job.ReusesProducerID = v.Claim.Borrowed()
+	job.InOtherPartition = slot.Partition != kb.NewSlot.Partition
+	if job.UsesClientLogin && !v.Sure {
+		s.login.NoteSending(kb)
+		job.HasAllRecords = s.login.WritesAllClaimed(kb)
+	}
+	job.AddWriter = func(ctx context.Context) (bool, error) { return s.store.AddWriter(ctx, kb) }
 	job.Wrote = func(a kafkalog.Appended, m produceerr.Meaning, err error) {
-		earlier.noteWrite(slot, a, m, err)
-		s.login.Answered(kb, m)
+		earlierAttempts.noteWrite(slot, a, m, err)
+		s.login.NoteResponse(kb, m)
 		switch {
 		case m.Taken:
 			k.NoteSlotTaken(kb)
@@ -167,7 +183,7 @@ func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resol
 		log = s.ask.LogOf(kb.Index)
 	}
 	return resolve.Job{
-		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: produceerr.Mixed, Limited: s.login.IsPassthrough()},
+		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: produceerr.Mixed, UsesClientLogin: s.login.IsPassthrough()},
 		Log:     log,
 		MayRead: log.MayRead,
 		Search:  kafkalog.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, BaseSequence: slot.First, Since: time.UnixMilli(kb.OldestTimestamp)},
@@ -180,7 +196,7 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	if res.Outcome == resolver.Unknown {
 		return res.Err
 	}
-	if res.Outcome == resolver.Empty || res.Untouched && s.store.IsExpired(kb) { // records whose window has ended don't count
+	if res.Outcome == resolver.Empty || (res.Untouched && s.store.IsExpired(kb)) { // records whose window has ended don't count
 		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
 		return nil
 	}
@@ -199,10 +215,10 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	return nil
 }
 
-// isForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They remember it for
+// mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They remember it for
 // a day, counted from the timestamps of its records. After that, they would fill the slot again. If Kafka has no
 // idempotence, it also matters whether Oncegate still remembers the producer id.
-func (s *Step) isForgotten(kb *keyed.Batch, c *keys.Claim) bool {
+func (s *Step) mayBeForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 	return time.Since(time.UnixMilli(min(c.At, kb.OldestTimestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 

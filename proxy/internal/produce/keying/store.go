@@ -30,11 +30,11 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	part := &s.view.Partitions[kb.Index]
 	deadline := time.Now().Add(s.cfg.GiveUp)
 	var (
-		isVerified bool        // verifyTopic has confirmed the topic
-		written    int         // how many records earlier turns have written into the batch's new slots
-		checked    []keys.Slot // see checkRivals
-		detour     passthrough.Detour
-		dead       letters
+		isVerified   bool        // verifyTopic has confirmed the topic
+		writtenCount int         // how many records earlier turns have written into the batch's new slots
+		checked      []keys.Slot // see checkPendingConflicts
+		fallback     passthrough.Fallback
+		deadLetters  letterState
 	)
 	for {
 		// Reserve a new slot, and look up the ids.
@@ -52,7 +52,10 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 
 		// Get a verdict. Unless all ids are new, the topic must be verified first.
 		s.beginTurn(kb)
-		isAllNew := !isVerified && k.SubmitIfAllNew(kb, s.isForgotten)
+		isAllNew := false
+		if !isVerified {
+			isAllNew = k.SubmitIfAllNew(kb, s.mayBeForgotten)
+		}
 		if !isAllNew && !isVerified {
 			isVerified, err = s.verifyTopic(kb)
 			if err != nil {
@@ -67,13 +70,14 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 		if !isAllNew {
-			kb.Verdict = k.Submit(kb, s.isForgotten)
+			kb.Verdict = k.Submit(kb, s.mayBeForgotten)
 		}
-		if s.splitIfNeeded(p, kb) {
+		wasSplit := s.splitIfNeeded(p, kb)
+		if wasSplit {
 			return nil, nil
 		}
 
-		// Give the core what it lacks.
+		// Get the information that the core needs for its verdict.
 		switch kb.Missing {
 		case keys.LacksState:
 			if err := s.producers.readState(kb, deadline); err != nil {
@@ -81,18 +85,18 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 			continue
 		case keys.LacksSlot: // the client's producer id can't be used
-			kb.ReusesClientID = false
+			kb.ReusesProducerID = false
 			kb.LookedUp = false
 			continue
 		}
 
-		// Reject conflicts, unless the other content turns out not to be stored.
+		// Reject conflicts, but first check that the other content is really stored.
 		if kb.Verdict.Refusal != nil {
-			again, err := s.checkRivals(kb, &checked, deadline)
+			needsVerdict, err := s.checkPendingConflicts(kb, &checked, deadline)
 			if err != nil {
 				return nil, err
 			}
-			if again {
+			if needsVerdict {
 				continue
 			}
 			s.rejectConflicts(p, kb)
@@ -104,23 +108,23 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 
 		// In the last turn, answer the batch or send it with the client's request.
 		if isLastTurn(kb, part.Index, p.Acks0) {
-			if err := s.holdForLetters(p, kb, &dead, written); err != nil {
+			if err := s.beginLastLetters(p, kb, &deadLetters, writtenCount); err != nil {
 				return nil, err
 			}
-			return s.carryOut(p, kb, written)
+			return s.finishLastTurn(p, kb, writtenCount)
 		}
 
 		// In an earlier turn, fill the verdict's slot with a separate request.
-		if overtakes(kb) { // a duplicate is better than a wrong last value
+		if wouldOvertakeRecordWithoutID(kb) { // a duplicate is better than a wrong last value
 			abandoned := s.store.Abandon(kb)
 			s.cfg.Stats.KeysUnchecked.Add(uint64(abandoned))
-			kb.LookedUp = kb.HasPendingWork()
+			kb.LookedUp = kb.CanSkipLookup()
 			continue
 		}
-		if err := s.writeLetters(p, kb, &dead); err != nil {
+		if err := s.writeLetters(p, kb, &deadLetters); err != nil {
 			return nil, err
 		}
-		refusal, err := s.fillSlot(kb, &detour, deadline)
+		refusal, err := s.fillSlot(kb, &fallback, deadline)
 		if err != nil {
 			return nil, err
 		}
@@ -128,11 +132,11 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			return nil, passOnRefusal(&p.Batches[kb.Index], *refusal, kb.Verdict.Claim.Slot.Partition == part.Index)
 		}
 		s.report.countTurn(kb)
-		s.noteSurelyStored(kb, &dead)
+		s.noteSurelyStored(kb, &deadLetters)
 		if s.wroteNewSlot(kb) {
-			written += len(kb.Verdict.Write)
+			writtenCount += len(kb.Verdict.Write)
 		}
-		s.store.EndTurn(kb, detour.Stale)
+		s.store.EndTurn(kb, fallback.NeedsLookup)
 	}
 }
 
@@ -140,7 +144,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 func (s *Step) beginTurn(kb *keyed.Batch) {
 	s.markReplays(kb)
 	s.store.BeginTurn(kb)
-	if kb.ReusesClientID && len(kb.Parts) > 1 {
+	if kb.ReusesProducerID && len(kb.Parts) > 1 {
 		kb.JoinedBytes = s.view.RecordsOf(kb.Index)
 	}
 }
@@ -206,17 +210,17 @@ func passOnRefusal(b *step.Batch, refusal wire.PartitionResponse, isSamePartitio
 	return nil
 }
 
-// carryOut answers a batch, or sends it with the client's request, as its last verdict says. written is how many of
-// its records earlier turns have written into new slots.
-func (s *Step) carryOut(p *step.Request, kb *keyed.Batch, written int) (rest []byte, err error) {
+// finishLastTurn answers a batch, or sends it with the client's request, as its last verdict says. writtenCount is
+// how many of its records earlier turns have written into new slots.
+func (s *Step) finishLastTurn(p *step.Request, kb *keyed.Batch, writtenCount int) (rest []byte, err error) {
 	if kb.Verdict.Claim != nil {
 		return s.sendKeyed(p, kb)
 	}
 	s.cfg.Keys.NoteStored(kb)
-	s.report.countAnswered(kb)
-	s.report.countSkipped(kb, max(0, len(kb.Records)-written))
+	s.report.countAcknowledged(kb)
+	s.report.countSkipped(kb, max(0, len(kb.Records)-writtenCount))
 	b := &p.Batches[kb.Index]
-	b.Written = written > 0
+	b.Written = writtenCount > 0
 	resp := step.Failure(wire.None)
 	resp.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
 	b.RespondLocally(resp)
@@ -231,7 +235,7 @@ func releaseUnusedSlot(kb *keyed.Batch, st *step.Stamp) {
 	case v.Claim == nil:
 		st.ReleaseSlot()
 	case v.Claim.Slot == kb.NewSlot && !v.Last:
-		st.Keyed = kb // so that the slot is not used again
+		st.Keyed = kb // ReleaseSlot then parks the slot, so that no other records get it
 		st.ReleaseSlot()
 	case v.Claim.Slot != kb.NewSlot && (v.Last || !kb.Claimed):
 		st.ReleaseSlot()
@@ -243,21 +247,21 @@ func releaseUnusedSlot(kb *keyed.Batch, st *step.Stamp) {
 func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
 	v, st := &kb.Verdict, &p.Stamps[kb.Index]
 	st.Keyed = kb
-	some := s.view.RecordsOf(kb.Index)
-	if left := len(kb.Records) - len(v.Write); left > 0 {
-		some, err = kb.ToWrite(some)
+	toWrite := s.view.RecordsOf(kb.Index)
+	if skipped := len(kb.Records) - len(v.Write); skipped > 0 {
+		toWrite, err = kb.ToWrite(toWrite)
 		if err != nil {
 			return nil, err
 		}
-		rest = some
-		s.report.countSkipped(kb, left)
+		rest = toWrite
+		s.report.countSkipped(kb, skipped)
 		s.report.countPartlySkipped(kb)
 	}
 	slot := v.Claim.Slot
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
-	st.WriteStamp(some, int32(len(v.Write)))
+	st.WriteStamp(toWrite, int32(len(v.Write)))
 	kb.UseSlot(slot)
-	s.login.Sending(kb)
+	s.login.NoteSending(kb)
 	p.Batches[kb.Index].Disposition = step.Keyed
 	return rest, nil
 }

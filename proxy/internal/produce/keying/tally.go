@@ -57,14 +57,15 @@ func (rep *reporter) add(t *tally) {
 	}
 	counts := rep.cfg.Stats.Rules.Of(t.rule.Name())
 	if all := t.LeftOut + t.Repeated; all > 0 {
-		one := stats.Repeat{At: time.Now(), Client: rep.client.Name(), Topic: t.topic, Rule: counts.Name, Observed: t.rule.Observe}
+		entry := stats.Repeat{At: time.Now(), Client: rep.client.Name(), Topic: t.topic, Rule: counts.Name, Observed: t.rule.Observe}
 		for n := all - min(all, stats.MostRepeats); n < all; n++ {
 			r := &t.last[n%stats.MostRepeats]
-			one.Conflicts, one.Partition, one.Offset = r.Conflicts, r.Original.Partition, r.Original.Offset
-			rep.cfg.Stats.Repeats.Add(one)
+			entry.Conflicts, entry.Partition, entry.Offset = r.Conflicts, r.Original.Partition, r.Original.Offset
+			rep.cfg.Stats.Repeats.Add(entry)
 		}
 	}
-	if counts.Add(t.Tally) {
+	hasManyConflicts := counts.Add(t.Tally)
+	if hasManyConflicts {
 		rep.noticeConflicts(t.topic, t.rule, counts.Name)
 	}
 }
@@ -77,36 +78,40 @@ func (rep *reporter) topicOf(part *wire.ProducePartition) string {
 	return rep.client.Topics.Name(part.Topic, part.TopicID)
 }
 
-var placeSeed = maphash.MakeSeed()
+var countSeed = maphash.MakeSeed()
 
-// uncountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
-func (rep *reporter) uncountedIn(slot keys.Slot, n int) int {
+// noteCountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
+func (rep *reporter) noteCountedIn(slot keys.Slot, n int) int {
 	slot.From = 0
-	return rep.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, slot), n)
+	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)
 }
 
-// isUncountedAt records that the batch at an offset is counted, and reports whether it was not counted before.
-func (rep *reporter) isUncountedAt(topic string, part *wire.ProducePartition, offset int64) bool {
-	type place struct {
+// noteCountedAt records that the batch at an offset is counted, and reports whether it was not counted before.
+func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, offset int64) (isNew bool) {
+	if offset < 0 {
+		return true
+	}
+	type position struct {
 		topic     uint64
 		topicID   [16]byte
 		partition int32
 		offset    int64
 	}
-	at := place{maphash.String(placeSeed, topic), rep.client.Topics.ID(part.Topic, part.TopicID), part.Index, offset}
-	return offset < 0 || rep.cfg.Stats.Counted.Add(maphash.Comparable(placeSeed, at), 1) > 0
+	at := position{maphash.String(countSeed, topic), rep.client.Topics.ID(part.Topic, part.TopicID), part.Index, offset}
+	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, at), 1) > 0
 }
 
 // countTurn counts the records that fillSlot has written, if their slot holds them. The batch's next verdict will
 // see them as repeats.
 func (rep *reporter) countTurn(kb *keyed.Batch) {
 	stored := rep.cfg.Keys.StoredRecords(kb)
-	held := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
+	inSlot := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
 	if kb.Counted == nil {
 		kb.Counted = make([]bool, len(kb.Records))
 	}
 	t := tally{rule: kb.Rule, topic: kb.Topic}
-	for _, i := range held[:rep.uncountedIn(kb.Verdict.Claim.Slot, len(held))] {
+	uncounted := rep.noteCountedIn(kb.Verdict.Claim.Slot, len(inSlot))
+	for _, i := range inSlot[:uncounted] {
 		kb.Counted[i] = true
 		t.stored(i, kb.WithoutID)
 	}
@@ -114,15 +119,16 @@ func (rep *reporter) countTurn(kb *keyed.Batch) {
 	rep.add(&t)
 }
 
-// countAnswered counts the records of a batch whose client gets an acknowledgement.
-func (rep *reporter) countAnswered(kb *keyed.Batch) {
+// countAcknowledged counts the records of a batch whose client gets an acknowledgement.
+func (rep *reporter) countAcknowledged(kb *keyed.Batch) {
 	k, v := rep.cfg.Keys, &kb.Verdict
 	t := tally{rule: kb.Rule, topic: kb.Topic}
 	if v.Claim != nil {
-		again := len(v.Write) - rep.uncountedIn(v.Claim.Slot, len(v.Write)) // another batch has filled the slot with them
+		uncounted := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
+		countedBefore := len(v.Write) - uncounted // another batch has filled the slot with these records
 		for _, i := range v.Write {
-			if again > 0 && kb.Records[i].Key != (keys.Key{}) {
-				again--
+			if countedBefore > 0 && kb.Records[i].Key != (keys.Key{}) {
+				countedBefore--
 				t.repeat(k.RepeatOf(kb, i))
 			} else {
 				t.stored(i, kb.WithoutID)
@@ -130,12 +136,12 @@ func (rep *reporter) countAnswered(kb *keyed.Batch) {
 		}
 		rep.countOtherValues(kb)
 	}
-	written := t.Tally // the broker's response shows what became of them
+	written := t.Tally // the counts of the records that were sent to the broker
 	for r := range v.Repeats() {
 		if kb.Counted != nil && kb.Counted[r.Index] {
 			continue
 		}
-		if r.Original.Offset < 0 { // it may be in this batch, whose offset is known now
+		if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
 			r.Original = k.RepeatOf(kb, r.Index).Original
 		}
 		t.repeat(r)
@@ -146,7 +152,9 @@ func (rep *reporter) countAnswered(kb *keyed.Batch) {
 
 // countWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
 func (rep *reporter) countWithoutIDs(part *wire.ProducePartition, rule *keyed.Rule, offset int64) {
-	if topic := rep.topicOf(part); rep.isUncountedAt(topic, part, offset) {
+	topic := rep.topicOf(part)
+	isNew := rep.noteCountedAt(topic, part, offset)
+	if isNew {
 		rep.add(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
 	}
 }
@@ -163,7 +171,8 @@ func (rep *reporter) countRejected(part *wire.ProducePartition, rule *keyed.Rule
 // countRepeats counts the repeats in a batch that is acknowledged. If the same sequence numbers of an idempotent
 // producer were acknowledged before, Kafka alone would have skipped the records, too.
 func (rep *reporter) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
-	retried := min(repeats, rep.noteSequences(kb))
+	retried := rep.noteSequences(kb)
+	retried = min(retried, repeats)
 	conflicts = min(conflicts, repeats-retried)
 	if repeats > 0 {
 		rep.client.Counts().Idempotent.Add(retried)
@@ -185,6 +194,11 @@ func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64) {
 	}
 }
 
+// noteFill records the result of fillSlot for countRefilled.
+func (rep *reporter) noteFill(kb *keyed.Batch, res *resolve.Result) {
+	rep.foundFull = rep.slotWasFull(kb, res)
+}
+
 // slotWasFull reports whether the slot of a batch's verdict was full before the batch tried to fill it.
 func (rep *reporter) slotWasFull(kb *keyed.Batch, res *resolve.Result) bool {
 	if res.Appended.Response == nil || res.Appended.Partition().ErrorCode != wire.None {
@@ -202,7 +216,7 @@ func (rep *reporter) noteSequences(kb *keyed.Batch) (retried uint64) {
 	if kb.Producer.ID < 0 {
 		return 0
 	}
-	type stamp struct {
+	type clientSequence struct {
 		keys.Producer
 		epoch int16
 		first int32
@@ -211,9 +225,10 @@ func (rep *reporter) noteSequences(kb *keyed.Batch) (retried uint64) {
 	if parts == nil {
 		parts = []int32{int32(len(kb.Records))}
 	}
-	at := stamp{kb.Producer, kb.Epoch, kb.BaseSequence}
+	at := clientSequence{kb.Producer, kb.Epoch, kb.BaseSequence}
 	for _, n := range parts {
-		if rep.cfg.answered.Add(maphash.Comparable(placeSeed, at), 1) == 0 {
+		added := rep.cfg.acknowledgedBatches.Add(maphash.Comparable(countSeed, at), 1)
+		if added == 0 {
 			retried += uint64(n)
 		}
 		at.first = sequence.Add(at.first, n)

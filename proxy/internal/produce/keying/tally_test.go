@@ -126,7 +126,7 @@ func TestCountingAllocatesNothing(t *testing.T) {
 	count := func() {
 		kb.Verdict.Claim.Slot.First++
 		c.report.noticeLacking(part, kb.Rule, kb.WithoutID)
-		c.report.countAnswered(kb)
+		c.report.countAcknowledged(kb)
 	}
 	for range 20_000 { // until the warnings are given, and the tables have their size
 		count()

@@ -52,9 +52,9 @@ func (c *Conn) partitionOf(part *wire.ProducePartition) clientPartition {
 	return clientPartition{c.Client.Digest(), string(part.Topic), part.TopicID, part.Index}
 }
 
-// Moved records that the connection's broker no longer leads a partition. The client has to find the
+// NoteMoved records that the connection's broker no longer leads a partition. The client has to find the
 // new leader. So the connection ends, once the requests that have arrived are handled.
-func (c *Conn) Moved(part *wire.ProducePartition) {
+func (c *Conn) NoteMoved(part *wire.ProducePartition) {
 	c.Client.Conn.StopReading()
 	r := c.Registry
 	r.mu.Lock()
@@ -67,13 +67,13 @@ func (c *Conn) Moved(part *wire.ProducePartition) {
 	c.entry.partitions[c.partitionOf(part)] = true
 }
 
-// HasMoved reports whether Moved was called for a partition.
+// HasMoved reports whether NoteMoved was called for a partition.
 func (c *Conn) HasMoved(part *wire.ProducePartition) bool {
 	return c.entry != nil && c.entry.partitions[c.partitionOf(part)]
 }
 
-// Stranded counts a batch that can't be sent to its partition's new leader, and gives a notice.
-func (c *Conn) Stranded(part *wire.ProducePartition) {
+// NoteLeaderUnreachable counts a batch that can't be sent to its partition's new leader, and gives a notice.
+func (c *Conn) NoteLeaderUnreachable(part *wire.ProducePartition) {
 	c.Client.Common.Stats.Clients.Failed(c.Client.Name(), wire.NotLeaderOrFollower)
 	c.Client.NoticeOnce(notices.Notice{
 		What:   "messages with acks=0 can be lost, since Oncegate can't reach their partition's new leader",
@@ -90,7 +90,7 @@ func (c *Conn) Leave() {
 	r := c.Registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.draining = slices.DeleteFunc(r.draining, func(l *drainingConn) bool { return l == c.entry })
+	r.draining = slices.DeleteFunc(r.draining, func(other *drainingConn) bool { return other == c.entry })
 	r.size.Add(-1)
 	c.entry.awaits = nil
 	close(c.entry.done)
@@ -105,29 +105,38 @@ func (c *Conn) Await(parts []wire.ProducePartition) error {
 	}
 	giveUp := time.After(c.Client.Common.GiveUp)
 	for {
-		older, wouldDeadlock := c.older(parts)
+		older, wouldDeadlock := c.beginWaiting(parts)
 		if older == nil {
 			return nil
 		}
 		if wouldDeadlock {
 			c.Leave()
 		}
-		if c.Client.Conn.Wait(older.done, giveUp) != nil {
-			c.older(nil) // this connection waits for no other now
+		if err := c.Client.Conn.Wait(older.done, giveUp); err != nil {
+			c.stopWaiting()
 			return c.Client.Ctx.Err()
 		}
 	}
 }
 
-// older returns a connection that has older batches for the given partitions, or nil. It records that this
+// stopWaiting records that this connection waits for no other.
+func (c *Conn) stopWaiting() {
+	c.Registry.mu.Lock()
+	defer c.Registry.mu.Unlock()
+	if c.entry != nil {
+		c.entry.awaits = nil
+	}
+}
+
+// beginWaiting returns a connection that has older batches for the given partitions, or nil. It records that this
 // connection waits for that one, unless they would wait for each other.
-func (c *Conn) older(parts []wire.ProducePartition) (older *drainingConn, wouldDeadlock bool) {
+func (c *Conn) beginWaiting(parts []wire.ProducePartition) (older *drainingConn, wouldDeadlock bool) {
 	r := c.Registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := 0; i < len(parts) && older == nil; i++ {
 		at := c.partitionOf(&parts[i])
-		n := slices.IndexFunc(r.draining, func(l *drainingConn) bool { return l.partitions[at] })
+		n := slices.IndexFunc(r.draining, func(other *drainingConn) bool { return other.partitions[at] })
 		if n >= 0 && (c.entry == nil || !c.entry.partitions[at]) {
 			older = r.draining[n]
 		}
@@ -136,8 +145,8 @@ func (c *Conn) older(parts []wire.ProducePartition) (older *drainingConn, wouldD
 		return older, false
 	}
 	c.entry.awaits = nil
-	for l := older; l != nil; l = l.awaits {
-		if l == c.entry {
+	for other := older; other != nil; other = other.awaits {
+		if other == c.entry {
 			return older, true
 		}
 	}

@@ -60,8 +60,8 @@ func TestLeadersSwap(t *testing.T) {
 			}
 		}
 		a, b := connect(), connect()
-		a.Moved(&parts[0])
-		b.Moved(&parts[1])
+		a.NoteMoved(&parts[0])
+		b.NoteMoved(&parts[1])
 		write("new", connect(), parts[1:])
 		write("b", b, parts)
 		expect("b still has older batches while it waits")

@@ -11,60 +11,62 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
 
-// backlog is the number of waiting batches at which a client is falling behind.
-const backlog = 16
+// minBacklog is the number of waiting batches at which a client is falling behind.
+const minBacklog = 16
 
-// joiner identifies the batches of a connection for which MayJoin has the same result.
-type joiner struct {
-	topic      uint32 // its handle
+// joinClass identifies the batches of a connection for which CheckJoin has the same result.
+type joinClass struct {
+	topic      uint32 // the topic's handle
 	idempotent bool
 }
 
-func (l *Login) joinerOf(part *wire.ProducePartition) joiner {
-	return joiner{l.client.Topics.Known(part.Topic, part.TopicID), part.Batch.ProducerID >= 0}
+func (l *Login) joinClassOf(part *wire.ProducePartition) joinClass {
+	return joinClass{l.client.Topics.Known(part.Topic, part.TopicID), part.Batch.ProducerID >= 0}
 }
 
-// MayJoin reports whether batch i may be joined from several of the client's batches. Admit must be called first.
-// waiting is the number of all parts in its group. reusesClientID says whether it is written under the client's
-// producer id.
+// CheckJoin finds out whether batch i may be joined from several of the client's batches. It may ask the broker, and
+// give a notice. CheckRights must be called first. waiting is the number of all parts in its group. reusesProducerID
+// says whether the batch is written under the client's producer id.
 //
 // Only the log shows whether a part of a joined batch is stored. So if Oncegate uses the client's producer id or
 // login, and the user may not read, each batch gets its own slot. There are two exceptions. A client with acks=0
-// never retries. And a client without a producer id could fall behind without end. So its backlog is joined, and a
-// lost response then causes duplicates, as with Kafka alone.
-func (l *Login) MayJoin(i, waiting int, reusesClientID bool) (may bool, err error) {
+// never retries. And a client without a producer id could fall further and further behind. So its backlog is joined,
+// and a lost response then causes duplicates, as with Kafka alone.
+func (l *Login) CheckJoin(i, waiting int, reusesProducerID bool) (may bool, err error) {
 	part := &l.view.Partitions[i]
-	if !l.IsPassthrough() && !reusesClientID || l.view.Acks == 0 || part.Batch.ProducerID < 0 && waiting >= backlog {
+	needsRead := l.IsPassthrough() || reusesProducerID
+	isBacklog := part.Batch.ProducerID < 0 && waiting >= minBacklog
+	if !needsRead || l.view.Acks == 0 || isBacklog {
 		return true, nil
 	}
-	by := l.joinerOf(part)
-	may, known := l.joins[by]
+	class := l.joinClassOf(part)
+	may, known := l.joins[class]
 	if known {
 		return may, nil
 	}
-	if reusesClientID {
-		may, known, err = l.mayDescribe(part)
+	if reusesProducerID {
+		may, known, err = l.askMayDescribe(part)
 	} else {
-		may, known, err = l.mayRead(i)
+		may, known, err = l.askMayRead(i)
 	}
 	if !known {
 		return false, err
 	}
 	if l.joins == nil || len(l.joins) >= ask.MaxConfirmed {
-		l.joins = make(map[joiner]bool)
+		l.joins = make(map[joinClass]bool)
 	}
-	l.joins[by] = may
+	l.joins[class] = may
 	if !may {
 		l.client.NoticeOnce(notices.Notice{
 			What:   "a client is slow: Oncegate can't join its batches, since its user may not read the topic",
-			Remedy: "give the user that the brokers see READ on the topic", Topic: l.client.Topics.NameOf(by.topic),
+			Remedy: "give the user that the brokers see READ on the topic", Topic: l.client.Topics.NameOf(class.topic),
 		})
 	}
 	return may, nil
 }
 
-// mayRead reports whether the client's user may read the topic of batch i. known is false after an error.
-func (l *Login) mayRead(i int) (may, known bool, err error) {
+// askMayRead asks whether the client's user may read the topic of batch i. known is false after an error.
+func (l *Login) askMayRead(i int) (may, known bool, err error) {
 	if may, known := l.ask.ListsRead(i); known {
 		return may, true, nil
 	}
@@ -73,10 +75,10 @@ func (l *Login) mayRead(i int) (may, known bool, err error) {
 	return may, err == nil, err
 }
 
-// mayDescribe reports whether the broker answers DescribeProducers for a partition, which needs READ. After a
+// askMayDescribe asks whether the broker answers DescribeProducers for a partition, which needs READ. After a
 // restart, Oncegate uses that request to find the batches under a client's producer id. known is false if the broker
 // can't tell just now.
-func (l *Login) mayDescribe(part *wire.ProducePartition) (may, known bool, err error) {
+func (l *Login) askMayDescribe(part *wire.ProducePartition) (may, known bool, err error) {
 	version, err := l.ask.Newest(kmsg.DescribeProducers)
 	if version < 0 || err != nil {
 		return false, false, err
@@ -95,11 +97,11 @@ func (l *Login) mayDescribe(part *wire.ProducePartition) (may, known bool, err e
 	return code == wire.None, produceerr.OfCode(code).Retry == produceerr.Never, nil
 }
 
-// KeepsApart reports whether MayJoin would refuse a batch, no matter how many batches wait.
+// KeepsApart reports whether CheckJoin would refuse a batch, no matter how many batches wait.
 func (l *Login) KeepsApart(part *wire.ProducePartition) bool {
 	if l.joins == nil || part.Batch.ProducerID < 0 {
 		return false
 	}
-	may, known := l.joins[l.joinerOf(part)]
+	may, known := l.joins[l.joinClassOf(part)]
 	return known && !may
 }

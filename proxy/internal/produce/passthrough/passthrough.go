@@ -3,7 +3,7 @@
 //
 // That has two consequences. First, no broker sees a batch that has only repeats. So Oncegate checks the client's
 // right to write before it looks up any id (this file). Second, some slots can't be reached, because another broker
-// leads their partition or the user may not read (detour.go).
+// leads their partition or the user may not read (fallback.go).
 package passthrough
 
 import (
@@ -29,14 +29,18 @@ type Login struct {
 	view   *step.View
 	ask    *ask.Broker
 
-	noTopicIDs    bool              // the broker returns no topic ids
-	policyUnknown map[[16]byte]bool // the topics whose cleanup.policy this user may not see
-	joins         map[joiner]bool   // see MayJoin
+	noTopicIDs    bool               // the broker returns no topic ids
+	policyUnknown map[[16]byte]bool  // the topics whose cleanup.policy this user may not see
+	joins         map[joinClass]bool // see CheckJoin
 }
 
 // Init prepares l for a client, whose requests are read into view. All connections share sent.
 func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.View, broker *ask.Broker) {
-	l.keys, l.sent, l.client, l.view, l.ask = k, sent, client, view, broker
+	l.keys = k
+	l.sent = sent
+	l.client = client
+	l.view = view
+	l.ask = broker
 	if k != nil {
 		l.store = k.KeyStore()
 	}
@@ -45,7 +49,7 @@ func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.
 // IsPassthrough reports whether the client logs in to the broker itself.
 func (l *Login) IsPassthrough() bool { return l.client.SASLPassthrough.Load() }
 
-// Admit returns these errors if a rule can't be applied.
+// CheckRights returns these errors if a rule can't be applied.
 var (
 	ErrNoLogin       = errors.New("the client has not logged in, so the broker will end its connection")
 	ErrNoTopicIDs    = errors.New("the brokers give topics no ids")
@@ -57,9 +61,9 @@ var noRebuild = notices.Notice{
 	Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, and remove the setting; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
 }
 
-// Admit must succeed before the ids of batch i are looked up. So a client that may not write learns nothing about
+// CheckRights must succeed before the ids of batch i are looked up. So a client that may not write learns nothing about
 // them, and claims none. The error for such a client is an ask.Refusal.
-func (l *Login) Admit(i int, rule *keyed.Rule) error {
+func (l *Login) CheckRights(i int, rule *keyed.Rule) error {
 	if !l.IsPassthrough() {
 		if l.view.Acks == 0 && l.client.Common.Cluster.Guarded() { // with acks, the broker has ended the connection by now
 			return ErrNoLogin

@@ -45,12 +45,12 @@ func TestJoiningNeedsTheRightToRead(t *testing.T) {
 	}{
 		"with READ":                       {readWrite, Sequenced(7, 0, "a"), 2, true, false},
 		"without READ":                    {writeOnly, Plain("a"), 2, false, false},
-		"a backlog without a producer id": {writeOnly, Plain("a"), backlog, true, false},
-		"a backlog with a producer id":    {writeOnly, Sequenced(7, 0, "a"), backlog, false, true},
+		"a backlog without a producer id": {writeOnly, Plain("a"), minBacklog, true, false},
+		"a backlog with a producer id":    {writeOnly, Sequenced(7, 0, "a"), minBacklog, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := logIn(t, c.rights, c.batch)
-			joins, err := l.MayJoin(0, c.waiting, false)
+			joins, err := l.CheckJoin(0, c.waiting, false)
 			Expect(t, "error", err, nil)
 			Expect(t, "joined", joins, c.joins)
 			Expect(t, "always kept apart", l.KeepsApart(&l.view.Partitions[0]), c.keptApart)

@@ -31,8 +31,10 @@ type idSet struct {
 // writtenIDs returns the ids that are written for a batch's verdict.
 func writtenIDs(kb *keyed.Batch) (set idSet) {
 	for _, i := range kb.Verdict.Write {
-		key := kb.Records[i].Key
-		set = idSet{set.count + 1, keys.Key{set.sum[0] + key[0], set.sum[1] + key[1]}}
+		id := kb.Records[i].Key
+		set.count++
+		set.sum[0] += id[0]
+		set.sum[1] += id[1]
 	}
 	return set
 }
@@ -43,8 +45,8 @@ func writesWholeClaim(kb *keyed.Batch) bool {
 	return v.Claim.Slot == kb.NewSlot && len(v.Write) == len(v.Claim.Records())
 }
 
-// Sending is called before the records of a batch's verdict are written.
-func (l *Login) Sending(kb *keyed.Batch) {
+// NoteSending is called before the records of a batch's verdict are written.
+func (l *Login) NoteSending(kb *keyed.Batch) {
 	if !l.IsPassthrough() || !l.store.IsShared() || !writesWholeClaim(kb) {
 		return
 	}
@@ -57,8 +59,8 @@ func (l *Login) Sending(kb *keyed.Batch) {
 	l.sent.slots[kb.NewSlot] = set
 }
 
-// Answered is called with the broker's response to the records of a batch's verdict. Any goroutine may call it.
-func (l *Login) Answered(kb *keyed.Batch, m produceerr.Meaning) {
+// NoteResponse is called with the broker's response to the records of a batch's verdict. Any goroutine may call it.
+func (l *Login) NoteResponse(kb *keyed.Batch, m produceerr.Meaning) {
 	switch {
 	case !l.IsPassthrough():
 	case m.Cause == produceerr.Topic: // the user may have lost its right
@@ -70,10 +72,10 @@ func (l *Login) Answered(kb *keyed.Batch, m produceerr.Meaning) {
 	}
 }
 
-// IsWhole reports whether the records of a batch's verdict are all those that were claimed for their slot. It is
-// needed only with a shared store. With ids in memory, the verdict itself says so.
-func (l *Login) IsWhole(kb *keyed.Batch) bool {
-	l.Sending(kb)
+// WritesAllClaimed reports whether the records of a batch's verdict are all those that were claimed for their slot.
+// It is needed only with a shared store. With ids in memory, the verdict itself says so. NoteSending must be called
+// first.
+func (l *Login) WritesAllClaimed(kb *keyed.Batch) bool {
 	set := writtenIDs(kb)
 	l.sent.mu.Lock()
 	defer l.sent.mu.Unlock()

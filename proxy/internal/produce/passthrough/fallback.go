@@ -32,36 +32,37 @@ var (
 	}
 )
 
-// Detour handles the slots of one batch that its client's login can't reach.
-type Detour struct {
-	// Stale is set after a turn if the batch's ids have to be looked up again.
-	Stale bool
+// Fallback handles the slots of one batch that its client's login can't reach.
+type Fallback struct {
+	// NeedsLookup is set after a turn if the batch's ids have to be looked up again.
+	NeedsLookup bool
 
 	pauses    backoff.Pauses
-	began     time.Time // when it first waited
+	began     time.Time // when the batch first waited
 	abandoned []keys.Slot
 }
 
-// settlesWithin is how long after a claim Oncegate waits for the batch that has made it.
-const settlesWithin = time.Second
+// claimTimeout is how long Oncegate waits for the response to the batch that has made a claim. It counts from the
+// claim.
+const claimTimeout = time.Second
 
-// Take closes the slot of a batch's verdict, or waits for it, or abandons it. The batch must not have written into
+// Run closes the slot of a batch's verdict, or waits for it, or abandons it. The batch must not have written into
 // the slot. Afterwards the batch needs a new verdict.
-func (d *Detour) Take(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
+func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
 	l.store.Withdraw(kb)
 	closed, err := l.close(ctx, kb)
 	if closed || err != nil {
 		return err
 	}
-	d.Stale = d.wait(ctx, time.UnixMilli(kb.Verdict.Claim.At))
-	if !d.Stale && ctx.Err() == nil {
-		d.Abandon(l, kb, why)
+	f.NeedsLookup = f.wait(ctx, time.UnixMilli(kb.Verdict.Claim.At))
+	if !f.NeedsLookup && ctx.Err() == nil {
+		f.Abandon(l, kb, why)
 	}
 	return ctx.Err()
 }
 
-// CloseUnused closes the slot of a batch's verdict if the batch had claimed it before it freed other ids. The slot's
-// records come after those with the freed ids, so they must not be stored first.
+// CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
+// since. The slot's records come after those with the freed ids, so they must not be stored first.
 func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
 	if !l.IsPassthrough() || !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
 		return false, nil
@@ -71,24 +72,25 @@ func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, 
 
 // wait pauses if a claim is recent, and reports whether it did. The first pause does not depend on the claim's time,
 // which may come from another machine's clock.
-func (d *Detour) wait(ctx context.Context, claimed time.Time) bool {
-	if d.began.IsZero() {
-		d.began = time.Now()
-		return d.pauses.Wait(ctx, time.Time{})
+func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
+	if f.began.IsZero() {
+		f.began = time.Now()
+		return f.pauses.Wait(ctx, time.Time{})
 	}
-	if claimed.After(d.began) {
-		claimed = d.began
+	if claimed.After(f.began) {
+		claimed = f.began
 	}
-	until := claimed.Add(settlesWithin)
-	if deadline, ok := ctx.Deadline(); ok && deadline.Before(until.Add(settlesWithin)) { // storing takes time, too
-		until = d.began
+	until := claimed.Add(claimTimeout)
+	if deadline, ok := ctx.Deadline(); ok && deadline.Before(until.Add(claimTimeout)) { // storing takes time, too
+		until = f.began
 	}
-	return d.pauses.Wait(ctx, until)
+	return f.pauses.Wait(ctx, until)
 }
 
 // close closes the verdict's slot and frees its ids, if the shared store knows of no writer there.
 func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
-	if kb.UseSlot(kb.Verdict.Claim.Slot) { // the batch has claimed the slot itself
+	ownsSlot := kb.UseSlot(kb.Verdict.Claim.Slot)
+	if ownsSlot {
 		l.store.Refused(kb)
 	}
 	closed, err = l.store.CloseSlot(ctx, kb)
@@ -100,14 +102,14 @@ func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err er
 }
 
 // Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
-func (d *Detour) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
+func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 	kb.SlotUnreadable = true
 	slot := kb.Verdict.Claim.Slot
 	// A shared store returns the slot again if the next claim overtakes the update that frees its ids.
-	isCounted := l.store.IsShared() && slices.Contains(d.abandoned, slot)
+	isCounted := l.store.IsShared() && slices.Contains(f.abandoned, slot)
 	n := l.store.Abandon(kb)
 	if n > 0 && !isCounted {
-		d.abandoned = append(d.abandoned, slot)
+		f.abandoned = append(f.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
 		notice := slotUnreadable
 		if why == resolver.Elsewhere {
