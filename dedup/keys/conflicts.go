@@ -47,7 +47,7 @@ type Refusal struct {
 	Pending []*Claim
 }
 
-// Refuses returns why a batch must be refused, nil if it need not be. It changes nothing.
+// Refuses returns why a batch must be refused, or nil if it has no such conflict. It changes nothing.
 func (t *Table) Refuses(batch []Record) *Refusal {
 	if !hasExact(batch) {
 		return nil
@@ -61,11 +61,11 @@ func (t *Table) Refuses(batch []Record) *Refusal {
 			continue
 		}
 		c := t.pending.get(r.Key)
-		if _, read := listed[c]; c != nil && !read {
+		if _, seen := listed[c]; c != nil && !seen {
 			listed[c] = false
 			for n := range c.records {
-				if one := &c.records[n]; one.Sum != 0 {
-					first[one.Key] = one
+				if claimed := &c.records[n]; claimed.Sum != 0 {
+					first[claimed.Key] = claimed
 				}
 			}
 		}
@@ -115,7 +115,7 @@ type Repeat struct {
 // Repeats returns the records that the verdict skips.
 func (v *Verdict) Repeats() func(yield func(Repeat) bool) {
 	return func(yield func(Repeat) bool) {
-		for i, at := range v.places {
+		for i, at := range v.positions {
 			if at.repeat && !yield(Repeat{i, at.Place, at.conflicts}) {
 				return
 			}

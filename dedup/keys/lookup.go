@@ -4,10 +4,10 @@ package keys
 // caller can first call Knows and then Submit, and look them up only once. It is valid until the table or
 // the batch changes.
 type Lookup struct {
-	table   *Table
-	batch   []Record
-	refusal *Refusal
-	unknown bool // none of the ids is stored
+	table      *Table
+	batch      []Record
+	refusal    *Refusal
+	noneStored bool // none of the ids is stored
 }
 
 // LookUp looks for the ids of a batch. It changes nothing.
@@ -16,14 +16,14 @@ func (t *Table) LookUp(batch []Record) Lookup {
 }
 
 // Knows reports whether some of the records are stored already, or conflict.
-func (l Lookup) Knows() bool { return !l.unknown || l.refusal != nil }
+func (l Lookup) Knows() bool { return !l.noneStored || l.refusal != nil }
 
 // Submit decides on the batch; see Table.Submit.
-func (l Lookup) Submit(fresh Slot) Verdict {
+func (l Lookup) Submit(newSlot Slot) Verdict {
 	if l.refusal != nil {
 		return Verdict{Refusal: l.refusal}
 	}
-	return l.table.submit(l.batch, fresh, l.unknown)
+	return l.table.submit(l.batch, newSlot, l.noneStored)
 }
 
 // Borrow decides on the batch; see Table.Borrow.
@@ -31,5 +31,5 @@ func (l Lookup) Borrow(client Slot, link uint64, now int64) (Verdict, Lack) {
 	if l.refusal != nil {
 		return Verdict{Refusal: l.refusal}, LacksNothing
 	}
-	return l.table.reuse(l.batch, client, link, now, l.unknown)
+	return l.table.reuse(l.batch, client, link, now, l.noneStored)
 }

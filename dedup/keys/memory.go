@@ -22,17 +22,17 @@ type Memory struct {
 	rules   int                    // the number of shares that belong to rules; they come first
 	ruleOf  func(topic string) int // see SetRules
 	runs    int                    // in all shares
-	started uint64                 // runs so far
+	started uint64                 // how many runs were ever started
 
 	warmed int    // how many of the ids that are forgotten next are in the cache
 	read   uint32 // see warm.go
 
-	now     int64
-	tag     int
-	added   uint64
-	dropped uint64
-	since   int64 // see AddedSince
-	lost    int64 // when the newest id was stored that was dropped
+	now       int64
+	tag       int
+	added     uint64
+	dropped   uint64
+	since     int64 // see AddedSince
+	droppedAt int64 // when the newest id was stored that was dropped
 }
 
 // NewMemory returns a memory for up to room ids. Each id takes KeyBytes. Once an exact record is added,
@@ -62,7 +62,7 @@ func (m *Memory) Added() uint64 { return m.added }
 func (m *Memory) Dropped() uint64 { return m.dropped }
 
 // Whole returns the time since which no stored id is missing, except those whose window is over.
-func (m *Memory) Whole() int64 { return max(m.since, m.lost) }
+func (m *Memory) Whole() int64 { return max(m.since, m.droppedAt) }
 
 // AddedSince records that all ids were added that were stored since a time. See Whole.
 func (m *Memory) AddedSince(at int64) { m.since = at }
@@ -182,7 +182,7 @@ func (m *Memory) drop() {
 	}
 	s.dropped++
 	m.dropped++
-	m.lost = max(m.lost, s.runs[0].at)
+	m.droppedAt = max(m.droppedAt, s.runs[0].at)
 	m.forgetOldest(s)
 }
 

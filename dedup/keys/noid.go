@@ -3,7 +3,7 @@ package keys
 import "slices"
 
 // A record without an id is written each time that it comes, and never into the slot of another batch. But
-// it must keep its order: a tombstone that lands after the next value deletes that value. So a batch with
+// it must keep its order: a tombstone that is stored after the next value deletes that value. So a batch with
 // a pending id is written in several turns. The first turn writes the head, which is the records before
 // that id. The next turn writes the old slot's records, up to the next record without an id.
 //
@@ -33,7 +33,7 @@ func scramble(x uint64) uint64 {
 func hasNoID(r Record) bool { return r.Key == Key{} }
 
 // submitInTurns decides on a batch that has pending ids. c is the claim of the first of them.
-func (t *Table) submitInTurns(c *Claim, batch []Record, fresh Slot) Verdict {
+func (t *Table) submitInTurns(c *Claim, batch []Record, newSlot Slot) Verdict {
 	if !slices.ContainsFunc(batch, hasNoID) {
 		return t.fill(c, batch)
 	}
@@ -43,15 +43,15 @@ func (t *Table) submitInTurns(c *Claim, batch []Record, fresh Slot) Verdict {
 	case t.batchClaim != nil && !t.batchClaim.over && (headLacksID || c == t.batchClaim):
 		t.addToBatchClaim(batch)
 		return t.fill(t.batchClaim, batch)
-	case !headLacksID || t.shared && t.settled: // then fresh is no longer new, and free ids are not claimed in the store
+	case !headLacksID || (t.shared && t.settled): // then newSlot is no longer new, and free ids are not claimed in the store
 		return t.fill(c, batch)
 	}
 	for i := range head {
 		if hasNoID(head[i]) {
-			head[i].Key = syntheticID(fresh, i)
+			head[i].Key = syntheticID(newSlot, i)
 		}
 	}
-	v := t.claimAll(head, fresh, false)
+	v := t.claimAll(head, newSlot, false)
 	v.Last = false
 	return v
 }

@@ -11,12 +11,12 @@ type Producer struct {
 
 // Order checks the sequence numbers of idempotent clients, as a broker does. The brokers never see these
 // numbers, since Oncegate stamps each batch again. If a batch fails, the later batches must fail too: some
-// clients take the acknowledgement of a later batch as one for the earlier batch as well.
+// clients treat the acknowledgement of a later batch as one for the earlier batch, too.
 type Order struct {
-	next map[Producer]position
+	next map[Producer]producerSequence
 }
 
-type position struct {
+type producerSequence struct {
 	epoch int16
 	next  int32  // sequence of the next record
 	used  uint32 // on the caller's clock
@@ -31,7 +31,7 @@ type position struct {
 }
 
 // NewOrder returns an Order that knows no producers.
-func NewOrder() *Order { return &Order{next: make(map[Producer]position)} }
+func NewOrder() *Order { return &Order{next: make(map[Producer]producerSequence)} }
 
 // Standing is the result of checking a batch's sequence number.
 type Standing uint8
@@ -43,17 +43,17 @@ const (
 	Stale                    // too old for a retry: the producer uses its sequences again
 )
 
-// Check looks at a batch that has arrived. The first batch of a producer may have any
-// sequence: Oncegate may have restarted.
+// Check checks the sequence number of a batch, and records that the batch has arrived. The first batch of a producer
+// may have any sequence: Oncegate may have restarted.
 func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing {
 	at, known := o.next[p]
 	switch {
 	case known && epoch < at.epoch:
 		return OldEpoch
 	case !known:
-		at = position{epoch: epoch, next: first}
-	case epoch > at.epoch: // it begins at 0, as at a broker
-		at = position{epoch: epoch}
+		at = producerSequence{epoch: epoch, next: first}
+	case epoch > at.epoch: // a new epoch begins at sequence 0, as at a broker
+		at = producerSequence{epoch: epoch}
 	}
 	at.used = now
 	at.gap = at.gap && sequence.After(first, at.next)
@@ -67,10 +67,10 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	return InOrder
 }
 
-// Resumes reports whether an Early batch is in order after all, since the missing ones took
-// another way. It must be called once for each such batch. After an error, a client goes back to
-// the oldest batch that it still has. If that one is Early, too, the missing ones will never come.
-// That holds only within one connection: an old one may still deliver the same batches.
+// Resumes reports whether an Early batch is in order, because the missing batches went through another Oncegate. It
+// records the batch, so it must be called exactly once for each Early batch. After an error, a client goes back to
+// the oldest batch that it still has. If that one is Early, too, the missing ones will never come. That holds only
+// within one connection: an old one may still deliver the same batches.
 func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool {
 	at, known := o.next[p]
 	if !known || at.epoch != epoch || !sequence.After(first, at.next) {
@@ -80,7 +80,9 @@ func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool 
 	if wentBack {
 		at.next = first
 	}
-	at.gap, at.early, at.link = !wentBack, first, link
+	at.gap = !wentBack
+	at.early = first
+	at.link = link
 	o.next[p] = at
 	return wentBack
 }

@@ -24,15 +24,15 @@ func (t *Table) Offset(part []Record, partition int32) int64 {
 // After a kill, the retry of its first part could have the same size, and the broker's acknowledgement
 // would hide the other parts.
 func (v *Verdict) LeavesStep(first int32) bool {
-	return v.Claim.Borrowed() && v.Claim.Slot.First == first && len(v.Write) < len(v.places)
+	return v.Claim.Borrowed() && v.Claim.Slot.First == first && len(v.Write) < len(v.positions)
 }
 
-// MayLend reports whether a client's producer id may still be reused in its epoch. If so, and Borrow
-// returns LacksSlot for a joined batch, the caller must submit the parts one by one: the broker may have
-// the first part, and the next may be on its way.
+// MayLend reports whether a client's producer id may still be reused in its epoch. From this call on, the table
+// knows the producer. If the producer id may be reused, and Borrow returns LacksSlot for a joined batch, the caller
+// must submit the parts one by one: the broker may have the first part, and the next may be on its way.
 func (t *Table) MayLend(client Slot) bool {
-	l := t.reusedProducerOf(client)
-	return l != nil && l.basis != ended
+	producer := t.reusedProducerOf(client)
+	return producer != nil && producer.basis != ended
 }
 
 // learnParts records the other ids in a slot of a client's producer id. An earlier process may have joined the producer's

@@ -65,7 +65,7 @@ func (p *pendingKeys) set(key Key, c *Claim) (wasFree bool) {
 	return wasFree
 }
 
-// remove sets an id free.
+// remove frees an id.
 func (p *pendingKeys) remove(key Key) {
 	if p.len == 0 {
 		return
@@ -99,7 +99,7 @@ func (p *pendingKeys) resize(n int) {
 	}
 }
 
-// removeFunc sets the ids of some claims free. It gives back the room that is not needed now.
+// removeFunc frees the ids of some claims. It shrinks the table to the size that is needed now.
 func (p *pendingKeys) removeFunc(isOver func(*Claim) bool) {
 	p.cells = slices.DeleteFunc(p.cells, func(cell pendingKey) bool { return cell.claim == nil || isOver(cell.claim) })
 	p.resize(len(p.cells))
@@ -125,20 +125,28 @@ func (t *Table) claimOf(batch []Record) *Claim {
 	return nil
 }
 
-// freshIn returns how many records Submit would write into a new slot. unknown says that none of the
+// countNew returns how many records Submit would write into a new slot. noneStored says that none of the
 // batch's ids is stored.
-func (t *Table) freshIn(batch []Record, unknown bool) (n int) {
+func (t *Table) countNew(batch []Record, noneStored bool) (n int) {
 	if t.claimOf(batch) != nil {
 		return 0
 	}
 	// The ids are pending for a moment, so that each counts once.
 	for i := range batch {
 		key, stored := batch[i].Key, false
-		if !unknown {
+		if !noneStored {
 			t.memory.warmToFind(toWarm(i, batch[i:]))
 			_, stored = t.find(key)
 		}
-		if key == (Key{}) || !stored && t.pending.set(key, &counted) {
+		if key == (Key{}) {
+			n++
+			continue
+		}
+		if stored {
+			continue
+		}
+		wasFree := t.pending.set(key, &placeholderClaim)
+		if wasFree {
 			n++
 		}
 	}
@@ -148,5 +156,5 @@ func (t *Table) freshIn(batch []Record, unknown bool) (n int) {
 	return n
 }
 
-// counted stands for a claim in freshIn. It never changes.
-var counted Claim
+// placeholderClaim stands for a real claim in countNew. It never changes.
+var placeholderClaim Claim

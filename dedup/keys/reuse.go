@@ -5,7 +5,7 @@ import "github.com/oncegate/oncegate/internal/sequence"
 // If ids are only in memory, a kill loses them, and also the slots of the batches in flight. Then the
 // retry of an idempotent producer would be stored twice, although Kafka alone would recognise it. So
 // Oncegate reuses the client's producer id: the records go into the next slot of that producer id. A new
-// process finds this slot by asking the broker, and a late copy can't land anywhere else.
+// process finds this slot by asking the broker, and a late copy can't be stored anywhere else.
 //
 // Until one of the client's records is skipped, its batches keep their sequence numbers. They are "in
 // step", and the broker recognises their retries. After that, the broker's sequence numbers are lower than
@@ -38,8 +38,8 @@ type reusedProducer struct {
 	basis         basis
 	knownToBroker bool   // the broker knew the producer when it was asked
 	foundSlotFull bool   // a slot was full already, so another process may have skipped records
-	begun         bool   // one of its slots is filled, or may be
-	busy          bool   // ids are pending in that slot
+	hasWritten    bool   // one of its slots is filled, or may be
+	hasPending    bool   // ids are pending in that slot
 	contested     int    // how many of the next slots another process may still fill
 	from          int64  // if so, not before this offset
 	link          uint64 // the connection over which the last batch came
@@ -55,28 +55,28 @@ const maxInFlight = 5
 type basis uint8
 
 const (
-	assumed   basis = iota // from what this process has written; the broker may have more
-	blind                  // like assumed, but the broker can't be asked
-	confirmed              // from the broker
-	refuted                // what was assumed is wrong, so the broker must be asked
-	ended                  // it is not known, and the producer id is not used again in this epoch
+	assumed      basis = iota // from what this process has written; the broker may have more
+	unverifiable              // like assumed, but the broker can't be asked
+	confirmed                 // from the broker
+	refuted                   // what was assumed is wrong, so the broker must be asked
+	ended                     // the next slot is not known, and the producer id is not used again in this epoch
 )
 
 // reusedProducerOf returns the state of the producer in a client's stamp, and creates it if needed. It
 // returns nil if the producer has begun a new epoch since.
 func (t *Table) reusedProducerOf(client Slot) *reusedProducer {
-	l := t.reused[clientProducerOf(client)]
+	producer := t.reused[clientProducerOf(client)]
 	switch {
-	case l == nil || client.Epoch > l.epoch:
+	case producer == nil || client.Epoch > producer.epoch:
 		if t.reused == nil {
 			t.reused = make(map[clientProducer]*reusedProducer)
 		}
-		l = &reusedProducer{epoch: client.Epoch, contested: maxInFlight}
-		t.reused[clientProducerOf(client)] = l
-	case client.Epoch < l.epoch:
+		producer = &reusedProducer{epoch: client.Epoch, contested: maxInFlight}
+		t.reused[clientProducerOf(client)] = producer
+	case client.Epoch < producer.epoch:
 		return nil
 	}
-	return l
+	return producer
 }
 
 // Borrow decides on a batch of an idempotent producer like Submit, but reuses the client's producer id.
@@ -86,59 +86,61 @@ func (t *Table) Borrow(batch []Record, client Slot, link uint64, now int64) (Ver
 	return t.LookUp(batch).Borrow(client, link, now)
 }
 
-// reuse does the work of Borrow for a batch that is not refused. unknown says that none of its ids is
+// reuse does the work of Borrow for a batch that is not refused. noneStored says that none of its ids is
 // stored.
-func (t *Table) reuse(batch []Record, client Slot, link uint64, now int64, unknown bool) (Verdict, Lack) {
-	fresh := t.freshIn(batch, unknown)
-	if fresh == 0 {
-		return t.submit(batch, client, unknown), LacksNothing
+func (t *Table) reuse(batch []Record, client Slot, link uint64, now int64, noneStored bool) (Verdict, Lack) {
+	newCount := t.countNew(batch, noneStored)
+	if newCount == 0 {
+		return t.submit(batch, client, noneStored), LacksNothing
 	}
-	l := t.reusedProducerOf(client)
-	if l == nil {
+	producer := t.reusedProducerOf(client)
+	if producer == nil {
 		return Verdict{}, LacksSlot
 	}
-	if l.link != link { // the producer may have written through another process meanwhile
-		l.link, l.contested = link, maxInFlight
-		if l.basis == confirmed {
-			l.basis = assumed
+	if producer.link != link { // the producer may have written through another process meanwhile
+		producer.link = link
+		producer.contested = maxInFlight
+		if producer.basis == confirmed {
+			producer.basis = assumed
 		}
 	}
-	l.used = now
-	if l.basis == confirmed && !l.knownToBroker && !l.begun && !l.busy { // the broker still accepts any sequence
-		l.next = client.First
+	producer.used = now
+	if producer.basis == confirmed && !producer.knownToBroker && !producer.hasWritten && !producer.hasPending { // the broker still accepts any sequence
+		producer.next = client.First
 	}
-	inStep := fresh == len(batch) && client.First == l.next
-	brokerNext := sequence.Add(l.next, int32(fresh))
+	inStep := newCount == len(batch) && client.First == producer.next
+	brokerNext := sequence.Add(producer.next, int32(newCount))
 	clientNext := sequence.Add(client.First, int32(len(batch)))
 	switch {
-	case l.busy, l.basis == ended:
+	case producer.hasPending, producer.basis == ended:
 		return Verdict{}, LacksSlot
-	case l.basis == refuted, l.basis == assumed && (!inStep || l.foundSlotFull):
+	case producer.basis == refuted, producer.basis == assumed && (!inStep || producer.foundSlotFull):
 		return Verdict{}, LacksState
 	case inStep:
-	case l.basis == blind, sequence.After(brokerNext, clientNext): // the broker would be ahead of the client
+	case producer.basis == unverifiable, sequence.After(brokerNext, clientNext): // the broker would be ahead of the client
 		return Verdict{}, LacksSlot
 	}
 	slot := client
-	slot.First = l.next
-	if l.contested > 0 && l.basis == confirmed {
-		slot.From = l.from
+	slot.First = producer.next
+	if producer.contested > 0 && producer.basis == confirmed {
+		slot.From = producer.from
 	}
-	v := t.submit(batch, slot, unknown)
-	v.Claim.reused = l
-	l.busy = len(v.Claim.records) > 0
+	v := t.submit(batch, slot, noneStored)
+	v.Claim.reused = producer
+	producer.hasPending = len(v.Claim.records) > 0
 	// A batch of the other process may have as many records, but other ones. That process may have skipped a
-	// repeat that this one doesn't know, so even a batch that is in step can meet one.
-	if l.contested > 0 && (!inStep || l.basis == confirmed && l.knownToBroker) && l.busy {
+	// repeat that this one doesn't know, so even a batch that is in step may find the slot filled with other records.
+	if producer.contested > 0 && (!inStep || producer.basis == confirmed && producer.knownToBroker) && producer.hasPending {
 		v.Claim.taken = true
-		v.Sure, v.Last = false, false
+		v.Sure = false
+		v.Last = false
 	}
 	return v, LacksNothing
 }
 
 // ProducerState is what a partition's leader knows of a producer.
 type ProducerState struct {
-	Known bool // it has a batch
+	Known bool // the leader has a batch of the producer
 	Epoch int16
 	Next  int32 // the sequence after its last batch
 	From  int64 // its next batch can't lie before this offset
@@ -159,33 +161,35 @@ type Logged struct {
 func (t *Table) Told(client Slot, state ProducerState) {
 	for _, b := range state.Batches {
 		t.learn(client, b.Records, b.Offset)
-		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && sequence.After(b.Next, state.Next) { // it has landed meanwhile
-			state.Known, state.Epoch, state.Next = true, b.Epoch, b.Next
+		if !state.Known || b.Epoch > state.Epoch || b.Epoch == state.Epoch && sequence.After(b.Next, state.Next) { // the batch was stored meanwhile
+			state.Known = true
+			state.Epoch = b.Epoch
+			state.Next = b.Next
 		}
 	}
-	l := t.reusedProducerOf(client)
-	if l == nil || l.basis != assumed && l.basis != refuted {
+	producer := t.reusedProducerOf(client)
+	if producer == nil || producer.basis != assumed && producer.basis != refuted {
 		return
 	}
-	was := l.next
-	if l.basis == refuted {
-		was = 0
+	nextBefore := producer.next
+	if producer.basis == refuted {
+		nextBefore = 0
 	}
-	l.basis = confirmed
-	l.from = state.From
-	l.knownToBroker = state.Known
-	l.foundSlotFull = false
+	producer.basis = confirmed
+	producer.from = state.From
+	producer.knownToBroker = state.Known
+	producer.foundSlotFull = false
 	switch {
-	case !state.Known && was != 0: // a broker may check the sequences of a producer that it does not list
+	case !state.Known && nextBefore != 0: // a broker may check the sequences of a producer that it does not list
 	case !state.Known: // a broker then accepts any sequence
-		l.next = client.First
+		producer.next = client.First
 	case state.Epoch == client.Epoch:
-		l.next = state.Next
-	case state.Epoch > client.Epoch || client.First != 0 || l.next != 0:
-		l.basis = ended
+		producer.next = state.Next
+	case state.Epoch > client.Epoch || client.First != 0 || producer.next != 0:
+		producer.basis = ended
 	}
-	if l.busy || was != 0 && sequence.After(was, l.next) { // another batch of the producer was decided on meanwhile
-		l.basis = ended
+	if producer.hasPending || nextBefore != 0 && sequence.After(nextBefore, producer.next) { // another batch of the producer was decided on meanwhile
+		producer.basis = ended
 	}
 }
 
@@ -201,20 +205,20 @@ func (t *Table) learn(in Slot, logged []Record, offset int64) {
 // NotTold records that the broker will never return the producer's state. Batches that are in step still
 // keep their stamps.
 func (t *Table) NotTold(client Slot) {
-	l := t.reusedProducerOf(client)
+	producer := t.reusedProducerOf(client)
 	switch {
-	case l == nil:
-	case l.basis == refuted:
-		l.basis = ended
-	case l.basis == assumed:
-		l.basis = blind
-		if l.next == 0 && !l.busy {
-			l.next = client.First
+	case producer == nil:
+	case producer.basis == refuted:
+		producer.basis = ended
+	case producer.basis == assumed:
+		producer.basis = unverifiable
+		if producer.next == 0 && !producer.hasPending {
+			producer.next = client.First
 		}
 	}
 }
 
-// Borrowed reports whether the claim's slot belongs to a client's producer id. If a broker refuses
+// Borrowed reports whether the claim's slot belongs to a client's producer id; see Table.Borrow. If a broker refuses
 // the sequence or epoch of such a slot, and the log has nothing there, it can never be filled.
 func (c *Claim) Borrowed() bool { return c.reused != nil }
 
@@ -231,40 +235,42 @@ const unknownSize = -1
 // end records that a claim is over, and how many records its slot holds.
 func (c *Claim) end(size int) {
 	c.over = true
-	l := c.reused
-	if l == nil || c.Slot.First != l.next {
+	producer := c.reused
+	if producer == nil || c.Slot.First != producer.next {
 		return
 	}
 	if len(c.records) > 0 {
-		l.busy, l.joined = false, joined{}
+		producer.hasPending = false
+		producer.joined = joined{}
 	}
 	if size != 0 {
-		l.begun = true
+		producer.hasWritten = true
 	}
-	if c.taken && l.basis == assumed {
-		l.foundSlotFull = true
+	if c.taken && producer.basis == assumed {
+		producer.foundSlotFull = true
 	}
 	switch {
-	case size == unknownSize && l.basis == assumed:
-		l.basis, l.contested = refuted, maxInFlight
+	case size == unknownSize && producer.basis == assumed:
+		producer.basis = refuted
+		producer.contested = maxInFlight
 	case size == unknownSize:
-		l.basis = ended
+		producer.basis = ended
 	case size > 0:
-		l.next = sequence.Add(l.next, int32(size))
-		l.contested = max(0, l.contested-1)
+		producer.next = sequence.Add(producer.next, int32(size))
+		producer.contested = max(0, producer.contested-1)
 	}
 }
 
 // SweepLoans forgets the reused producer ids that were last used before a time. It keeps a producer id if
 // ids are pending in its next slot.
 func (t *Table) SweepLoans(before int64) {
-	for by, l := range t.reused {
+	for name, producer := range t.reused {
 		switch {
-		case l.used >= before:
-		case !l.busy:
-			delete(t.reused, by)
-		case l.basis == confirmed:
-			l.basis = assumed
+		case producer.used >= before:
+		case !producer.hasPending:
+			delete(t.reused, name)
+		case producer.basis == confirmed:
+			producer.basis = assumed
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (w *reuseWorld) actions() (all []model.Action) {
 // storeForOther stores a record of another client, unless its key is known.
 func (w *reuseWorld) storeForOther(p *process) {
 	record := stamped(w.others[:1], 0)
-	if p.table.freshIn(record, false) > 0 {
+	if p.table.countNew(record, false) > 0 {
 		v := p.table.Submit(record, Slot{})
 		w.partition.log = append(w.partition.log, entryOf{words: w.others[:1]})
 		p.table.Acknowledged(&v, record, -1)

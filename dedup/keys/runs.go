@@ -85,8 +85,8 @@ func (m *Memory) Each(r *Run, f func(Key, Place)) {
 	}
 }
 
-// runHeap is a binary heap with the oldest run first. A sorted list is one. Ids that are read from a log
-// come in any order, so a queue would not do.
+// runHeap is a binary heap with the oldest run first. A sorted list is a valid heap. A queue is not enough, since
+// ids that are read from a log come in any order.
 type runHeap []*Run
 
 func (h *runHeap) push(r *Run) {

@@ -11,24 +11,23 @@ type Held struct {
 }
 
 // Shared returns a table for one batch, made from the shared store's response. The caller has tried to
-// claim each id of the batch for the slot mine, and held is what the store now holds for each.
+// claim each id of the batch for newSlot, and held is what the store now holds for each.
 //
 // The store must have answered for every id. Otherwise the slot may have pending ids that the table does
 // not know of.
 //
 // Of several records with the same Mark, the caller must claim only the first, and copy its result to the
-// others. So records that look the same are always in one slot. Otherwise one of them in the log could be
-// taken for another.
+// others. So records that look the same are always in one slot. Otherwise one of them in the log could be mistaken
+// for another.
 //
-// claimed reports whether ids are pending in the slot mine now. Then nothing else may ever be
-// written into it.
-func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
+// claimed reports whether ids are pending in newSlot now. Then newSlot must never be used for other records.
+func Shared(batch []Record, held []Held, newSlot Slot) (t *Table, claimed bool) {
 	t = NewTable(NewWindow(len(batch), 0))
 	t.shared = true
 	// If ids are pending in other slots, the records have to be written in turns, to keep their
-	// order. Then the slot mine is one like the others.
-	alone := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != mine && h.Slot != Slot{} })
-	var others map[Slot]*Claim
+	// order. Then newSlot is treated like the other slots.
+	onlyNewSlot := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != newSlot && h.Slot != Slot{} })
+	var claims map[Slot]*Claim
 	for i, r := range batch {
 		h := &held[i]
 		if r.Key == (Key{}) || t.pending.get(r.Key) != nil {
@@ -40,27 +39,27 @@ func Shared(batch []Record, held []Held, mine Slot) (t *Table, claimed bool) {
 			}
 			continue
 		}
-		if h.Slot == mine {
+		if h.Slot == newSlot {
 			claimed = true
-			if alone {
+			if onlyNewSlot {
 				continue
 			}
 		}
-		c := others[h.Slot]
+		c := claims[h.Slot]
 		if c == nil {
 			// Nobody knows which other ids are pending in another batch's slot. So only the log tells
 			// what it holds.
-			c = &Claim{Slot: h.Slot, At: h.At, taken: h.Slot != mine}
-			if others == nil {
-				others = make(map[Slot]*Claim)
+			c = &Claim{Slot: h.Slot, At: h.At, taken: h.Slot != newSlot}
+			if claims == nil {
+				claims = make(map[Slot]*Claim)
 			}
-			others[h.Slot] = c
+			claims[h.Slot] = c
 		}
 		r.Sum, r.Fine = h.Place.Sum, h.Place.Fine // whoever claimed the id may have sent other content
 		c.records = append(c.records, r)
 		t.pending.set(r.Key, c)
 	}
-	t.batchClaim = others[mine]
+	t.batchClaim = claims[newSlot]
 	return t, claimed
 }
 

@@ -95,8 +95,8 @@ func (m *Memory) shareOf(name string, window int64) *Share {
 	return m.shares[len(m.shares)-1]
 }
 
-// Meet must be called before ids of a topic are added or looked for. name is empty if the caller does
-// not know it. window is used as long as no rule is known for the topic.
+// Meet registers a topic. It must be called before ids of a topic are added or looked for. name is empty if the
+// caller does not know it. window is used as long as no rule is known for the topic.
 func (m *Memory) Meet(id [16]byte, name string, window int64) {
 	t := m.topics[id]
 	if t == nil {

@@ -9,10 +9,12 @@ type Key [2]uint64
 // Record is a record as the table sees it.
 type Record struct {
 	Key Key
-	// Mark is how the record is recognised in the log (see Table.Found).
+	// Mark is a digest by which the record is recognised in the log (see Table.Found).
 	Mark uint64
 	Sum  uint16 // a digest of the content, 0 if it does not matter
-	Fine Fine   // if it is set, the record is refused if its id is known with other content
+	// Fine is a longer digest of the content. It is set only with conflict=reject. The record is then called exact,
+	// and is refused if its id is known with other content.
+	Fine Fine
 }
 
 // Slot is the place of a batch in the sequence of one of Oncegate's producer ids. Kafka lets
@@ -37,11 +39,11 @@ type Claim struct {
 	records []Record        // never changes
 	writers int             // batches that were told to write into the slot, and are not refused
 	taken   bool            // the slot is full, but its records are not known yet
-	mixed   bool            // its records were sent in several orders, so a success does not tell their offsets
-	over    bool            // it is known what the slot holds
+	mixed   bool            // the records were sent in several orders, so a success does not tell their offsets
+	over    bool            // Oncegate knows what the slot holds
 	reused  *reusedProducer // nil unless the slot belongs to a client's producer id
 
-	asClaimed bool // the slot holds exactly its records, from offset on
+	asClaimed bool // the slot holds exactly the claimed records, from offset on
 	offset    int64
 }
 
@@ -69,7 +71,7 @@ type Table struct {
 	// These are for a table from Shared.
 	shared     bool
 	batchClaim *Claim // what the batch has claimed, if it has to be written in turns
-	settled    bool   // a claim is over
+	settled    bool   // one of the claims is over; see Claim.Over
 }
 
 // NewTable returns a table with no pending ids.
@@ -104,7 +106,7 @@ func (t *Table) add(in *Slot, r *Record, offset int64) {
 	}
 }
 
-// Restore adds a claim of an earlier process. Nobody knows what became of its records.
+// Restore adds a claim of an earlier process. The outcome of its records is unknown.
 func (t *Table) Restore(slot Slot, at int64, records []Record) *Claim {
 	c := &Claim{Slot: slot, At: at, Used: at, records: records, writers: 1}
 	for _, r := range records {
@@ -124,7 +126,7 @@ func (t *Table) Claims() (all []*Claim) {
 }
 
 // Sweep forgets the pending ids that no client has sent since a time. No copy of their records may be in
-// flight any more. If such a record is stored after all, it was stored before that time.
+// flight any more. If such a record is stored, it was stored before that time.
 func (t *Table) Sweep(before int64) { t.SweepClaims(func(c *Claim) bool { return c.Used < before }) }
 
 // SweepClaims is like Sweep, but isOld selects the claims.
@@ -157,8 +159,8 @@ func (t *Table) Knows(batch []Record) bool {
 
 // Verdict says what to do with a batch.
 type Verdict struct {
-	// Refusal is set if the batch must be refused, and then no other field is set. It is nil unless
-	// records are exact.
+	// Refusal is set if the batch must be refused, and then no other field is set. It is nil unless the records have
+	// a Fine digest.
 	Refusal *Refusal
 	// Claim says into which slot some of the records must be written. It is nil if all records
 	// are stored already.
@@ -169,73 +171,74 @@ type Verdict struct {
 	// calls Table.Acknowledged. Otherwise the slot may hold other records: the caller has to
 	// read what it holds, and calls Table.Found.
 	Sure bool
-	// Last means that the broker's success proves that the whole batch is stored. Otherwise it
-	// must be submitted again.
+	// Last means that the broker's success proves that the whole batch is stored. Otherwise the batch must be
+	// submitted again.
 	Last bool
-	// Changed is how many records have the id of a stored record, or of an earlier one in the
-	// batch, and other content.
+	// Changed is the number of conflicts. Such a record has the id of a stored record, or of an earlier one in the
+	// batch, but other content.
 	Changed int
 
-	places []place // of each record in the batch; nil if all are written, in their order
+	positions []position // of each record in the batch; nil if all are written, in their order
 }
 
-// place is where a record is stored, or will be.
-type place struct {
+// position is where a record is stored, or will be.
+type position struct {
 	Place
 	rank int32 // index in Verdict.Write; −1 if the record was stored before
 
 	repeat, conflicts bool // see Repeat
 }
 
-// Submit decides on a batch. If nothing is known of some ids, it claims them for the slot
-// fresh. Nothing else may have been written into fresh, and nothing else ever may be.
+// Submit decides on a batch. If nothing is known of some ids, it claims them for newSlot. newSlot must be empty, and
+// must never be used for other records.
 //
 // If other ids of the batch are pending, their slots come first, so a claim never waits for another
 // one. But records without an id keep their place, and Submit may give them a synthetic id; see noid.go.
-func (t *Table) Submit(batch []Record, fresh Slot) Verdict {
-	return t.LookUp(batch).Submit(fresh)
+func (t *Table) Submit(batch []Record, newSlot Slot) Verdict {
+	return t.LookUp(batch).Submit(newSlot)
 }
 
-// submit decides on a batch that is not refused. unknown says that none of its ids is stored.
-func (t *Table) submit(batch []Record, fresh Slot, unknown bool) Verdict {
+// submit decides on a batch that is not refused. noneStored says that none of its ids is stored.
+func (t *Table) submit(batch []Record, newSlot Slot, noneStored bool) Verdict {
 	if c := t.claimOf(batch); c != nil {
-		return t.submitInTurns(c, batch, fresh)
+		return t.submitInTurns(c, batch, newSlot)
 	}
-	return t.claimAll(batch, fresh, unknown)
+	return t.claimAll(batch, newSlot, noneStored)
 }
 
-// claimAll decides on a batch that has no pending ids. It claims the free ones for the slot fresh.
-func (t *Table) claimAll(batch []Record, fresh Slot, unknown bool) Verdict {
+// claimAll decides on a batch that has no pending ids. It claims the free ones for newSlot.
+func (t *Table) claimAll(batch []Record, newSlot Slot, noneStored bool) Verdict {
 	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
-	mine := &Claim{Slot: fresh, records: make([]Record, 0, len(batch)), writers: 1}
+	claim := &Claim{Slot: newSlot, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
 	var sums map[Key]uint16 // made only if an id comes twice
 	for i := range batch {
 		r := &batch[i]
-		if !unknown {
+		if !noneStored {
 			t.memory.warmToFind(toWarm(i, batch[i:]))
 			if at, ok := t.original(r); ok && r.Key != (Key{}) {
-				v.known(batch, i, at)
+				v.addRepeat(batch, i, at)
 				continue
 			}
 		}
 		if r.Key != (Key{}) {
-			if !t.pending.set(r.Key, mine) { // the id comes twice in this batch
+			wasFree := t.pending.set(r.Key, claim)
+			if !wasFree { // the id comes twice in this batch
 				if sums == nil {
 					sums = firstSums(batch)
 				}
-				v.known(batch, i, Place{Partition: fresh.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
+				v.addRepeat(batch, i, Place{Partition: newSlot.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
 				continue
 			}
-			mine.records = append(mine.records, *r)
+			claim.records = append(claim.records, *r)
 		}
-		if v.places != nil {
-			v.places[i].rank = int32(len(v.Write))
+		if v.positions != nil {
+			v.positions[i].rank = int32(len(v.Write))
 		}
 		v.Write = append(v.Write, i)
 	}
 	if len(v.Write) > 0 {
-		v.Claim = mine
+		v.Claim = claim
 	}
 	return v
 }
@@ -249,16 +252,16 @@ func firstSums(batch []Record) map[Key]uint16 {
 	return sums
 }
 
-// known records that record i is stored already.
-func (v *Verdict) known(batch []Record, i int, at Place) {
-	if v.places == nil {
-		v.places = make([]place, len(batch))
+// addRepeat records that record i is stored already.
+func (v *Verdict) addRepeat(batch []Record, i int, at Place) {
+	if v.positions == nil {
+		v.positions = make([]position, len(batch))
 		for rank := range i {
-			v.places[rank].rank = int32(rank)
+			v.positions[rank].rank = int32(rank)
 		}
 	}
 	conflicts := batch[i].Differs(at)
-	v.places[i] = place{Place: at, rank: storedBefore, repeat: true, conflicts: conflicts}
+	v.positions[i] = position{Place: at, rank: storedBefore, repeat: true, conflicts: conflicts}
 	if conflicts {
 		v.Changed++
 	}
@@ -270,7 +273,7 @@ const storedBefore = -1
 // fill makes the caller write the records that are pending in c's slot into that slot again.
 func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	c.writers++
-	v := Verdict{Claim: c, Last: true, places: make([]place, len(batch))}
+	v := Verdict{Claim: c, Last: true, positions: make([]position, len(batch))}
 	written := make(map[Key]int32, len(c.records))
 	marks := make(map[uint64]bool) // of the written records
 	gap := false                   // a record of another slot comes next
@@ -280,39 +283,44 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 		// A pending id may be stored, too: a restart with a longer window brings back old ids.
 		if r.Key != (Key{}) && t.pending.get(r.Key) != c {
 			if at, ok := t.original(r); ok {
-				v.known(batch, i, at)
+				v.addRepeat(batch, i, at)
 				continue
 			}
 		}
 		if r.Key == (Key{}) || t.pending.get(r.Key) != c {
 			v.Last = false
 			gap = gap || len(v.Write) > 0
-			noIDNext = noIDNext || r.Key == (Key{}) && len(v.Write) > 0
+			noIDNext = noIDNext || (r.Key == (Key{}) && len(v.Write) > 0)
 			continue
 		}
 		// Records after one without an id wait for a later turn. So do records after any gap, if the log
 		// has to be read anyway or the slot is new. But records with equal marks stay together: the log
 		// could not tell which of them it holds.
-		if (noIDNext || (c.taken || c == t.batchClaim) && gap) && !marks[r.Mark] {
+		stopsAtGap := c.taken || c == t.batchClaim
+		mustWait := noIDNext || (stopsAtGap && gap)
+		if mustWait && !marks[r.Mark] {
 			continue
 		}
 		marks[r.Mark] = true
 		rank, twice := written[r.Key]
 		if twice {
-			v.known(batch, i, batch[v.Write[rank]].At(c.Slot.Partition, -1))
+			v.addRepeat(batch, i, batch[v.Write[rank]].At(c.Slot.Partition, -1))
 		} else {
 			rank = int32(len(v.Write))
 			written[r.Key] = rank
 			v.Write = append(v.Write, i)
 		}
-		v.places[i].rank = rank
+		v.positions[i].rank = rank
 	}
 	// If the rule has changed, batches with the same ids may have had other content.
-	c.taken = c.taken || len(v.Write) == len(c.records) && v.writesExact(batch) != hasExact(c.records)
+	writesAll := len(v.Write) == len(c.records)
+	if writesAll && v.writesExact(batch) != hasExact(c.records) {
+		c.taken = true
+	}
 	// Every batch that was ever sent to the slot holds some of the claim's records. If one with
 	// all of them has the same size as the batch in the slot, both hold the same records.
-	v.Sure = len(v.Write) == len(c.records) && !c.taken
-	if len(v.Write) == len(c.records) {
+	v.Sure = writesAll && !c.taken
+	if writesAll {
 		for rank, i := range v.Write {
 			c.mixed = c.mixed || batch[i].Key != c.records[rank].Key
 		}
@@ -353,7 +361,8 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 		offset = -1
 	}
 	c := v.Claim
-	c.asClaimed, c.offset = len(v.Write) == len(c.records), offset
+	c.asClaimed = len(v.Write) == len(c.records)
+	c.offset = offset
 	for rank, i := range v.Write {
 		if some := toWarm(rank, batch[i:]); some != nil {
 			t.pending.warm(some)
@@ -426,11 +435,11 @@ func (v *Verdict) Offset(partition int32, offset int64) int64 {
 	if v.Claim != nil && v.Claim.mixed {
 		return -1
 	}
-	if v.places == nil && v.Claim != nil && v.Claim.Slot.Partition == partition {
+	if v.positions == nil && v.Claim != nil && v.Claim.Slot.Partition == partition {
 		return offsetAt(offset, 0)
 	}
 	base := int64(-1)
-	for i, at := range v.places {
+	for i, at := range v.positions {
 		if at.rank != storedBefore {
 			at.Place = Place{Partition: v.Claim.Slot.Partition, Offset: offsetAt(offset, int(at.rank))}
 		}

@@ -40,23 +40,23 @@ func NewTombstones(limit int, start uint64, shared bool) *Tombstones {
 	return &Tombstones{replay.NewMemory(limit, start), shared}
 }
 
-// Meets reports whether one of these rows is deleted.
+// Meets reports whether a tombstone has deleted one of these record keys.
 func (ts *Tombstones) Meets(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(row Row) bool { return ts.memory.IsDeleted(row.Key) })
 }
 
-// Pass is called once for each batch, before it is submitted to t for the slot mine. It changes the ids of
+// Pass is called once for each batch, before it is submitted to t for newSlot. It changes the ids of
 // the records that must be written although they are known. t may be nil if no
-// record has an id. by is the stamp of the first record. The retry of a stored batch must not be passed.
-func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by Stamp) Passed {
+// record has an id. by is the stamp of the first record. The retry of a stored batch must not be given to Pass.
+func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, newSlot Slot, by Stamp) Passed {
 	b := replay.Batch{By: replay.Stamp(by), Records: make([]replay.Record, len(rows))}
 	for i, row := range rows {
-		b.Records[i] = replay.Record{Row: row.Key, ID: batch[i].Key, Deletes: row.Deletes}
-		if !hasNoID(batch[i]) && t.isKnown(batch[i].Key, mine) {
+		b.Records[i] = replay.Record{RecordKey: row.Key, ID: batch[i].Key, Deletes: row.Deletes}
+		if !hasNoID(batch[i]) && t.isKnown(batch[i].Key, newSlot) {
 			b.Records[i].State = replay.Stored
 		}
 	}
-	found := ts.memory.Pass(b)
+	found := ts.memory.FindRepeats(b)
 	p := Passed{Ends: found.Ends}
 	for _, again := range found.Again {
 		r := &batch[again.Index]
@@ -67,7 +67,7 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 			p.Again++
 		default:
 			r.Key[1] += again.Tombstone
-			if !t.isKnown(r.Key, mine) {
+			if !t.isKnown(r.Key, newSlot) {
 				p.Again++
 			}
 		}
@@ -78,10 +78,10 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, mine Slot, by S
 // Stored records that a batch is stored after Pass was called for it.
 func (ts *Tombstones) Stored(p Passed) { ts.memory.EndTombstones(p.Ends) }
 
-// isKnown reports whether an id is stored, or pending in another slot than mine.
-func (t *Table) isKnown(key Key, mine Slot) bool {
+// isKnown reports whether an id is stored, or pending in another slot than newSlot.
+func (t *Table) isKnown(key Key, newSlot Slot) bool {
 	if c := t.pending.get(key); c != nil {
-		return c.Slot != mine
+		return c.Slot != newSlot
 	}
 	_, stored := t.find(key)
 	return stored

@@ -1,6 +1,6 @@
 package keys
 
-// Ids lie all over the memory, so nearly each one is a miss in the processor's cache. A loop that
+// Ids are at random places in the memory, so nearly each one is a miss in the processor's cache. A loop that
 // decides on ids waits for these misses one after the other. The loops here only read what such a loop
 // will need. Nothing depends on their reads, so the processor waits for many at once. They change no
 // result. They keep the sum of what they read, or the compiler would remove them.
@@ -50,7 +50,7 @@ func (m *Memory) warmChains(some []Record) {
 	m.follow(links[:len(some)])
 }
 
-// follow reads some chains side by side: the first entry of each, then the second, and so on.
+// follow reads several chains together: the first entry of each, then the second, and so on.
 func (m *Memory) follow(links []uint32) {
 	for range maxFollowed {
 		left := 0

@@ -12,10 +12,10 @@ type Window struct {
 	fines      []Fine // beside entries; nil until an id has one
 	begin, end uint64 // the numbers of the oldest entry, and of the next one
 
-	marks   []mark // when entries were added, oldest first
-	now     int64  // the time of the last Sweep
-	dropped uint64 // ids that were forgotten for lack of room
-	whole   int64  // since when no id was dropped
+	checkpoints   []checkpoint // when entries were added, oldest first
+	now           int64        // the time of the last Sweep
+	dropped       uint64       // ids that were forgotten for lack of room
+	completeSince int64        // since when no id was dropped
 }
 
 // KeyBytes is the memory that each id takes at most.
@@ -49,8 +49,8 @@ func (w *Window) place(number uint64) Place {
 	return at
 }
 
-// mark says that all entries before end had been added at a time.
-type mark struct {
+// checkpoint says that all entries before end had been added at a time.
+type checkpoint struct {
 	end uint64
 	at  int64
 }
@@ -62,7 +62,7 @@ func NewWindow(room int, now int64) *Window {
 		heads *= 2
 	}
 	// Numbers begin with 1, so that the zero value of a link leads to no entry.
-	return &Window{entries: make([]entry, room), heads: make([]uint32, heads), begin: 1, end: 1, now: now, whole: now}
+	return &Window{entries: make([]entry, room), heads: make([]uint32, heads), begin: 1, end: 1, now: now, completeSince: now}
 }
 
 // Len returns the number of ids.
@@ -89,7 +89,7 @@ func (w *Window) Each(from uint64, f func(Key, Place)) {
 func (w *Window) Dropped() uint64 { return w.dropped }
 
 // Whole returns the time since which no stored id is missing, on the caller's clock.
-func (w *Window) Whole() int64 { return w.whole }
+func (w *Window) Whole() int64 { return w.completeSince }
 
 // Stored is an id that was stored at a time on the caller's clock.
 type Stored struct {
@@ -112,10 +112,13 @@ func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 		all = append(all, Stored{e.key, w.place(n), w.added(n)})
 	}
 	Sort(all)
-	w.begin, w.marks, w.whole = w.end, nil, since // all are added again, in their order
+	// All ids are added again, in their order.
+	w.begin = w.end
+	w.checkpoints = nil
+	w.completeSince = since
 	at := since
 	for _, s := range all {
-		if s.At-at >= 1000 { // a mark for each second is enough
+		if s.At-at >= 1000 { // a checkpoint for each second is enough
 			w.Sweep(at, 0)
 			at = s.At
 		}
@@ -126,7 +129,7 @@ func (w *Window) Refill(since int64, earlier []Stored) (all []Stored) {
 }
 
 // WholeSince sets the time since which no stored id is missing. Earlier ones may be missing.
-func (w *Window) WholeSince(at int64) { w.whole = at }
+func (w *Window) WholeSince(at int64) { w.completeSince = at }
 
 func (w *Window) head(key Key) *uint32 { return &w.heads[key[0]&uint64(len(w.heads)-1)] }
 
@@ -168,7 +171,7 @@ func (w *Window) Add(key Key, at Place) {
 	if w.Len() == len(w.entries) {
 		w.begin++
 		w.dropped++
-		w.whole = w.added(w.begin - 1)
+		w.completeSince = w.added(w.begin - 1)
 	}
 	head, i := w.head(key), w.end%uint64(len(w.entries))
 	w.entries[i].set(&key, at.Partition, at.Offset, at.Sum, *head)
@@ -182,26 +185,27 @@ func (w *Window) Add(key Key, at Place) {
 	w.end++
 }
 
-// added returns when an entry was added. It is exact to the time between two sweeps.
+// added returns when an entry was added. Its precision is the time between two sweeps. It drops the checkpoints of
+// older entries.
 func (w *Window) added(number uint64) int64 {
-	for len(w.marks) > 0 && w.marks[0].end <= number {
-		w.marks = w.marks[1:]
+	for len(w.checkpoints) > 0 && w.checkpoints[0].end <= number {
+		w.checkpoints = w.checkpoints[1:]
 	}
-	if len(w.marks) == 0 {
+	if len(w.checkpoints) == 0 {
 		return w.now
 	}
-	return w.marks[0].at
+	return w.checkpoints[0].at
 }
 
 // Sweep forgets the ids that were stored before a time. It must be called regularly. now and
 // before are times on the caller's clock.
 func (w *Window) Sweep(now, before int64) {
 	w.now = now
-	if n := len(w.marks); n == 0 || w.marks[n-1].end < w.end {
-		w.marks = append(w.marks, mark{w.end, now})
+	if n := len(w.checkpoints); n == 0 || w.checkpoints[n-1].end < w.end {
+		w.checkpoints = append(w.checkpoints, checkpoint{w.end, now})
 	}
-	for len(w.marks) > 0 && w.marks[0].at < before {
-		w.begin = max(w.begin, w.marks[0].end)
-		w.marks = w.marks[1:]
+	for len(w.checkpoints) > 0 && w.checkpoints[0].at < before {
+		w.begin = max(w.begin, w.checkpoints[0].end)
+		w.checkpoints = w.checkpoints[1:]
 	}
 }

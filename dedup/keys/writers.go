@@ -17,7 +17,7 @@ const (
 	Closed Writers = -1
 )
 
-// Join is called before records are written into the slot of another batch. elsewhere says that
+// Join adds a writer. It is called before records are written into the slot of another batch. elsewhere says that
 // their client has sent them to another partition. If the result is Closed, nothing may be written.
 func (w Writers) Join(elsewhere bool) Writers {
 	if w == Closed || w == 0 && elsewhere {
@@ -26,8 +26,8 @@ func (w Writers) Join(elsewhere bool) Writers {
 	return w + 1
 }
 
-// Leave is called once for a batch that was counted, if it surely never fills the slot: a broker has
-// refused its only copy, or it is not sent.
+// Leave removes a writer. It is called once for a batch that was counted, if it surely never fills the slot: a
+// broker has refused its only copy, or it is not sent.
 func (w Writers) Leave() Writers {
 	if w <= 0 { // the store has lost the count
 		return w

@@ -14,8 +14,8 @@ const (
 	// although the client has not asked to wait for them.
 	TimeoutMillis = 5000
 
-	// After slow or failed attempts, the ids of a partition are not checked for pauseFactor times
-	// as long as those took, within these limits.
+	// After slow or failed attempts, the ids of a partition are not checked for pauseFactor times as long as the
+	// attempts took, within these limits.
 	pauseFactor    = 4
 	minPauseMillis = 1000
 	maxPauseMillis = 30_000
@@ -37,12 +37,12 @@ type Batch struct {
 
 	attempts int
 	// appended is set once the leader has the batch, or the batch was sent over a connection that broke.
-	// Kafka alone gives no more for acks=0. From then on, forwarding it could store it twice.
+	// Kafka alone promises no more for acks=0. From then on, forwarding the batch could store it twice.
 	appended bool
 	lagging  bool // the partition has too few replicas, or slow ones
 }
 
-// ConnectionBroke records that the batch was sent over a connection that broke before its answer.
+// ConnectionBroke records that the batch was sent over a connection that broke before the response came.
 func (b *Batch) ConnectionBroke() { b.appended = true }
 
 // StopRetries records that an attempt may have stored records without an id. Another attempt would
@@ -54,7 +54,7 @@ func (b *Batch) StopRetries() {
 	}
 }
 
-// Answered records the broker's answer to an attempt. It reports whether the broker has refused
+// Answered records the broker's response to an attempt. It reports whether the broker has refused
 // the batch itself, as it would with acks=0.
 func (b *Batch) Answered(m produceerr.Meaning) (refused bool) {
 	switch {
@@ -63,21 +63,23 @@ func (b *Batch) Answered(m produceerr.Meaning) (refused bool) {
 	case m.Taken: // the next attempt reads what the slot holds
 	case m.Cause == produceerr.NotLeader: // the next attempt looks for the new leader
 	case m.Cause == produceerr.SlowReplicas:
-		b.appended, b.lagging = true, true
+		b.appended = true
+		b.lagging = true
 	case m.Cause == produceerr.LostReplicas:
-		b.appended, b.lagging = true, true
+		b.appended = true
+		b.lagging = true
 		b.Next = GiveUp
 	case m.AboutBatch():
 		b.Next = Done
 		return true
-	case m.Outcome == produceerr.Refused: // perhaps for the acks or the stamp, which the client has not asked for
+	case m.Outcome == produceerr.Refused: // perhaps because of acks=all or the stamp, which the client has not asked for
 		b.lagging = true
 		b.Next = GiveUp
 	}
 	return false
 }
 
-// EndAttempt is called after each attempt. tookMillis is the time since the first one began, and allStored
+// EndAttempt is called after each attempt. tookMillis is the time since the first attempt began, and allStored
 // says that each record is known to be stored. EndAttempt returns for how long the partition's ids
 // should not be checked, since a client with acks=0 drops messages if Oncegate is slow to read them.
 func (b *Batch) EndAttempt(tookMillis int64, allStored bool) (pauseMillis int64) {

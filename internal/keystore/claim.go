@@ -23,9 +23,9 @@ type Batch struct {
 	Unsure  bool          // Claim has failed, and ids may be pending in the slot
 }
 
-// pendingFor is how much longer a pending id is kept than a stored one. It must be kept for as long as the
+// extraPendingTTL is how much longer a pending id is kept than a stored one. It must be kept for as long as the
 // brokers remember the slot's producer id, which is a day.
-const pendingFor = 24 * time.Hour
+const extraPendingTTL = 24 * time.Hour
 
 // Claim claims the ids of some batches, in one round trip. If it fails, Batch.Unsure says
 // whether ids may be pending in a batch's slot.
@@ -39,19 +39,19 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		size += len(b.Records)
 	}
 	requests := make([]request, 0, size)
-	// An id that comes twice in a batch is claimed only once; see the type once for the reason. The same holds
+	// An id that comes twice in a batch is claimed only once; see the type noRetry for the reason. The same holds
 	// for records that only look the same: see keys.Shared.
 	type repeat struct{ first, again *keys.Held }
 	var repeats []repeat
 	for _, b := range batches {
 		b.Held = make([]keys.Held, len(b.Records))
-		s.near.answer(b)
+		s.near.lookUp(b)
 		first := newFirstMarks(b.Records)
 		for i := range b.Records {
 			if b.Records[i].Key == (keys.Key{}) {
 				continue
 			}
-			n := first.meet(i)
+			n := first.add(i)
 			if n != i {
 				repeats = append(repeats, repeat{&b.Held[n], &b.Held[i]})
 			} else if !b.Held[i].Stored {
@@ -79,22 +79,22 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	claims := newSetList()
 	defer claims.release()
 	err := s.send(ctx, updates, func(pipe redis.Pipeliner) {
-		var of *Batch
+		var current *Batch
 		var claim string
-		var plain, keep any // each conversion to any would allocate
+		var plain, ttl any // each conversion to any would allocate
 		var names texts
 		names.Grow(len(requests) * nameLen)
 		for n := range requests {
 			q := &requests[n]
-			if q.batch != of {
-				of, claim = q.batch, pending(q.batch.Slot, q.batch.At)
-				plain, keep = claim, milliseconds(s.window(of.Window)+pendingFor)
+			if q.batch != current {
+				current, claim = q.batch, pending(q.batch.Slot, q.batch.At)
+				plain, ttl = claim, milliseconds(s.window(current.Window)+extraPendingTTL)
 			}
-			r, value := &of.Records[q.i], plain
+			r, value := &current.Records[q.i], plain
 			if r.IsExact() {
 				value = pendingAs(claim, r)
 			}
-			pipe.Process(ctx, once{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", keep)})
+			pipe.Process(ctx, noRetry{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", ttl)})
 		}
 	})
 	for n := range requests {
@@ -140,8 +140,8 @@ func newFirstMarks(records []keys.Record) firstMarks {
 	return firstMarks{records, make([]int32, 2<<bits.Len(uint(len(records))))}
 }
 
-// meet adds record i, and returns the index of the first record with the same Mark.
-func (f firstMarks) meet(i int) int {
+// add adds record i, and returns the index of the first record with the same Mark.
+func (f firstMarks) add(i int) int {
 	mark := f.records[i].Mark
 	for at := mark * 0x9e3779b97f4a7c15 >> 32; ; at++ {
 		cell := &f.cells[at&uint64(len(f.cells)-1)]
@@ -160,10 +160,10 @@ func milliseconds(d time.Duration) string { return strconv.FormatInt(max(1, d.Mi
 // window returns the window of a rule, or Config.Window if the rule has none.
 func (s *backend) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
 
-// once is a command that the client library must not retry after a lost response. Between the two attempts,
+// noRetry is a command that the client library must not retry after a lost response. Between the two attempts,
 // another process may have stored one of the ids in the slot, and freed another one. The response to the
 // retry would hide that.
-type once struct{ *redis.StatusCmd }
+type noRetry struct{ *redis.StatusCmd }
 
 // NoRetry implements redis.Cmder.
-func (once) NoRetry() bool { return true }
+func (noRetry) NoRetry() bool { return true }

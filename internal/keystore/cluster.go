@@ -26,8 +26,8 @@ func (s *backend) closeClients() {
 
 const onlyOneNode = "can't find the other nodes of the shared store's cluster; it works only while the named node has all ids; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
 
-// adoptAgain is the time between two calls of adoptCluster, as long as the single-server client works.
-const adoptAgain = time.Minute
+// adoptInterval is the time between two calls of adoptCluster, as long as the single-server client works.
+const adoptInterval = time.Minute
 
 // adoptCluster switches to a cluster client if the one server in the settings is a node of a cluster. It
 // reports whether this call has switched.
@@ -35,7 +35,7 @@ const adoptAgain = time.Minute
 // The user may lack the right to list the nodes, or their addresses may be unreachable from here. Then the
 // first client stays in use. That works as long as its node has all hash slots.
 func (s *backend) adoptCluster(ctx context.Context) bool {
-	if !s.isNode.Load() || s.found.Load() != nil || s.down.Load() == nil && time.Now().Before(s.adoptAfter) {
+	if !s.isNode.Load() || s.found.Load() != nil || (s.down.Load() == nil && time.Now().Before(s.adoptAfter)) {
 		return false
 	}
 	cluster := s.newClient(true, s.onConnectCheckOnly).(*redis.ClusterClient)
@@ -53,9 +53,9 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	cluster.Close()
 	if s.adoptAfter.IsZero() && ctx.Err() == nil {
 		s.cfg.Log.Warn(onlyOneNode, zap.Error(err))
-		s.doubt(onlyOneNode)
+		s.warn(onlyOneNode)
 	}
-	s.adoptAfter = time.Now().Add(adoptAgain)
+	s.adoptAfter = time.Now().Add(adoptInterval)
 	return false
 }
 
@@ -63,17 +63,17 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 // settings. Behind a port mapping, another server may answer at an announced address. Node ids are random,
 // so two servers that list a common id are in the same cluster.
 func (s *backend) checkMasters(ctx context.Context, cluster *redis.ClusterClient) error {
-	ours, err := nodeIDs(ctx, s.first)
+	ownIDs, err := nodeIDs(ctx, s.first)
 	if err != nil {
 		return err
 	}
 	return cluster.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
-		theirs, err := nodeIDs(ctx, master)
+		masterIDs, err := nodeIDs(ctx, master)
 		if err != nil {
 			return fmt.Errorf("%s: %w", master.Options().Addr, err)
 		}
-		for id := range theirs {
-			if ours[id] {
+		for id := range masterIDs {
+			if ownIDs[id] {
 				return nil
 			}
 		}

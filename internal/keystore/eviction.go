@@ -37,33 +37,33 @@ func (s *backend) checkPolicy(ctx context.Context, conn *redis.Conn, info map[st
 	case "":
 		s.policyUnknown.Do(func() {
 			s.cfg.Log.Warn(policyUnknownText)
-			s.doubt(policyUnknownText)
+			s.warn(policyUnknownText)
 		})
 	default:
 		s.mayEvict.Do(func() {
 			s.cfg.Log.Warn(policyEvicts, zap.String("maxmemory-policy", policy))
-			s.doubt(policyEvicts + " (it is " + policy + ")")
+			s.warn(policyEvicts + " (it is " + policy + ")")
 		})
 	}
 	return false, nil
 }
 
-// watchEviction returns an error if a master has begun to allow eviction. If neither INFO nor CONFIG GET
-// settles that, it checks the count of evicted keys. info is the result of INFO memory.
+// watchEviction returns an error if a master has begun to allow eviction. If neither INFO nor CONFIG GET shows the
+// policy, it checks the count of evicted keys. info is the result of INFO memory.
 func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]string) error {
 	if sh.onDisk {
 		return nil
 	}
-	if !sh.doubted {
+	if !sh.policyUnsafe {
 		safe, err := s.checkPolicy(ctx, sh.conn, info)
 		if safe || err != nil {
 			return err
 		}
-		sh.doubted = true
+		sh.policyUnsafe = true
 	}
 	text, err := sh.conn.Info(ctx, "stats").Result()
 	if err != nil {
-		return unless(err, isRefusal(err))
+		return ignoreIf(err, isRefusal(err))
 	}
 	evicted, _ := strconv.ParseInt(parseInfo(text)["evicted_keys"], 10, 64)
 	if evicted > sh.evicted {
@@ -77,8 +77,9 @@ func (s *backend) watchEviction(ctx context.Context, sh *shard, info map[string]
 	return nil
 }
 
-func (s *backend) doubt(text string) {
-	if s.cfg.Doubt != nil {
-		s.cfg.Doubt(text)
+// warn passes a warning to Config.OnWarning.
+func (s *backend) warn(text string) {
+	if s.cfg.OnWarning != nil {
+		s.cfg.OnWarning(text)
 	}
 }

@@ -33,11 +33,11 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	return s.hidden.(*backend).Claim(ctx, batches)
 }
 
-// Settle tells the store what has become of a claim; see backend.Settle.
+// Settle tells the store the outcome of a claim; see backend.Settle.
 //
 //go:noinline
-func (s *Store) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
-	s.hidden.(*backend).Settle(t, c, mine, window)
+func (s *Store) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time.Duration) {
+	s.hidden.(*backend).Settle(t, c, isOwner, window)
 }
 
 // Free frees the ids that are pending in the slot of a batch; see backend.Free.

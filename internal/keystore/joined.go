@@ -20,15 +20,19 @@ func (s *Store) Joined(ctx context.Context, slots []keys.Slot) []bool {
 // answer, it reports true for all slots.
 func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	responses := make([]*redis.StringCmd, len(slots))
-	answered := s.down.Load() == nil && s.send(ctx, nil, func(pipe redis.Pipeliner) {
-		for i, slot := range slots {
-			responses[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
-			pipe.Process(ctx, responses[i])
-		}
-	}) == nil
+	answered := false
+	if s.down.Load() == nil {
+		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+			for i, slot := range slots {
+				responses[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
+				pipe.Process(ctx, responses[i])
+			}
+		})
+		answered = err == nil
+	}
 	joined := make([]bool, len(slots))
-	for i, a := range responses {
-		joined[i] = !answered || a.Err() != redis.Nil && a.Val() != strconv.Itoa(int(keys.OnlyOwner))
+	for i, response := range responses {
+		joined[i] = !answered || (response.Err() != redis.Nil && response.Val() != strconv.Itoa(int(keys.OnlyOwner)))
 	}
 	return joined
 }

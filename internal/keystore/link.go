@@ -11,13 +11,13 @@ import (
 )
 
 // link is a connection to a server. The client library calls SyscallConn before it reuses an idle
-// connection, and drops the connection if that fails. link uses this to get rid of broken connections. A
-// claim is never sent twice, so it must not be sent over one.
+// connection, and drops the connection if that fails. link uses this to drop broken connections. A claim is never
+// sent twice, so it must not be sent over a broken connection.
 type link struct {
 	net.Conn
 	socket     syscall.Conn // below TLS
 	secure     bool
-	bornIn     uint64 // the value of generation when it was made
+	createdIn  uint64 // the value of generation when it was made
 	generation *atomic.Uint64
 }
 
@@ -25,15 +25,15 @@ var errOldConnection = errors.New("the connection is older than the last failure
 
 // SyscallConn implements syscall.Conn.
 func (l *link) SyscallConn() (syscall.RawConn, error) {
-	if l.bornIn != l.generation.Load() {
+	if l.createdIn != l.generation.Load() {
 		return nil, errOldConnection
 	}
 	raw, err := l.socket.SyscallConn()
 	if err != nil || !l.secure {
 		return raw, err
 	}
-	// A server that closes a TLS connection sends an alert first. The library would take any bytes for
-	// a message, and wait for it.
+	// A server that closes a TLS connection sends an alert first. The library would treat any bytes as the start of
+	// a message, and wait for the rest.
 	waiting := error(syscall.EAGAIN)
 	err = raw.Control(func(fd uintptr) {
 		var one [1]byte

@@ -54,8 +54,8 @@ func (c *nearCache) add(all []keys.Stored, until int64) {
 	}
 }
 
-// answer sets Held for the records of a batch that are known to be stored.
-func (c *nearCache) answer(b *Batch) {
+// lookUp sets Held for the records of a batch that are known to be stored.
+func (c *nearCache) lookUp(b *Batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now().UnixMilli()
@@ -99,12 +99,12 @@ func (s *backend) nearKeys() []nearKey {
 // maxCommands is how many commands are sent at a time.
 const maxCommands = 1000
 
-// restoreNearCache writes those ids of the near cache to a server that it lacks.
+// restoreNearCache writes the ids of the near cache to a server, if the server lacks them.
 func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error {
 	all := s.nearKeys()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.timeout()) // there may be many
 	defer cancel()
-	var lacked int
+	var missing int
 	for len(all) > 0 {
 		pipe := conn.Pipeline()
 		for _, n := range all[:min(maxCommands, len(all))] {
@@ -118,15 +118,15 @@ func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error 
 		}
 		for _, cmd := range cmds {
 			if added, ok := cmd.(*redis.BoolCmd); ok && added.Val() {
-				lacked++
+				missing++
 			}
 		}
 		all = all[min(maxCommands, len(all)):]
 	}
-	if lacked > 0 {
-		s.restored.Add(uint64(lacked))
+	if missing > 0 {
+		s.restored.Add(uint64(missing))
 		s.lost.Store(true)
-		s.cfg.Log.Warn("the shared store has lost ids; those of this Oncegate are restored, but messages with other ids may be stored twice", zap.Int("keys", lacked))
+		s.cfg.Log.Warn("the shared store has lost ids; those of this Oncegate are restored, but messages with other ids may be stored twice", zap.Int("keys", missing))
 	}
 	return nil
 }

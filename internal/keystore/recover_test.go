@@ -68,7 +68,7 @@ func TestMuchNews(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { way.Close() })
-	s := open(t, usualPatience, way.Addr().String())
+	s := open(t, usualTimeout, way.Addr().String())
 	var all []*Batch
 	for producer := range 50 {
 		letters := make([]rune, 1000)

@@ -10,20 +10,20 @@ import (
 	"go.uber.org/zap"
 )
 
-// send sends some updates, and then the commands that more adds, in one pipeline. If it fails, the updates
+// send sends some updates, and then the commands that addCommands adds, in one pipeline. If it fails, the updates
 // are queued again.
 //
 // If the store permanently refuses one command, the others are not affected. If that command is an update,
 // its id stays pending; when the record comes again, Oncegate finds out whether it is stored. If it is one
 // of the other commands, send returns the refusal, but the store does not count as down.
-func (s *backend) send(ctx context.Context, updates []*update, more func(redis.Pipeliner)) error {
+func (s *backend) send(ctx context.Context, updates []*update, addCommands func(redis.Pipeliner)) error {
 	pipe, sets := s.client().Pipeline(), newSetList()
 	defer sets.release()
-	for _, n := range updates {
-		s.appendUpdate(ctx, pipe, sets, n)
+	for _, u := range updates {
+		s.appendUpdate(ctx, pipe, sets, u)
 	}
 	updateCount := pipe.Len()
-	more(pipe)
+	addCommands(pipe)
 	within, cancel := context.WithTimeout(ctx, s.timeout())
 	defer cancel()
 	cmds, err := pipe.Exec(within)
@@ -46,7 +46,7 @@ func (s *backend) send(ctx context.Context, updates []*update, more func(redis.P
 	if isTooOld(err) {
 		err = fmt.Errorf("it does not know SET with both NX and GET (%w); use Redis 7 or newer, Valkey or Kvrocks", err)
 	}
-	return s.failed(err)
+	return s.noteDown(err)
 }
 
 // temporaryError returns the first error that concerns the whole store. redis.Nil is the response for a free id.
@@ -61,11 +61,11 @@ func temporaryError(cmds []redis.Cmder) error {
 
 // isFinal reports whether the store refuses this command permanently, although it accepts others.
 func isFinal(err error) bool {
-	answer, ok := errors.AsType[redis.Error](err)
+	response, ok := errors.AsType[redis.Error](err)
 	if !ok {
 		return false
 	}
-	kind, text, _ := strings.Cut(answer.Error(), " ")
+	kind, text, _ := strings.Cut(response.Error(), " ")
 	switch kind {
 	case "CROSSSLOT", "WRONGTYPE", "NOPERM":
 		return true

@@ -97,7 +97,7 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 			var known, listed []rune
 			b := batch(9, "abcdefghijklmnopqrst")
 			b.Held = make([]keys.Held, len(b.Records))
-			s.near.answer(b)
+			s.near.lookUp(b)
 			for i, h := range b.Held {
 				if h.Stored && h.Place.Sum == b.Records[i].Sum {
 					known = append(known, rune(h.Place.Sum))

@@ -35,17 +35,17 @@ type Config struct {
 	User     string
 	Password func() (string, error) // called for each connection; nil for none
 
-	Window time.Duration // how long an id is kept after its record was stored, unless its rule says otherwise
-	Bytes  int64         // memory for ids that are known to be stored
-	Log    *zap.Logger
-	Doubt  func(string) // is called with what Probe could not check; it may be nil
+	Window    time.Duration // how long an id is kept after its record was stored, unless its rule says otherwise
+	Bytes     int64         // memory for ids that are known to be stored
+	Log       *zap.Logger
+	OnWarning func(string) // gets the warnings of Probe; it may be nil
 
 	// Network connects to an address; nil for TCP or TLS. It is set in simulations.
 	Network func(ctx context.Context, addr string) (net.Conn, error)
 	// Pause is the time between two attempts of a command; 0 for a random backoff. It is set in simulations.
 	Pause time.Duration
-	// Patience is how long a response may take; 0 for two seconds. It is set in tests.
-	Patience time.Duration
+	// Timeout is how long a response may take; 0 for two seconds. It is set in tests.
+	Timeout time.Duration
 }
 
 // backend is what a Store holds.
@@ -59,13 +59,13 @@ type backend struct {
 	pendingUpdates []*update     // not sent yet
 	wake           chan struct{} // see flushSoon
 
-	process    string        // a random name for this process, used in the names of its marks
+	process    string        // a random name for this process, used in the names of its heartbeats
 	single     *shard        // the server of first; nil if first is a cluster client
 	shards     []*shard      // for the goroutine that runs checkHealth. Without a cluster, the list never changes
 	watches    atomic.Uint64 // connections that the shards have had
 	generation atomic.Uint64 // see dropConnections
-	lost       atomic.Bool   // the store has lost ids, and has not been told so
-	losses     atomic.Uint64 // how often a mark had decreased, or ids were evicted
+	lost       atomic.Bool   // the store has lost ids, and sinceName is not updated yet
+	losses     atomic.Uint64 // how often a heartbeat had decreased, or ids were evicted
 
 	isNode     atomic.Bool // first is a single-server client, but has reached a node of a cluster
 	adoptAfter time.Time   // for the goroutine that runs checkHealth
@@ -77,7 +77,7 @@ type backend struct {
 	policyUnknown sync.Once     // logged: a server does not tell whether it evicts ids
 	mayEvict      sync.Once     // logged: only CONFIG GET shows that a server may evict ids
 	evicting      sync.Once     // logged
-	refusals      sync.Map      // the first error of each kind of command that was refused for good
+	refusals      sync.Map      // the first error of each kind of command that was refused permanently
 	since         atomic.Int64  // since when the store has lost no ids; 0 if that must be asked
 
 	stop  context.CancelFunc
@@ -87,7 +87,7 @@ type backend struct {
 // defaultTimeout is how long a response of the store may take.
 const defaultTimeout = 2 * time.Second
 
-func (s *backend) timeout() time.Duration { return cmp.Or(s.cfg.Patience, defaultTimeout) }
+func (s *backend) timeout() time.Duration { return cmp.Or(s.cfg.Timeout, defaultTimeout) }
 
 // openBackend returns a backend, and begins to connect to it.
 func openBackend(cfg Config) (*backend, error) {
@@ -99,7 +99,7 @@ func openBackend(cfg Config) (*backend, error) {
 	}
 	s.first = s.newClient(cfg.Cluster, s.onConnect)
 	if master, ok := s.first.(*redis.Client); ok {
-		s.single = &shard{mark: s.markName(0), master: master}
+		s.single = &shard{heartbeat: s.heartbeatName(0), master: master}
 		s.shards = []*shard{s.single}
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -126,7 +126,7 @@ func (s *backend) Close() {
 	s.stop()
 	<-s.ended
 	s.ping(context.Background())
-	s.removeMarks()
+	s.removeHeartbeats()
 	s.closeClients()
 }
 
@@ -168,7 +168,7 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 	if info["cluster_enabled"] == "1" && !s.cfg.Cluster && s.cfg.Master == "" && s.cfg.Database == 0 {
 		s.isNode.Store(true)
 	}
-	if info["loading"] == "1" { // it would refuse the ids that it lacks
+	if info["loading"] == "1" { // the server would refuse to restore ids
 		return nil, errors.New("it is still loading its data")
 	}
 	return info, nil
@@ -185,21 +185,21 @@ func (s *backend) onConnect(ctx context.Context, conn *redis.Conn) error {
 	if s.single == nil || s.found.Load() != nil || info["run_id"] == "" || info["role"] == "slave" {
 		return nil
 	}
-	sh, life := s.single, lifeOf(info["run_id"], info)
-	if sh.has(life) {
+	sh, incarnation := s.single, incarnationOf(info["run_id"], info)
+	if sh.isRestoredIn(incarnation) {
 		return nil
 	}
 	err = conn.SetNX(ctx, sinceName, time.Now().UnixMilli(), 0).Err()
 	switch {
-	case isRefusal(err): // it would refuse the ids, too
+	case isRefusal(err): // the server would refuse the ids, too
 		return nil
 	case err != nil:
 		return err
 	}
-	return s.restore(ctx, sh, conn, life)
+	return s.restore(ctx, sh, conn, incarnation)
 }
 
-// run checks the store once a second. It also sends the updates that were put off until after a claim.
+// run checks the store once a second. It also sends the updates that were postponed until after a claim.
 func (s *backend) run(ctx context.Context) {
 	defer close(s.ended)
 	ticker := time.NewTicker(time.Second)
@@ -219,11 +219,12 @@ func (s *backend) run(ctx context.Context) {
 	}
 }
 
-// failed records that the store is down. Until it answers again, calls fail at once.
-func (s *backend) failed(err error) error {
+// noteDown records that the store is down. Until it answers again, calls fail at once.
+func (s *backend) noteDown(err error) error {
 	s.errors.Add(1)
 	down := fmt.Errorf("the shared store can't be used: %w", err)
-	if s.down.Swap(&down) == nil {
+	wasDown := s.down.Swap(&down) != nil
+	if !wasDown {
 		s.dropConnections()
 		s.cfg.Log.Error("the shared store can't be used", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))
 	}

@@ -41,7 +41,7 @@ type opened struct {
 func open(t *testing.T, change func(*Config), addrs ...string) *opened {
 	t.Helper()
 	core, logs := observer.New(zapcore.InfoLevel)
-	cfg := Config{Addresses: addrs, Window: time.Hour, Bytes: 1 << 20, Log: zap.New(core), Patience: wait.Limit / 2}
+	cfg := Config{Addresses: addrs, Window: time.Hour, Bytes: 1 << 20, Log: zap.New(core), Timeout: wait.Limit / 2}
 	if change != nil {
 		change(&cfg)
 	}
@@ -53,8 +53,8 @@ func open(t *testing.T, change func(*Config), addrs ...string) *opened {
 	return &opened{s, logs}
 }
 
-// usualPatience is for tests in which the time for an answer has to pass.
-func usualPatience(c *Config) { c.Patience = 0 }
+// usualTimeout is for tests in which the time for an answer has to pass.
+func usualTimeout(c *Config) { c.Timeout = 0 }
 
 var topic = [16]byte{7}
 
@@ -247,7 +247,7 @@ func (c watched) Read(p []byte) (int, error) {
 func TestStoreIsDown(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	s := open(t, usualPatience, server.Addr)
+	s := open(t, usualTimeout, server.Addr)
 	s.store(t, 1, "a", 5)
 	s.claim(t, 2, "b")
 	fail := func() error {

@@ -19,7 +19,7 @@ type update struct {
 	until  time.Time // the end of their window
 	exact  bool      // their values may also be those of pendingAs
 	// Until this time, the new values are set without checking the old ones (see Settle).
-	fresh time.Time
+	uncheckedUntil time.Time
 }
 
 // maxPendingUpdates is how many updates may wait to be sent. If there are more, the store is down. Further
@@ -27,51 +27,51 @@ type update struct {
 // whether it is stored.
 const maxPendingUpdates = 10_000
 
-// Settle records the outcome of a claim's ids. mine says that this process has claimed them, and that a
+// Settle records the outcome of a claim's ids. isOwner says that this process has claimed them, and that a
 // broker has acknowledged them. window is as in Batch.
 //
 // A script changes only the ids that are still pending in the slot. But it costs the store twice as much
 // as a plain SET. So the owner of a recent claim uses SET. No other process can have freed its ids, since
 // they are stored. An id may have a newer claim if the store has lost it, or if another process could not
 // read the slot. Replacing that claim is safe: the record is stored, and its window has only begun.
-func (s *backend) Settle(t *keys.Table, c *keys.Claim, mine bool, window time.Duration) {
+func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time.Duration) {
 	window = s.window(window)
 	size, now, claimed := len(c.Records()), time.Now(), time.UnixMilli(c.At)
-	n := update{
+	u := update{
 		claim: pending(c.Slot, c.At), names: make([]string, 0, size), values: make([]string, 0, size),
 		until: now.Add(window), exact: hasExact(c.Records()),
 	}
 	var text texts
 	text.Grow(size * (nameLen + storedLen))
 	all := make([]keys.Stored, 0, size)
-	t.Settled(c, func(key keys.Key, at keys.Place, is bool) {
+	t.Settled(c, func(key keys.Key, at keys.Place, isStored bool) {
 		value := ""
-		if is {
+		if isStored {
 			value = text.stored(at)
 			all = append(all, keys.Stored{Key: key, Place: at})
 		}
-		n.names = append(n.names, text.name(key))
-		n.values = append(n.values, value)
+		u.names = append(u.names, text.name(key))
+		u.values = append(u.values, value)
 	})
-	if mine {
+	if isOwner {
 		s.near.add(all, claimed.Add(window).UnixMilli())
 	}
-	if mine && !n.exact && len(all) == size {
-		n.fresh = now.Add(min(defaultTimeout, window/2-now.Sub(claimed)))
+	if isOwner && !u.exact && len(all) == size {
+		u.uncheckedUntil = now.Add(min(defaultTimeout, window/2-now.Sub(claimed)))
 	}
-	s.addUpdate(n)
+	s.addUpdate(u)
 }
 
 // Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty.
 func (s *backend) Free(b *Batch) {
-	n := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
+	u := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
 		if r.Key != (keys.Key{}) {
-			n.names = append(n.names, nameOf(r.Key))
-			n.values = append(n.values, "")
+			u.names = append(u.names, nameOf(r.Key))
+			u.values = append(u.values, "")
 		}
 	}
-	s.addUpdate(n)
+	s.addUpdate(u)
 }
 
 func hasExact(all []keys.Record) bool {
@@ -109,21 +109,21 @@ elseif pending or not was then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[2]
 return 0`
 
 // appendUpdate adds the commands of an update to a pipeline.
-func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *setList, n *update) {
-	var left any = milliseconds(time.Until(n.until))
-	if time.Now().Before(n.fresh) {
-		n.fresh = time.Time{} // if it is sent again, the store may be another one
-		for i, name := range n.names {
-			pipe.Process(ctx, sets.set(ctx, name, &n.values[i], "px", left))
+func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *setList, u *update) {
+	var left any = milliseconds(time.Until(u.until))
+	if time.Now().Before(u.uncheckedUntil) {
+		u.uncheckedUntil = time.Time{} // if it is sent again, the store may be another one
+		for i, name := range u.names {
+			pipe.Process(ctx, sets.set(ctx, name, &u.values[i], "px", left))
 		}
 		return
 	}
 	script := settle
-	if n.exact {
+	if u.exact {
 		script = settleExact
 	}
-	for i := range n.names {
-		pipe.Eval(ctx, script, n.names[i:i+1], n.claim, left, n.values[i])
+	for i := range u.names {
+		pipe.Eval(ctx, script, u.names[i:i+1], u.claim, left, u.values[i])
 	}
 }
 
@@ -138,9 +138,9 @@ func (s *backend) updatesCanWait() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	size := 0
-	for _, n := range s.pendingUpdates {
-		size += len(n.names)
-		if n.fresh.IsZero() || size > min(manyUpdates, len(s.near.until)/2) {
+	for _, u := range s.pendingUpdates {
+		size += len(u.names)
+		if u.uncheckedUntil.IsZero() || size > min(manyUpdates, len(s.near.until)/2) {
 			return false
 		}
 	}

@@ -17,36 +17,38 @@ import (
 // A store loses ids if it restarts, if a replica takes over, or if somebody empties it. It always
 // loses its newest writes. Each process finds that out by itself, once a second and for each master:
 //
-//   - It increments a counter there, called its mark. If the mark has decreased, writes were lost.
-//   - Writes after the last mark can only be lost if the master restarts or is replaced (see lifeOf).
+//   - It increments a counter there, called its heartbeat. If the heartbeat has decreased, writes were lost.
+//   - Writes after the last heartbeat can only be lost if the master restarts or is replaced (see incarnationOf).
 //
-// In both cases the ids of the near cache are restored to the master. A mark has the name
+// In both cases the ids of the near cache are restored to the master. A heartbeat has the name
 // "oncegate:mark:PROCESS:N", which no other process reads. N chooses the master in a cluster.
 
-// markFor is how long the store keeps the mark of a process that was killed.
-const markFor = 24 * time.Hour
+// heartbeatTTL is how long the store keeps the heartbeat of a process that was killed.
+const heartbeatTTL = 24 * time.Hour
 
 // shard is the part of the ids that one master holds.
 type shard struct {
-	mark    string    // its name
-	count   int64     // the last value of the mark that the master has confirmed
-	counted time.Time // when that was
+	heartbeat string    // the Redis key of the heartbeat
+	count     int64     // the last value of the heartbeat that the master has confirmed
+	counted   time.Time // when that was
 
 	master *redis.Client
-	conn   *redis.Conn // it is never idle, and it is not replaced unnoticed; nil if there is none
+	conn   *redis.Conn // a connection of its own, which the library does not replace; nil if there is none
 	run    string      // identifies the server's process
 
 	// These are about the server on conn. See watchEviction.
-	onDisk  bool
-	doubted bool
-	evicted int64
+	onDisk       bool
+	policyUnsafe bool
+	evicted      int64
 
-	mu   sync.Mutex
-	life string // the result of lifeOf when the near cache was last restored to the master
+	mu          sync.Mutex
+	incarnation string // the result of incarnationOf when the near cache was last restored to the master
 }
 
-// lifeOf returns a name that changes when a server restarts, or becomes a master again.
-func lifeOf(run string, info map[string]string) string { return run + " " + info["master_replid"] }
+// incarnationOf returns a name that changes when a server restarts, or becomes a master again.
+func incarnationOf(run string, info map[string]string) string {
+	return run + " " + info["master_replid"]
+}
 
 func parseInfo(text string) map[string]string {
 	info := make(map[string]string)
@@ -61,13 +63,14 @@ func parseInfo(text string) map[string]string {
 // its masters accepts writes.
 func (s *backend) checkHealth(ctx context.Context) {
 	err := s.watch(ctx)
-	if s.adoptCluster(ctx) {
+	hasSwitched := s.adoptCluster(ctx)
+	if hasSwitched {
 		err = s.watch(ctx)
 	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		s.failed(err)
+		s.noteDown(err)
 	default:
 		s.ping(ctx)
 	}
@@ -87,10 +90,12 @@ func (s *backend) watch(ctx context.Context) error {
 	return cmp.Or(errs...)
 }
 
-// markName returns the name of one of this process's marks.
-func (s *backend) markName(n int) string { return fmt.Sprintf("%smark:%s:%d", prefix, s.process, n) }
+// heartbeatName returns the name of one of this process's heartbeats.
+func (s *backend) heartbeatName(n int) string {
+	return fmt.Sprintf("%smark:%s:%d", prefix, s.process, n)
+}
 
-// namesPerMaster is how many names are tried to find a mark for each master. A master that gets none
+// namesPerMaster is how many names are tried to find a heartbeat for each master. A master that gets none
 // has almost no ids.
 const namesPerMaster = 256
 
@@ -104,11 +109,11 @@ func (s *backend) findMasters(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*s.timeout()) // the first node that is asked may hang
 	defer cancel()
 	var mu sync.Mutex
-	left := make(map[*redis.Client]bool)
+	unassigned := make(map[*redis.Client]bool)
 	err := cluster.ForEachMaster(ctx, func(_ context.Context, master *redis.Client) error {
 		mu.Lock()
 		defer mu.Unlock()
-		left[master] = true
+		unassigned[master] = true
 		return nil
 	})
 	if err != nil {
@@ -116,24 +121,24 @@ func (s *backend) findMasters(ctx context.Context) error {
 	}
 	before := make(map[string]*shard)
 	for _, sh := range s.shards {
-		before[sh.mark] = sh
+		before[sh.heartbeat] = sh
 	}
 	var now []*shard
-	for n, names := 0, namesPerMaster*len(left); n < names && len(left) > 0; n++ {
-		mark := s.markName(n)
-		master, err := cluster.MasterForKey(ctx, mark)
+	for n, names := 0, namesPerMaster*len(unassigned); n < names && len(unassigned) > 0; n++ {
+		heartbeat := s.heartbeatName(n)
+		master, err := cluster.MasterForKey(ctx, heartbeat)
 		if err != nil {
 			return err
 		}
-		if left[master] {
-			now = append(now, cmp.Or(before[mark], &shard{mark: mark}))
+		if unassigned[master] {
+			now = append(now, cmp.Or(before[heartbeat], &shard{heartbeat: heartbeat}))
 			now[len(now)-1].follow(master)
-			delete(left, master)
-			delete(before, mark)
+			delete(unassigned, master)
+			delete(before, heartbeat)
 		}
 	}
 	for _, gone := range before {
-		gone.hangUp()
+		gone.disconnect()
 	}
 	s.shards = now
 	return nil
@@ -141,12 +146,12 @@ func (s *backend) findMasters(ctx context.Context) error {
 
 func (sh *shard) follow(master *redis.Client) {
 	if sh.master != master {
-		sh.hangUp()
+		sh.disconnect()
 		sh.master = master
 	}
 }
 
-func (sh *shard) hangUp() {
+func (sh *shard) disconnect() {
 	if sh.conn != nil {
 		sh.conn.Close()
 		sh.conn = nil
@@ -157,17 +162,17 @@ func (sh *shard) hangUp() {
 // at once.
 func (s *backend) check(ctx context.Context, sh *shard) error {
 	for {
-		old := sh.conn != nil
-		err := s.countUp(ctx, sh)
+		wasConnected := sh.conn != nil
+		err := s.sendHeartbeat(ctx, sh)
 		if err == nil || isRefusal(err) {
 			return err
 		}
-		if old {
+		if wasConnected {
 			s.dropConnections()
 		}
-		sh.hangUp()
+		sh.disconnect()
 		var cause interface{ Timeout() bool }
-		if !old || ctx.Err() != nil || errors.As(err, &cause) && cause.Timeout() {
+		if !wasConnected || ctx.Err() != nil || errors.As(err, &cause) && cause.Timeout() {
 			return err
 		}
 	}
@@ -186,35 +191,36 @@ func isRedirection(err error) bool {
 	return moved || moving
 }
 
-// countUp increments a master's mark on one connection, and restores the ids that it may have lost.
-func (s *backend) countUp(ctx context.Context, sh *shard) error {
+// sendHeartbeat increments a master's heartbeat on one connection, and restores the ids that it may have lost.
+func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 	within, cancel := context.WithTimeout(ctx, s.timeout())
 	defer cancel()
 	if sh.conn == nil {
 		sh.conn = sh.master.Conn()
 		text, err := sh.conn.Info(within).Result()
 		if err != nil {
-			sh.hangUp()
+			sh.disconnect()
 			return err
 		}
 		// Kvrocks has no run id. Only an unbroken connection proves that it has not restarted.
 		info := parseInfo(text)
 		sh.run = cmp.Or(info["run_id"], fmt.Sprint("connection ", s.watches.Add(1)))
-		sh.onDisk, sh.doubted = info["kvrocks_version"] != "", false
+		sh.onDisk = info["kvrocks_version"] != ""
+		sh.policyUnsafe = false
 		sh.evicted, _ = strconv.ParseInt(info["evicted_keys"], 10, 64)
 	}
 	pipe := sh.conn.Pipeline()
-	was := pipe.Get(within, sh.mark)
-	set := pipe.Set(within, sh.mark, sh.count+1, markFor)
+	was := pipe.Get(within, sh.heartbeat)
+	set := pipe.Set(within, sh.heartbeat, sh.count+1, heartbeatTTL)
 	info := pipe.Info(within, "replication")
 	memory := pipe.Info(within, "memory")
 	_, err := pipe.Exec(within)
-	if isRefusal(err) { // a mark may be missing, and not every service tells about replication
+	if isRefusal(err) { // a heartbeat may be missing, and not every service tells about replication
 		err = cmp.Or(
-			unless(was.Err(), was.Err() == redis.Nil),
+			ignoreIf(was.Err(), was.Err() == redis.Nil),
 			set.Err(),
-			unless(info.Err(), isRefusal(info.Err())),
-			unless(memory.Err(), isRefusal(memory.Err())),
+			ignoreIf(info.Err(), isRefusal(info.Err())),
+			ignoreIf(memory.Err(), isRefusal(memory.Err())),
 		)
 	}
 	if isRedirection(err) { // the next check asks the new master
@@ -224,19 +230,20 @@ func (s *backend) countUp(ctx context.Context, sh *shard) error {
 		return err
 	}
 	count, _ := was.Int64()
-	lost := count < sh.count && time.Since(sh.counted) < markFor-time.Minute
-	sh.count, sh.counted = sh.count+1, time.Now()
+	lost := count < sh.count && time.Since(sh.counted) < heartbeatTTL-time.Minute
+	sh.count++
+	sh.counted = time.Now()
 	if lost {
 		s.noteLoss(sh)
 	}
 	if err := s.watchEviction(within, sh, parseInfo(memory.Val())); err != nil {
 		return err
 	}
-	return s.restore(ctx, sh, sh.conn, lifeOf(sh.run, parseInfo(info.Val())))
+	return s.restore(ctx, sh, sh.conn, incarnationOf(sh.run, parseInfo(info.Val())))
 }
 
-// unless returns err, or nil if it is harmless.
-func unless(err error, harmless bool) error {
+// ignoreIf returns err, or nil if it is harmless.
+func ignoreIf(err error, harmless bool) error {
 	if harmless {
 		return nil
 	}
@@ -246,45 +253,45 @@ func unless(err error, harmless bool) error {
 // noteLoss records that a master lacks writes that it has confirmed.
 func (s *backend) noteLoss(sh *shard) {
 	sh.mu.Lock()
-	sh.life = ""
+	sh.incarnation = ""
 	sh.mu.Unlock()
 	s.losses.Add(1)
 	s.lost.Store(true)
 	s.cfg.Log.Warn("the shared store has lost its newest data; messages whose ids no running Oncegate remembers may be stored twice")
 }
 
-// has reports whether the near cache was restored to the master in this life; see lifeOf.
-func (sh *shard) has(life string) bool {
+// isRestoredIn reports whether the near cache was restored to the master in this incarnation; see incarnationOf.
+func (sh *shard) isRestoredIn(incarnation string) bool {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return sh.life == life
+	return sh.incarnation == incarnation
 }
 
-// restore writes the ids of the near cache to a master, once in each life (see lifeOf). The master must
+// restore writes the ids of the near cache to a master, once in each incarnation (see incarnationOf). The master must
 // accept writes.
-func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, life string) error {
+func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, incarnation string) error {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.life == life {
+	if sh.incarnation == incarnation {
 		return nil
 	}
 	if err := s.restoreNearCache(ctx, conn); err != nil {
 		return err
 	}
-	sh.life = life
+	sh.incarnation = incarnation
 	s.since.Store(0)
 	return nil
 }
 
-// removeMarks removes the marks, and closes the connections. It does not wait for a store that is down.
-func (s *backend) removeMarks() {
+// removeHeartbeats removes the heartbeats, and closes the connections. It does not wait for a store that is down.
+func (s *backend) removeHeartbeats() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
 	defer cancel()
 	for _, sh := range s.shards {
 		if sh.conn != nil && s.down.Load() == nil {
-			sh.conn.Del(ctx, sh.mark) // if that fails, it expires
+			sh.conn.Del(ctx, sh.heartbeat) // if that fails, it expires
 		}
-		sh.hangUp()
+		sh.disconnect()
 	}
 }
 
@@ -307,9 +314,12 @@ func (s *backend) ping(ctx context.Context) {
 		pipe.Process(ctx, since)
 	})
 	if isFinal(err) {
-		s.failed(err)
+		s.noteDown(err)
 	}
-	if err != nil || s.flushUpdates(ctx) != nil {
+	if err != nil {
+		return
+	}
+	if err := s.flushUpdates(ctx); err != nil {
 		return
 	}
 	if lost {

@@ -31,14 +31,14 @@ func (s *backend) CountWriters(ctx context.Context, slot keys.Slot, window time.
 			return 0, *err
 		}
 		next := change(expected)
-		answer := once{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(slot), int(expected), int(next), (s.window(window) + pendingFor).Milliseconds(), int(keys.OnlyOwner))}
-		if err := s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Process(ctx, answer) }); err != nil {
+		response := noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(slot), int(expected), int(next), (s.window(window) + extraPendingTTL).Milliseconds(), int(keys.OnlyOwner))}
+		if err := s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Process(ctx, response) }); err != nil {
 			return 0, err
 		}
-		was, err := strconv.ParseInt(answer.Val(), 10, 32)
+		was, err := strconv.ParseInt(response.Val(), 10, 32)
 		if err != nil {
 			s.errors.Add(1)
-			return 0, fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", answer.Val())
+			return 0, fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", response.Val())
 		}
 		if keys.Writers(was) == expected {
 			return next, nil

@@ -10,8 +10,8 @@
 //   - On a compacted topic, a value with a new id, while Oncegate may have forgotten ids. The repeats that the
 //     same sender sends after it are stored again. See values.go.
 //
-// Each leaves a mark on its record key. If there is no room for more marks, all repeats of records that lie before
-// the oldest mark are stored again. See marks.go.
+// For each of them, the Memory gets an entry under the record key. If there is no room for more entries, all repeats
+// of records that lie before the oldest entry are stored again. See entries.go.
 package replay
 
 import (
@@ -27,7 +27,7 @@ type State uint8
 
 const (
 	New     State = iota
-	Pending       // it was written, and there is no answer yet
+	Pending       // the record was written, and there is no response yet
 	Stored
 )
 
@@ -36,11 +36,11 @@ const NoOffset = -1
 
 // Record is a record of a batch.
 type Record struct {
-	Row     uint64 // a digest of its topic and record key; 0 if the record does not matter
-	ID      ID
-	Deletes bool // it has no id, and deletes or replaces the value of its record key
-	State   State
-	From    int64 // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
+	RecordKey uint64 // a digest of its topic and record key; 0 if the record does not matter
+	ID        ID
+	Deletes   bool // it has no id, and deletes or replaces the value of its record key
+	State     State
+	From      int64 // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
 }
 
 // Batch is a batch that is about to be stored.
@@ -50,8 +50,8 @@ type Batch struct {
 	By        Stamp  // the stamp of its first record
 	// Sender is a digest of its producer id or connection, and of its partition. It is 0 unless the topic is compacted.
 	Sender uint64
-	// Forgetful says that Oncegate may have forgotten ids whose window is not over.
-	Forgetful bool
+	// MayLackIDs says that Oncegate may have forgotten ids whose window is not over.
+	MayLackIDs bool
 }
 
 // Stamp is the producer id, epoch and sequence that the client gave a record. ProducerID is −1 for none.
@@ -61,7 +61,7 @@ type Stamp struct {
 	Sequence   int32
 }
 
-// isBefore reports whether one producer has sent a before b. Then a is a retry if it comes later.
+// isBefore reports whether one producer has sent a before b. If a arrives after b, it is a retry.
 func (a Stamp) isBefore(b Stamp) bool {
 	sameProducer := a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch
 	return sameProducer && sequence.After(b.Sequence, a.Sequence)
@@ -88,74 +88,75 @@ type Again struct {
 	Tombstone uint64
 }
 
-// Passed is the result of Pass.
-type Passed struct {
+// Findings is the result of FindRepeats.
+type Findings struct {
 	Again []Again
-	// Ends has the number of each tombstone that a new value of the batch replaces, by Record.Row. It is nil for none.
+	// Ends has the number of each tombstone that a new value of the batch replaces, by Record.RecordKey. It is nil
+	// for none.
 	Ends map[uint64]uint64
 
 	batch  Batch
 	number uint64 // the number of the first record
 }
 
-// Memory holds the marks of all record keys.
+// Memory holds the entries of all record keys.
 type Memory struct {
-	count      uint64 // each record that passes has a number
-	tombstones marks[tombstone]
-	values     marks[value]
+	count      uint64 // each record that FindRepeats gets has a number
+	tombstones entries[tombstone]
+	values     entries[value]
 	failed     recent.Map[attempt, uint64] // the number that the record had
-	unsettled  recent.Map[ID, scope]       // failed records whose offset a mark still waits for
+	unsettled  recent.Map[ID, scope]       // failed records whose offset an entry still waits for
 }
 
-// NewMemory returns a memory for at least the newest size marks of each kind, and at most twice as many. It numbers
+// NewMemory returns a memory for at least the newest size entries of each kind, and at most twice as many. It numbers
 // the records from start on. No earlier process may have used these numbers.
 func NewMemory(size int, start uint64) *Memory {
 	return &Memory{
 		count:      start,
-		tombstones: newMarks[tombstone](size),
-		values:     newMarks[value](size),
+		tombstones: newEntries[tombstone](size),
+		values:     newEntries[value](size),
 		failed:     recent.Map[attempt, uint64]{Min: size},
 		unsettled:  recent.Map[ID, scope]{Min: size},
 	}
 }
 
-// Pass finds the repeats in a batch that must be stored again. Call it before the batch is stored, and
+// FindRepeats finds the repeats in a batch that must be stored again. Call it before the batch is stored, and
 // then call Stored or Failed. Don't call it for an idempotent producer's retry of a stored batch.
-func (m *Memory) Pass(b Batch) *Passed {
-	p := &Passed{batch: b, number: m.count + 1}
+func (m *Memory) FindRepeats(b Batch) *Findings {
+	f := &Findings{batch: b, number: m.count + 1}
 	m.count += uint64(len(b.Records))
 	inBatch := lookAhead{records: b.Records}
 	for i := range b.Records {
-		if b.Records[i].Row == 0 {
+		if b.Records[i].RecordKey == 0 {
 			continue
 		}
-		again, isAgain := m.passTombstones(p, i, &inBatch)
-		cause, afterValue := m.passValues(p, i, isAgain, &inBatch)
+		again, isAgain := m.checkTombstones(f, i, &inBatch)
+		cause, afterValue := m.checkValues(f, i, isAgain, &inBatch)
 		if afterValue {
 			again, isAgain = Again{Index: i, Cause: cause}, true
 		}
 		if isAgain {
-			p.Again = append(p.Again, again)
+			f.Again = append(f.Again, again)
 		}
 	}
-	return p
+	return f
 }
 
 // Stored records that a batch is stored. All that was written for it lies before the offset end. That is 0 if
 // nothing was written, and NoOffset if it is not known.
-func (m *Memory) Stored(p *Passed, end int64) {
-	m.EndTombstones(p.Ends)
-	m.storeValues(p, end)
+func (m *Memory) Stored(f *Findings, end int64) {
+	m.EndTombstones(f.Ends)
+	m.storeValues(f, end)
 	if end > 0 {
-		m.tombstones.reached(p.batch.Partition, p.number, end)
-		m.values.reached(p.batch.Partition, p.number, end)
+		m.tombstones.noteStored(f.batch.Partition, f.number, end)
+		m.values.noteStored(f.batch.Partition, f.number, end)
 	}
 }
 
-func (p *Passed) numberOf(i int) uint64 { return p.number + uint64(i) }
+func (f *Findings) numberOf(i int) uint64 { return f.number + uint64(i) }
 
-func (p *Passed) stampOf(i int) Stamp {
-	at := p.batch.By
+func (f *Findings) stampOf(i int) Stamp {
+	at := f.batch.By
 	at.Sequence += int32(i)
 	return at
 }
@@ -188,9 +189,9 @@ func (l *lookAhead) isDeletedLater(i int) bool {
 		l.lastDelete = make(map[uint64]int)
 		for n, r := range l.records {
 			if r.Deletes && r.ID == (ID{}) {
-				l.lastDelete[r.Row] = n
+				l.lastDelete[r.RecordKey] = n
 			}
 		}
 	}
-	return l.lastDelete[l.records[i].Row] > i
+	return l.lastDelete[l.records[i].RecordKey] > i
 }

@@ -28,9 +28,9 @@ func newWorld(size int) *world {
 }
 
 func (w *world) batchOf(sender uint64, all []message) Batch {
-	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, Forgetful: w.forgetful}
+	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, MayLackIDs: w.forgetful}
 	for _, m := range all {
-		r := Record{Row: m.row, ID: ID{m.id}, Deletes: m.id == 0}
+		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0}
 		if offset, ok := w.known[m.id]; ok {
 			r.State, r.From = Stored, offset
 		}
@@ -43,9 +43,9 @@ func (w *world) batchOf(sender uint64, all []message) Batch {
 func (w *world) send(sender uint64, size int, all ...message) (written int) {
 	before := len(w.log)
 	for batch := range slices.Chunk(all, size) {
-		p, end := &Passed{}, int64(0)
+		p, end := &Findings{}, int64(0)
 		if w.memory != nil {
-			p = w.memory.Pass(w.batchOf(sender, batch))
+			p = w.memory.FindRepeats(w.batchOf(sender, batch))
 		}
 		for i, m := range batch {
 			_, isKnown := w.known[m.id]
@@ -149,7 +149,7 @@ func TestRepeatsThatChangeNoLastValueAreLeftOut(t *testing.T) {
 	}
 }
 
-// A full memory does not end the protection: only repeats of what lies before its oldest mark are stored again.
+// A full memory does not end the protection: only repeats of what lies before its oldest entry are stored again.
 func TestFullMemoryStoresOnlyOldRepeatsAgain(t *testing.T) {
 	w := newWorld(10)
 	for n := range uint64(100) {
@@ -158,7 +158,7 @@ func TestFullMemoryStoresOnlyOldRepeatsAgain(t *testing.T) {
 	if written := w.send(2, 1, message{100, 100}, message{99, 99}); written != 0 {
 		t.Errorf("%d recent repeats are stored", written)
 	}
-	p := w.memory.Pass(w.batchOf(2, []message{{1, 1}}))
+	p := w.memory.FindRepeats(w.batchOf(2, []message{{1, 1}}))
 	if len(p.Again) != 1 || p.Again[0].Cause != NoRoom {
 		t.Errorf("an old repeat: %+v", p.Again)
 	}
@@ -167,10 +167,10 @@ func TestFullMemoryStoresOnlyOldRepeatsAgain(t *testing.T) {
 func TestRetryIsNoReplay(t *testing.T) {
 	batch := []message{{1, 1}, {1, 2}, {1, 3}}
 	for _, state := range []State{Pending, Stored} {
-		for name, change := range map[string]func(m *Memory, first *Passed, retry *Batch){
-			"after an error":        func(m *Memory, first *Passed, _ *Batch) { m.Failed(first) },
-			"over a new connection": func(_ *Memory, _ *Passed, retry *Batch) { retry.Sender++ },
-			"by its sequence":       func(_ *Memory, _ *Passed, retry *Batch) { retry.By.ProducerID = 7 },
+		for name, change := range map[string]func(m *Memory, first *Findings, retry *Batch){
+			"after an error":        func(m *Memory, first *Findings, _ *Batch) { m.Failed(first) },
+			"over a new connection": func(_ *Memory, _ *Findings, retry *Batch) { retry.Sender++ },
+			"by its sequence":       func(_ *Memory, _ *Findings, retry *Batch) { retry.By.ProducerID = 7 },
 		} {
 			w := newWorld(100)
 			first, retry := w.batchOf(1, batch), w.batchOf(1, batch)
@@ -178,8 +178,8 @@ func TestRetryIsNoReplay(t *testing.T) {
 			for i := range retry.Records {
 				retry.Records[i].State = state
 			}
-			change(w.memory, w.memory.Pass(first), &retry)
-			if again := w.memory.Pass(retry).Again; again != nil {
+			change(w.memory, w.memory.FindRepeats(first), &retry)
+			if again := w.memory.FindRepeats(retry).Again; again != nil {
 				t.Errorf("%s, state %d: stored again: %+v", name, state, again)
 			}
 		}
@@ -192,10 +192,10 @@ func TestRetryOfAReplayStoresTheKnownValueAgain(t *testing.T) {
 		w := newWorld(100)
 		w.send(1, 1, message{1, 2})
 		batch := []message{{1, 1}, {1, 2}}
-		w.memory.Failed(w.memory.Pass(w.batchOf(2, batch)))
+		w.memory.Failed(w.memory.FindRepeats(w.batchOf(2, batch)))
 		retry := w.batchOf(sender, batch)
 		retry.Records[0].State, retry.Records[0].From = Pending, int64(len(w.log))
-		if again := w.memory.Pass(retry).Again; !slices.ContainsFunc(again, func(a Again) bool { return a.Index == 1 }) {
+		if again := w.memory.FindRepeats(retry).Again; !slices.ContainsFunc(again, func(a Again) bool { return a.Index == 1 }) {
 			t.Errorf("sender %d: stored again: %+v", sender, again)
 		}
 	}
@@ -206,7 +206,7 @@ func TestRetryOfAReplayStoresTheKnownValueAgain(t *testing.T) {
 func TestRetryOverAnotherConnectionSettlesTheMark(t *testing.T) {
 	w := newWorld(100)
 	w.send(3, 1, message{1, 7})
-	w.memory.Failed(w.memory.Pass(w.batchOf(1, []message{{1, 1}})))
+	w.memory.Failed(w.memory.FindRepeats(w.batchOf(1, []message{{1, 1}})))
 	w.send(2, 1, message{1, 1}, message{1, 2})
 	if written := w.send(1, 1, message{1, 2}); written != 0 {
 		t.Error("a value that lies after the marked one was stored again")

@@ -71,8 +71,8 @@ type Decision struct {
 	SlotUnreadable bool   // one of its slots could not be read
 	Counted        []bool // for each record, whether an earlier turn has counted it as stored; nil if none has
 
-	replay *replay.Passed // nil if the batch has no RecordKeys
-	end    int64          // see replay.Memory.Stored
+	replay *replay.Findings // nil if the batch has no RecordKeys
+	end    int64            // see replay.Memory.Stored
 }
 
 // CanSkipLookup reports whether the batch's next turn writes into a slot that its table knows. If slots can't be

@@ -70,7 +70,7 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	kb.replay = k.replays.Pass(k.replayOf(kb))
+	kb.replay = k.replays.FindRepeats(k.replayOf(kb))
 	kb.RecordKeys = nil // later turns would find the batch's own records stored
 	if len(kb.replay.Again) == 0 {
 		return nil
@@ -86,7 +86,7 @@ func (k *Keys) replayOf(kb *Batch) replay.Batch {
 		By:        replay.Stamp{ProducerID: -1},
 	}
 	for i, row := range kb.RecordKeys {
-		b.Records[i] = replay.Record{Row: row.Key, ID: kb.Records[i].Key, Deletes: row.Deletes}
+		b.Records[i] = replay.Record{RecordKey: row.Key, ID: kb.Records[i].Key, Deletes: row.Deletes}
 	}
 	if !kb.LookedUp { // no record has an id, and the client has no producer id
 		return b
@@ -96,7 +96,7 @@ func (k *Keys) replayOf(kb *Batch) replay.Batch {
 	clear(b.Records[:k.countRetried(kb)])
 	kb.setStates(b.Records)
 	b.Sender = kb.sender()
-	b.Forgetful = k.mayLackIDs(kb.Rule)
+	b.MayLackIDs = k.mayLackIDs(kb.Rule)
 	return b
 }
 
@@ -172,7 +172,7 @@ func (kb *Batch) setStates(all []replay.Record) {
 	var slots map[keys.Key]*keys.Slot // made only if an id is pending
 	for i := range all {
 		r := &all[i]
-		if r.Row == 0 || r.ID == (replay.ID{}) {
+		if r.RecordKey == 0 || r.ID == (replay.ID{}) {
 			continue
 		}
 		at, stored := kb.Table.Place(r.ID)

@@ -303,7 +303,7 @@ func TestEveryMetricMoves(t *testing.T) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"with a shared store", func(r *rig) { losesKeys(r, store) }, func(c *proxy.Config) {
-			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Patience: wait.Limit})
+			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 			if err != nil {
 				t.Fatal(err)
 			}
