@@ -87,7 +87,8 @@ func (s *backend) noteRefusal(cmds []redis.Cmder) error {
 		}
 		err := fmt.Errorf("the shared store refuses %s: %w", strings.ToUpper(cmd.Name()), cmd.Err())
 		s.errors.Add(1)
-		if _, known := s.refusals.LoadOrStore(cmd.Name(), err); !known {
+		_, known := s.refusals.LoadOrStore(cmd.Name(), err)
+		if !known {
 			s.cfg.Log.Error("the shared store does not allow a command; only that command's id is affected; allow GET, SET, DEL, EVAL and INFO, and let nothing else write entries that begin with oncegate:", zap.Error(err))
 		}
 		return err

@@ -45,8 +45,8 @@ func play(t *testing.T, td *datadriven.TestData, r *Resolver) {
 		td.MaybeScanArgs(t, "repeat", &repeat)
 		*r = New(Task{
 			Goal: Goal(goal), From: 10, Slot: produceerr.Mixed, Repeat: Repeat(slices.Index(repeats, repeat)),
-			SuccessIsProof: has("sure"), Resent: has("resent"), MustAddWriter: has("joins"), MayBeForgotten: has("old"), Emulated: has("emulated"),
-			ReusesProducerID: has("borrowed"), Joined: has("coalesced"), UsesClientLogin: has("limited"), InOtherPartition: has("foreign"), HasAllRecords: has("whole"),
+			SuccessIsProof: has("success-is-proof"), Resent: has("resent"), MustAddWriter: has("add-writer"), MayBeForgotten: has("forgotten"), Emulated: has("emulated"),
+			ReusesProducerID: has("reused-producer-id"), Joined: has("joined"), UsesClientLogin: has("client-login"), InOtherPartition: has("other-partition"), HasAllRecords: has("all-records"),
 		})
 		return
 	}
@@ -77,7 +77,7 @@ func describe(r *Resolver) string {
 	case s.Pause:
 		return "pause, and append"
 	case s.Kind != Done:
-		return []string{Locate: "locate", TryRead: "try to read", AddWriter: "join", Append: "append"}[s.Kind]
+		return []string{Locate: "locate", TryRead: "try to read", AddWriter: "add a writer", Append: "append"}[s.Kind]
 	}
 	res := r.Result()
 	text := []string{

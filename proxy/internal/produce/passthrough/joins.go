@@ -67,7 +67,8 @@ func (l *Login) CheckJoin(i, waiting int, reusesProducerID bool) (may bool, err 
 
 // askMayRead asks whether the client's user may read the topic of batch i. known is false after an error.
 func (l *Login) askMayRead(i int) (may, known bool, err error) {
-	if may, known := l.ask.ListsRead(i); known {
+	may, known = l.ask.ListsRead(i)
+	if known {
 		return may, true, nil
 	}
 	const afterTheEnd = math.MaxInt64
