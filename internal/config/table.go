@@ -38,6 +38,9 @@ func (s *setting) kind() string {
 	case File:
 		return "a file"
 	case Secret:
+		if strings.HasSuffix(s.name, "_FILE") {
+			return "a file"
+		}
 		return "text; never printed"
 	}
 	return s.accepted()

@@ -233,7 +233,10 @@ func verdict(s totals) string {
 			wrong = append(wrong, fmt.Sprintf("%d %s", bad.n, bad.what))
 		}
 	}
-	return strings.Join(append(wrong, s.troubles...), ", ")
+	if len(s.troubles) > 0 { // their texts are in the results
+		wrong = append(wrong, "errors in the client's output")
+	}
+	return strings.Join(wrong, ", ")
 }
 
 func yes(b bool) string {

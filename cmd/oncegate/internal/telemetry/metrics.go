@@ -159,12 +159,12 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "open_batches", kind: gauge,
-		help:   "Batches whose client has idempotence off and got no acknowledgement. Oncegate remembers them to recognise their retries. Rises with errors and disconnects; harmless.",
+		help:   "Unacknowledged batches that Oncegate remembers now, in order to recognise their retries. Only clients with idempotence off cause them. Rises with errors and disconnects; harmless.",
 		values: single(func(r *reading) int { return r.openCopies }),
 	},
 	{
 		name: "doubts_total", kind: counter,
-		help:   "Batches whose client had idempotence off and got no acknowledgement.",
+		help:   "All batches that were ever added to oncegate_open_batches.",
 		values: single(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
 	},
 	{
@@ -338,12 +338,12 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_evictions_total", kind: counter,
-		help:   "Idle producers that had to make room for others. They are treated as new when they come back.",
+		help:   "Idle producers that were forgotten because DEDUP_CACHE_BYTES was used up. They are treated as new when they come back.",
 		values: single(func(r *reading) uint64 { return r.idle.Evicted }),
 	},
 	{
 		name: "cache_rejected_total", kind: counter,
-		help:   "Times that idle producers did not fit into DEDUP_CACHE_BYTES. They are treated as new when they come back.",
+		help:   "Times that the cache of idle producers refused new entries. The effect and the remedy are those of oncegate_cache_evictions_total.",
 		values: single(func(r *reading) uint64 { return r.idle.Rejected }),
 	},
 	{
@@ -353,7 +353,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "journal_pending", kind: gauge,
-		help:   "Batches that STATE_DIR keeps because their client has idempotence off and has no acknowledgement yet.",
+		help:   "Batches that are saved in STATE_DIR now, so that their retries are recognised even if Oncegate is killed.",
 		values: single(func(r *reading) int64 { return r.journalPending }),
 	},
 	{
