@@ -15,10 +15,14 @@ import (
 
 // checkRunning asks a running Oncegate with the same environment whether it is ready. It prints the
 // problems that keep producers from writing. Probes rely on the exit code, so these problems change
-// it only if strict is set.
+// it only if strict is set. The same holds for a setting or file that has become invalid since the start.
 func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) int {
-	cfg, _, err := config.Load(append(os.Environ(), "UPSTREAM_BROKERS=unused:1"))
-	if err != nil {
+	environ := []string{"ADMIN_ADDRESS=" + os.Getenv("ADMIN_ADDRESS")}
+	if strict {
+		environ = os.Environ()
+	}
+	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=unused:1"))
+	if err != nil && (strict || cfg.AdminAddress == "") {
 		fmt.Fprintf(stderr, "oncegate: %v\n", err)
 		return 2
 	}

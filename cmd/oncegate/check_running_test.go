@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -80,5 +82,24 @@ func TestCheckOfAnEarlierRelease(t *testing.T) {
 	t.Setenv("ADMIN_ADDRESS", old.Listener.Addr().String())
 	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "kafka --strict", 2, "takes no other argument") {
 		t.Error("only the strict check must fail")
+	}
+}
+
+// A running Oncegate keeps its old rules if their file breaks. Docker's health check must not fail then.
+func TestCheckWithABrokenFileOfRules(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	write := func(rules string) {
+		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("t json:id enforce")
+	idleOncegate(t, "IDEMPOTENCY_KEYS_FILE="+file)
+	write("t jsn:id enforce")
+	if !checkSays(t, "", 0, "ready\n") {
+		t.Error("check fails although Oncegate is ready")
+	}
+	if !checkSays(t, "--strict", 2, "IDEMPOTENCY_KEYS_FILE, rule 1") {
+		t.Error("the strict check does not name the broken rule")
 	}
 }
