@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/internal/sizing"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -23,7 +24,7 @@ func noticeForgottenIDs(board *notices.Board, log *zap.Logger, rules []keyed.Rul
 			continue
 		}
 		// The detail changes over time, so the board would not recognise the notice as the same.
-		topics := topicsOfRule(r)
+		topics := match.Topics(r.Rule.Topics).InNotice()
 		same := func(n notices.Said) bool { return n.What == idsForgotten && n.Topic == topics }
 		if slices.ContainsFunc(board.All(), same) {
 			continue
@@ -42,11 +43,4 @@ func noticeForgottenIDs(board *notices.Board, log *zap.Logger, rules []keyed.Rul
 			Detail: fmt.Sprintf("the real window is %s instead of %s, with %d ids", sizing.Time(r.Whole), sizing.Time(r.Window), r.Keys),
 		})
 	}
-}
-
-// topicsOfRule returns the topics of a rule. It shortens a long list, so that the board keeps it
-// unchanged.
-func topicsOfRule(r keyed.RuleStats) string {
-	list := string(r.Rule.Topics)
-	return list[:min(len(list), 200)]
 }

@@ -13,6 +13,9 @@ import (
 // characters. A pattern after ! excludes topics, wherever it stands in the list.
 type Topics string
 
+// InNotice returns the list as a notice names it. A long list is cut, so that the notice has room for it.
+func (t Topics) InNotice() string { return string(t[:min(len(t), 200)]) }
+
 // Has reports whether a topic is named and not excluded.
 func (t Topics) Has(topic string) (named bool) {
 	for one := range strings.SplitSeq(string(t), ",") {

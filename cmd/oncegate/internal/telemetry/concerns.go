@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -46,6 +47,20 @@ func (c concerns) about(w writer) string {
 	return c.listed[w]
 }
 
+// aboutRuleOf returns the text of the newest notice about the rule that applies to a topic, or "" if there
+// is none. Such a notice names all topics of the rule, perhaps by a pattern.
+func (c concerns) aboutRuleOf(topic string, rules []proxy.RuleState) string {
+	if topic == "" {
+		return ""
+	}
+	for i := range rules {
+		if topics := match.Topics(rules[i].Rule.Topics); topics.Has(topic) {
+			return c.about(writer{"", topics.InNotice()})
+		}
+	}
+	return ""
+}
+
 // withdrawPromises marks a producer as unprotected if Oncegate has seen that its retries were stored
 // twice.
 func withdrawPromises(all []proxy.ProducerState, source *proxy.Proxy) {
@@ -62,14 +77,18 @@ func withdrawPromises(all []proxy.ProducerState, source *proxy.Proxy) {
 	}
 }
 
-// pointToNotices sets the Notice of each protected producer to the newest notice about it or its topic.
-// It ignores the notice about unknown offsets: such a message is still stored once.
-func pointToNotices(all []Producer, source *proxy.Proxy) {
+// pointToNotices sets the Notice of each protected producer to the newest notice about it, its topic or
+// its rule. It ignores the notice about unknown offsets: such a message is still stored once.
+func pointToNotices(all []Producer, source *proxy.Proxy, rules []proxy.RuleState) {
 	c := concernsOf(source, func(what string) bool { return what != counts.Exceptions[counts.UnknownOffset].What })
 	for i := range all {
 		p := &all[i]
-		if p.Promise != promises[proxy.Nothing] {
-			p.Notice = cmp.Or(c.about(writer{p.ClientID, p.Topic}), c.about(writer{p.ClientID, ""}), c.about(writer{"", p.Topic}))
+		if p.Promise == promises[proxy.Nothing] {
+			continue
+		}
+		p.Notice = cmp.Or(c.about(writer{p.ClientID, p.Topic}), c.about(writer{p.ClientID, ""}), c.about(writer{"", p.Topic}))
+		if p.Notice == "" && len(c.listed) > 0 {
+			p.Notice = c.aboutRuleOf(p.Topic, rules)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -90,5 +91,30 @@ func TestRowsBeyondANoticesList(t *testing.T) {
 		if (p.Notice == "") != (p.ClientID == "first") {
 			t.Errorf("the page has %+v", p)
 		}
+	}
+}
+
+// The notice about forgotten ids names the rule's topics as the rule does, perhaps by a pattern.
+func TestForgottenIDsWeakenThePromise(t *testing.T) {
+	t.Parallel()
+	for name, topics := range map[string]string{
+		"name":      topic,
+		"pattern":   topic + "*",
+		"long list": strings.Repeat("another,", 50) + topic,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newPage(t, func(c *proxy.Config) {
+				c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topics, By: records.ByContent}}, Window: time.Hour, Bytes: 3 * keys.KeyBytes}
+			})
+			c := r.dial("mail")
+			for _, value := range []string{"a", "b", "c", "d", "e"} {
+				r.produce(c, batch(-1, 0, value))
+			}
+			r.eventually("the page has the notice", func() bool { return len(r.state("").Notices) > 0 })
+			if s := r.state(""); len(s.Producers) != 1 || !strings.Contains(s.Producers[0].Notice, "ids were forgotten") {
+				t.Errorf("the page has %+v and %+v", s.Producers, s.Notices)
+			}
+		})
 	}
 }

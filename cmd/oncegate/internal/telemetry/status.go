@@ -102,6 +102,7 @@ func (s *status) allProducers() (all []proxy.ProducerState, more bool) {
 func (s *status) state(q producerQuery) *State {
 	counters, now := s.proxy.Stats(), takeSample(s.proxy.Stats())
 	all, more := s.allProducers()
+	rules := s.proxy.RuleStates()
 	t := &State{
 		Version:   s.version,
 		Started:   s.started,
@@ -121,12 +122,12 @@ func (s *status) state(q producerQuery) *State {
 		Stopped: []Stopped{},
 		Brokers: []Broker{},
 		Notices: s.Warnings.With(grouped(s.proxy.Notices())),
-		Rules:   rulesOf(s.proxy.RuleStates()),
+		Rules:   rulesOf(rules),
 		LeftOut: leftOutOf(counters.Repeats.Last()),
 	}
 	t.History, t.Totals.Latency = s.history.read(now)
 	t.Producers, t.Matching = q.run(all)
-	pointToNotices(t.Producers, s.proxy)
+	pointToNotices(t.Producers, s.proxy, rules)
 	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{
 			At:        one.At,
