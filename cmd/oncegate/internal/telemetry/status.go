@@ -73,7 +73,7 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 	}
 }
 
-// sample keeps the history.
+// sample keeps the history, and watches the shared store.
 func (s *status) sample() {
 	ticker := time.NewTicker(sampleEach)
 	defer ticker.Stop()
@@ -81,10 +81,24 @@ func (s *status) sample() {
 		select {
 		case <-ticker.C:
 			s.history.add(takeSample(s.proxy.Stats()))
+			s.warnOfStore()
 		case <-s.end:
 			return
 		}
 	}
+}
+
+// warnOfStore shows a warning for as long as the shared store can't be used.
+func (s *status) warnOfStore() {
+	const cause = "store is down"
+	if !s.proxy.KeyStats().StoreDown {
+		s.Warnings.End(cause)
+		return
+	}
+	s.Warnings.Show(cause, Warning{
+		What:   "the shared store can't be used; on topics with an enforced rule, producers get retriable errors, unless IDEMPOTENCY_STORE_DOWN=forward is set",
+		Remedy: "repair the store; the log has the reason",
+	})
 }
 
 // allProducers returns a recent snapshot of all producers. The caller must not change it.
@@ -100,6 +114,7 @@ func (s *status) allProducers() (all []proxy.ProducerState, more bool) {
 }
 
 func (s *status) state(q producerQuery) *State {
+	s.warnOfStore()
 	counters, now := s.proxy.Stats(), takeSample(s.proxy.Stats())
 	all, more := s.allProducers()
 	rules := s.proxy.RuleStates()
