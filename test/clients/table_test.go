@@ -211,8 +211,8 @@ func (b *book) summary() string {
 	}
 	all := b.sum(func(r result) bool { return r.Strike != controlOfAll })
 	text := fmt.Sprintf("%d records were sent through Oncegate, and %d acknowledged.", all.Sent, all.Acked)
-	if wrong.Len() == 0 {
-		text += " Each of these was stored once."
+	if all.Duplicated == 0 && all.Lost == 0 {
+		text += " Each acknowledged record was stored, and none twice."
 	}
 	control := b.sum(of(All[0].Name, "", false, controlOfAll))
 	text += fmt.Sprintf("\n\n| client | version | idempotence | duplicates without Oncegate, for %d records |\n|---|---|---|---|\n%s", control.Sent, rows.String())

@@ -210,7 +210,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_rules", kind: gauge,
-		help:   "A checksum of the rules and IDEMPOTENCY_WINDOW, for comparing Oncegates; 0 without rules.",
+		help:   "A checksum of the rules, IDEMPOTENCY_WINDOW and IDEMPOTENCY_DELIVERY_HEADERS, for comparing Oncegates; 0 without rules.",
 		values: single(func(r *reading) int { return int(r.keys.Rules) }),
 	},
 	{
