@@ -12,8 +12,8 @@ type Record struct {
 	// Mark is a digest by which the record is recognised in the log (see Table.Found).
 	Mark uint64
 	Sum  uint16 // a digest of the content, 0 if it does not matter
-	// Fine is a longer digest of the content. It is set only with conflict=reject. The record is then called exact,
-	// and is refused if its id is known with other content.
+	// Fine is a longer Sum: a finer digest of the content. It is set only with conflict=reject. A record that has
+	// one is refused if its id is known with other content. This package calls such a record "exact".
 	Fine Fine
 }
 

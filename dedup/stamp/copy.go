@@ -49,7 +49,8 @@ type Copy struct {
 	receipts  []receiptState // the state of each record's receipt
 	remaining int            // how many of the receipts have not ended
 	since     int64          // when it was opened, on the caller's clock
-	// refilling lists the records that are being written into the slot again. nil means all of them.
+	// refilling lists the records of a partial write into the slot that is in flight. It is nil if no write
+	// is in flight, or if the write has all records.
 	refilling []int
 	// partly is set once a retry has written only some of the records into the slot.
 	partly bool

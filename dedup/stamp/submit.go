@@ -30,11 +30,11 @@ const (
 	// Drop means that the batch is a retry, and its client has closed the connection. Don't send it. The
 	// copies stay open for the client's next retry.
 	Drop
-	// Ask means that a record with a record key looks like a retry. Ask whether the topic is compacted, and
-	// where the log ends. Pass both to Tail.Asked, and submit the batch again.
+	// Ask is about compaction: a record with a record key looks like a retry. Ask whether the topic is
+	// compacted, and where the log ends. Pass both to Tail.Asked, and submit the batch again.
 	Ask
-	// Read means that a newer value may follow a copy. Read the log into the question's Tail, starting at
-	// From. Then submit the batch again.
+	// Read is about the log after a copy, where Search is about the copy's slot: a newer value may follow
+	// the copy. Read the log into the question's Tail, starting at From. Then submit the batch again.
 	Read
 )
 
@@ -45,7 +45,8 @@ type Question struct {
 	// Gone is set if the client has closed the connection already. Then it sent the batch before it could
 	// learn the outcome of earlier ones.
 	Gone bool
-	// Sure is set if the topic is confirmed: it is still the one that the place's copies belong to.
+	// Sure means "the topic is confirmed": it was not deleted and created again since the place's copies were
+	// written. Set it after a Confirm verdict. It has nothing to do with Verdict.Sure in package keys.
 	Sure bool
 	// Tail must be the same for all questions about one batch, and empty at first. It is nil if the topic is
 	// known not to be compacted.

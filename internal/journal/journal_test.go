@@ -136,7 +136,7 @@ func TestKillLosesNothing(t *testing.T) {
 				m.note.SetStored(m.offset)
 			case what == 5:
 				m.send = false
-				m.note.Wait()
+				m.note.LeaveToClient()
 			case what == 6:
 				m.note = m.note.Move()
 				j.Trim()

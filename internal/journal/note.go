@@ -173,8 +173,8 @@ func (n *Note) Bytes() []byte { return n.of.memory.all[n.data:][:n.length:n.leng
 // Sends reports whether the next process has to send the batch again.
 func (n *Note) Sends() bool { return n.state.Load() == stateSend }
 
-// Wait records that only the client may send the batch again, not the next process.
-func (n *Note) Wait() {
+// LeaveToClient records that only the client may send the batch again, not the next process.
+func (n *Note) LeaveToClient() {
 	if n != nil {
 		n.state.CompareAndSwap(stateSend, stateWait)
 	}

@@ -185,7 +185,7 @@ func (kb *Batch) Uses(slot keys.Slot) (counted bool) {
 
 func (k *Keys) Acknowledged(kb *Batch, offset int64) {
 	defer kb.out()
-	k.in().NoteAcknowledged(kb.in(), offset)
+	k.in().NoteIDsStored(kb.in(), offset)
 }
 
 func (k *Keys) AreVolatile() bool                         { return k.in().AreVolatile() }
@@ -207,7 +207,7 @@ func (k *Keys) RulesChanged() bool                        { return k.in().RulesC
 func (k *Keys) SearchedInVain(c *keys.Claim) bool         { return k.in().KeyStore().CountFailedSearch(c) }
 func (k *Keys) SetRules(all []Rule)                       { k.in().SetRules(all) }
 func (k *Keys) Stats() (stats Stats)                      { return k.in().Stats() }
-func (k *Keys) Stored(kb *Batch)                          { k.in().NoteStored(kb.in()) }
+func (k *Keys) Stored(kb *Batch)                          { k.in().NoteClientSuccess(kb.in()) }
 func (k *Keys) StoredOf(kb *Batch) (stored []bool)        { return k.in().StoredRecords(kb.in()) }
 func (k *Keys) Taken(kb *Batch)                           { k.in().NoteSlotTaken(kb.in()) }
 func (k *Keys) WindowOf(rule *Rule) time.Duration         { return k.in().WindowOf(rule) }
@@ -289,7 +289,7 @@ func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) key
 
 func (k *Keys) SubmitUnknown(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) bool {
 	defer kb.out()
-	return k.in().SubmitIfAllNew(kb.in(), func(_ *keyed.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
+	return k.in().SubmitIfNoneStored(kb.in(), func(_ *keyed.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
 }
 
 func (k *Keys) Look(all []*Batch) { k.Claim(context.Background(), all) }
@@ -300,7 +300,7 @@ func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err erro
 		inner[i] = kb.in()
 		defer kb.out()
 	}
-	return k.in().KeyStore().LookUp(ctx, inner, func() {})
+	return k.in().KeyStore().Prepare(ctx, inner, func() {})
 }
 
 func (k *Keys) See(batch []keys.Record, partition int32, offset int64) (again int) {

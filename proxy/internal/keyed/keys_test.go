@@ -41,7 +41,7 @@ func TestOldKeysStayForgotten(t *testing.T) {
 }
 
 // A batch with a known key needs a question about its topic first. Nothing of it is claimed until then.
-func TestSubmitIfAllNew(t *testing.T) {
+func TestSubmitIfNoneStored(t *testing.T) {
 	k, err := New(Config{Rules: []Rule{}, Window: time.Hour, Bytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -49,12 +49,12 @@ func TestSubmitIfAllNew(t *testing.T) {
 	defer k.Close()
 	first := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{1}}}}}
 	second := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{2}}, {Key: keys.Key{1}}}}}
-	k.store.LookUp(t.Context(), []*Batch{first, second}, nil)
-	if !k.SubmitIfAllNew(first, nil) || k.Stats().Pending != 1 {
+	k.store.Prepare(t.Context(), []*Batch{first, second}, nil)
+	if !k.SubmitIfNoneStored(first, nil) || k.Stats().Pending != 1 {
 		t.Fatalf("a new key is not claimed: %+v", first.Verdict)
 	}
-	k.NoteAcknowledged(first, 7)
-	if k.SubmitIfAllNew(second, nil) || k.Stats().Pending != 0 {
+	k.NoteIDsStored(first, 7)
+	if k.SubmitIfNoneStored(second, nil) || k.Stats().Pending != 0 {
 		t.Fatalf("a batch with a known key is decided: %+v", second.Verdict)
 	}
 	if v := k.Submit(second, nil); len(v.Write) != 1 || v.Write[0] != 0 {

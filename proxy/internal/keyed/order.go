@@ -40,8 +40,8 @@ func (k *Keys) ForgetProducer(p keys.Producer) {
 	delete(k.firstRule, p)
 }
 
-// NoteStored records that all records of a batch are stored, and that its client gets a success.
-func (k *Keys) NoteStored(kb *Batch) {
+// NoteClientSuccess records that all records of a batch are stored, and that its client gets a success.
+func (k *Keys) NoteClientSuccess(kb *Batch) {
 	k.storeReplay(kb)
 	if kb.Producer.ID < 0 {
 		return

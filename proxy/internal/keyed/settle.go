@@ -11,8 +11,8 @@ import (
 const unknownOffset = -1
 
 // settle calls update, which tells the core what the slot holds. If that ends the claim, the store saves the
-// outcome. fromResponse is true if the broker's response to this batch has shown the content, and false if the log
-// has.
+// outcome. fromResponse is true if the broker's response alone has decided on the whole claim. It is false if the
+// caller lists what the slot holds: the records in the log, those that it has just written, or none.
 func (k *Keys) settle(kb *Batch, fromResponse bool, update func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -28,8 +28,8 @@ func (k *Keys) settle(kb *Batch, fromResponse bool, update func()) {
 	}
 }
 
-// NoteAcknowledged records that the broker has stored what the batch wrote into the slot.
-func (k *Keys) NoteAcknowledged(kb *Batch, offset int64) {
+// NoteIDsStored records the ids that the batch wrote into the slot as stored, after the broker's success.
+func (k *Keys) NoteIDsStored(kb *Batch, offset int64) {
 	kb.noteEnd(offset, len(kb.Verdict.Write))
 	k.settle(kb, true, func() {
 		kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset)

@@ -18,10 +18,12 @@ type KeyStore interface {
 	// IsShared reports whether other Oncegates use the same ids.
 	IsShared() bool
 
-	// LookUp sets the Lookup of some batches, which must have their NewSlot. It calls beforeWait before it
-	// waits. With Config.Forward, it returns how many records get stored unchecked because the store is down.
-	// Lookup.Claimed is set after an error, too.
-	LookUp(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error)
+	// Prepare makes some batches ready for a verdict, by setting their Lookup. They must have their NewSlot. The
+	// store in memory only gives them its table. The shared store fetches their ids, and claims the new ones.
+	//
+	// It calls beforeWait before it waits. With Config.Forward, it returns how many records get stored unchecked
+	// because the store is down. Lookup.Claimed is set after an error, too.
+	Prepare(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error)
 	// BeginTurn is called before a batch is submitted. A batch takes one turn for each slot into which it writes.
 	BeginTurn(kb *Batch)
 	// EndTurn is called after a turn that is not the last. It clears LookedUp if the next turn needs a lookup.

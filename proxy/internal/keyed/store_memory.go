@@ -52,7 +52,7 @@ func (m *memoryStore) close() {
 
 func (m *memoryStore) IsShared() bool { return false }
 
-func (m *memoryStore) LookUp(_ context.Context, all []*Batch, _ func()) (unchecked int, err error) {
+func (m *memoryStore) Prepare(_ context.Context, all []*Batch, _ func()) (unchecked int, err error) {
 	for _, kb := range all {
 		kb.LookedUp = true
 		kb.LookedUpAt = time.Now().UnixMilli()

@@ -33,7 +33,7 @@ func (s *sharedStore) close() { s.server.Close() }
 
 func (s *sharedStore) IsShared() bool { return true }
 
-func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error) {
+func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error) {
 	beforeWait()
 	now := time.Now().UnixMilli()
 	claims := make([]*keystore.Batch, len(all))

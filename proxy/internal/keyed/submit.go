@@ -25,8 +25,9 @@ func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) 
 	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
 }
 
-// SubmitIfAllNew sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it did.
-func (k *Keys) SubmitIfAllNew(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) bool {
+// SubmitIfNoneStored sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it
+// did. The ids may be new or pending.
+func (k *Keys) SubmitIfNoneStored(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.store.registerTopic(kb.TopicID, kb)

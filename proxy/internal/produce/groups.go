@@ -64,9 +64,9 @@ func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamp
 // IsSerial reports whether batches with ids must currently go one at a time, even without a producer id.
 func (s *Pipeline) IsSerial() bool { return s.keying.EndsTombstones() }
 
-// AwaitTurn waits for the responses that Decide would wait for. trip is how long the broker took for them, or
+// AwaitEarlierResponses waits for the responses that Decide would wait for. trip is how long the broker took for them, or
 // 0 if there were none. full reports whether it waited because too many batches were in flight.
-func (s *Pipeline) AwaitTurn() (trip time.Duration, full bool, err error) {
+func (s *Pipeline) AwaitEarlierResponses() (trip time.Duration, full bool, err error) {
 	since, queued := s.oldestInFlight()
 	if queued == 0 {
 		return 0, false, nil

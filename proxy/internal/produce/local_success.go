@@ -27,7 +27,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			continue
 		}
 		one := localSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
-		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsCheckedForRetries()
+		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsStampable()
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
 			a := &b.Response
 			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just returned it
@@ -51,7 +51,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			}
 		})
 	}
-	if len(noStart)+len(noTime) > 0 && !s.client.Gone.Load() {
+	if len(noStart)+len(noTime) > 0 && !s.client.Disconnected.Load() {
 		s.askStarts(p, noStart)
 		s.readTimes(p, noTime)
 	}

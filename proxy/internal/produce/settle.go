@@ -30,10 +30,10 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		}
 	}
 	if p.Resent && p.HasClientSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
-		return nil, step.ErrCopyRefused
+		return nil, step.ErrClientMustResend
 	}
 	if err := s.keying.WriteRivalLetters(p, r, &s.sent); err != nil {
-		return nil, step.ErrCopyRefused
+		return nil, step.ErrClientMustResend
 	}
 	if !p.Resent {
 		s.stamping.ForgetResent()

@@ -99,7 +99,7 @@ func (s *Pipeline) noticePassing(how roster.How) {
 // Look adds the client to the status page. It holds the connection's lock for a moment only.
 func (s *Pipeline) Look(v *roster.View) {
 	owner := s.client.Owner()
-	connected := !s.client.Gone.Load() // a session outlasts its client while a broker owes a response
+	connected := !s.client.Disconnected.Load() // a session outlasts its client while a broker owes a response
 	v.Connected[owner] = v.Connected[owner] || connected
 	if id := s.tracking.ProducerID(); id >= 0 {
 		v.Owners[id], v.InUse[id] = owner, v.InUse[id] || connected

@@ -97,7 +97,7 @@ func (r *Journaled) KillForLong(t *testing.T, change ...func(*proxy.Config)) *Jo
 		t.Fatal(err)
 	}
 	for _, n := range j.Left {
-		n.Wait()
+		n.LeaveToClient()
 	}
 	j.Close()
 	return NewJournaled(t, r.Broker, dir, change...)

@@ -51,7 +51,7 @@ func (r *Table) BeforeDelivery(b *Batch) {
 }
 
 // LeaveToClient records in the journal that the next process must not send the batch again.
-func (b *Batch) LeaveToClient() { b.note.Wait() }
+func (b *Batch) LeaveToClient() { b.note.LeaveToClient() }
 
 // forget removes the batch's note from the journal.
 func (b *Batch) forget() {

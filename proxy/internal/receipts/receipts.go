@@ -197,7 +197,7 @@ func (r *Table) Missed(b *Batch) (u Unread, opened bool) {
 	if !b.Sent && b.Claims == nil {
 		return u, false
 	}
-	b.note.Wait()
+	b.note.LeaveToClient()
 	r.change(func(t *stamp.Table) { opened = t.Miss(&b.Batch, time.Now().UnixMilli()) })
 	u = Unread{b.Copy, b.Records, b.topic, b.note}
 	b.Claims, b.note = nil, nil

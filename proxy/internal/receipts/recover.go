@@ -43,7 +43,7 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 			offset, isStored := n.Stored()
 			if isStored {
 				t.Learn(c, stamp.Stored, offset)
-				n.Wait()
+				n.LeaveToClient()
 			}
 			if n.InFlight() {
 				recovered[at] = append(recovered[at], Unread{copy: c, topic: topic, note: n})
@@ -105,7 +105,7 @@ func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, recove
 							zap.String("topic", u.topic.Name), zap.Int32("partition", at.Partition), zap.Error(err))
 					}
 				}
-				u.note.Wait()
+				u.note.LeaveToClient()
 				r.Read(u, u.note.Bytes())
 			}
 		})

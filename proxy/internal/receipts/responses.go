@@ -10,8 +10,8 @@ import (
 // another connection. Meaning may be called at the same time as Missed.
 func (r *Table) Meaning(b *Batch, resp *wire.ProduceResponsePartition, resent bool) produceerr.Meaning {
 	var c *stamp.Copy
-	// A success needs neither the copy nor the lock. It is for all records, and a write of only some of them
-	// would have had another size.
+	// Kafka takes a batch for a duplicate only if its first and last sequence numbers match. So a success for the
+	// whole batch can't come from a partial write, and needs neither the copy nor the lock.
 	if resp.ErrorCode != wire.None {
 		r.mu.Lock()
 		defer r.mu.Unlock()

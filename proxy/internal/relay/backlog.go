@@ -44,7 +44,7 @@ func (o *outbox) writeFirstByte(now int64) {
 
 // probe writes one byte. If the client's kernel refuses it, probe records the disconnect; mu is held.
 func (o *outbox) probe(b []byte, patience time.Duration) {
-	o.written.Add(1)
+	o.offered.Add(1)
 	_, err := o.s.socket.Write(b)
 	if err != nil || peer.Refuses(o.s.socket, patience) {
 		o.noteDisconnect()
@@ -54,12 +54,12 @@ func (o *outbox) probe(b []byte, patience time.Duration) {
 // checkForDisconnect records the client's disconnect if a backlog hides it. Only one byte of each response
 // can be sent early; mayProbe says whether checkForDisconnect may use that byte.
 func (o *outbox) checkForDisconnect(now int64, mayProbe bool) {
-	if o.s.client.Ended.Load() || !o.hasBacklog(now) {
+	if o.s.client.MissesRecorded.Load() || !o.hasBacklog(now) {
 		return
 	}
 	end, known := o.s.cfg.Neighbour(o.s.socket)
 	switch {
-	case end.Closed || o.s.client.Gone.Load():
+	case end.Closed || o.s.client.Disconnected.Load():
 		o.noteDisconnect()
 	case !known && mayProbe:
 		o.writeEarlyByte()
@@ -73,7 +73,7 @@ func (o *outbox) writeEarlyByte() {
 		return
 	}
 	defer o.mu.Unlock()
-	if o.early || o.size > 0 || o.s.client.Gone.Load() || !o.nextResponseIsProduce() {
+	if o.early || o.size > 0 || o.s.client.Disconnected.Load() || !o.nextResponseIsProduce() {
 		return
 	}
 	o.early = true

@@ -50,7 +50,7 @@ func (s *Session) halfClose(cause error) {
 
 // mayHaveUnread reports whether the client may still have to read responses that were written.
 func (o *outbox) mayHaveUnread() bool {
-	written := o.written.Load()
+	written := o.offered.Load()
 	if written == 0 {
 		return false
 	}
@@ -93,7 +93,7 @@ func (s *Session) isFinished() bool {
 // finish closes the upstream connection once isFinished is true.
 func (s *Session) finish() {
 	s.cancel() // first, so that the connection is not renewed any more
-	if !s.out.produced.Load() && !s.client.Gone.Load() {
+	if !s.out.produced.Load() && !s.client.Disconnected.Load() {
 		// A consumer that is busy doesn't read. A large response would be cut off in any case.
 		until := time.Now()
 		if !s.out.streaming.Load() {

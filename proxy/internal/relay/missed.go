@@ -10,7 +10,7 @@ import (
 // noteDisconnect is called when a client has closed its connection. Its open copies must be recorded before
 // its next request is decided on, on any connection.
 func (o *outbox) noteDisconnect() {
-	o.s.client.Gone.Store(true)
+	o.s.client.Disconnected.Store(true)
 	ended := func() {}
 	if o.s.pipe.ProducerIDs().HadAny() {
 		ended = o.s.pipe.BeginDisconnect()
@@ -27,36 +27,36 @@ const allBytes = 1<<63 - 1
 // lastArrived returns how many of the written bytes the client has received, once it has
 // closed the connection or its half of it. Nothing more is written to the client after that.
 func (o *outbox) lastArrived() int64 {
-	o.s.client.Gone.Store(true)
+	o.s.client.Disconnected.Store(true)
 	o.s.socket.SetWriteDeadline(time.Unix(1, 0)) // ends a write that waits for the client to read
 	o.mu.Lock()
-	written := o.written.Load()
+	written := o.offered.Load()
 	o.mu.Unlock()
 	return peer.Last(o.s.socket, written)
 }
 
 // recordDisconnect is called when the connection has ended. It records the requests for which the client
-// surely got no success. arrived is how many bytes the client has received. So these are the requests without
-// a response, and those whose response ends after that many bytes.
+// surely got no success: those without a response, and those whose response has not fully arrived. arrived is
+// how many bytes the client has received.
 //
 // After a reset, nobody knows how many bytes have arrived. The caller then counts all that were written, since
 // the client may have read them.
 func (o *outbox) recordDisconnect(arrived int64) {
-	if o.s.client.Ended.Load() {
+	if o.s.client.MissesRecorded.Load() {
 		return
 	}
 	ended := o.s.pipe.BeginDisconnect()
 	defer ended()
 	o.mu.Lock()
 	o.s.mu.Lock()
-	wasEnded := o.s.client.Ended.Swap(true)
-	if wasEnded {
+	wasRecorded := o.s.client.MissesRecorded.Swap(true)
+	if wasRecorded {
 		o.s.mu.Unlock()
 		o.mu.Unlock()
 		return
 	}
-	o.s.client.Gone.Store(true)
-	arrived = min(arrived, o.written.Load())
+	o.s.client.Disconnected.Store(true)
+	arrived = min(arrived, o.offered.Load())
 	var missed produce.Missed
 	for i := range o.unconfirmed.size {
 		p := o.unconfirmed.at(i)

@@ -16,8 +16,8 @@ type outbox struct {
 	size      int64      // bytes in parts
 	writer    frame.Writer
 	toRelease *pending     // list of answered requests whose memory parts still refers to, newest first
-	written   atomic.Int64 // bytes that were given to the kernel, or are about to be
-	taken     atomic.Int64 // how many of those bytes the kernel has accepted; their memory is free
+	offered   atomic.Int64 // bytes that were offered to the kernel, or are about to be
+	accepted  atomic.Int64 // how many of those bytes the kernel has accepted; their memory is free
 	wroteAt   atomic.Int64 // when responses were written last
 	early     bool         // the first byte of the next response is written already; see backlog.go
 	produced  atomic.Bool  // a Produce request was answered
@@ -81,8 +81,8 @@ func (o *outbox) buffer(p *pending, response []byte) {
 		o.parts = frame.Append(o.parts, response)
 		o.size += int64(len(response))
 	}
-	p.upTo = o.written.Load() + o.size
-	if !o.s.client.Ended.Load() && p.ReportsStampedSuccess() {
+	p.upTo = o.offered.Load() + o.size
+	if !o.s.client.MissesRecorded.Load() && p.ReportsStampedSuccess() {
 		if p.cost > 0 {
 			o.s.memory.Release(p.cost)
 			p.cost = 0
@@ -97,9 +97,9 @@ func (o *outbox) buffer(p *pending, response []byte) {
 // nextResponseAt returns how many bytes come before the next response; mu is held.
 func (o *outbox) nextResponseAt() int64 {
 	if o.early {
-		return o.written.Load() + o.size - 1
+		return o.offered.Load() + o.size - 1
 	}
-	return o.written.Load() + o.size
+	return o.offered.Load() + o.size
 }
 
 // emitReady buffers the local responses at the head of the queue.
@@ -123,7 +123,7 @@ func (o *outbox) bufferReady() {
 func (o *outbox) flush() {
 	o.mu.Lock()
 	o.s.watch.Writing(o.s.cfg.Clock, &o.s.cfg.Stats.Added)
-	if len(o.parts) > 0 && !o.s.client.Gone.Load() {
+	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
 		now := o.s.cfg.Clock.Now()
 		if o.s.pipe.ProducerIDs().HadAny() && o.hasBacklog(now) {
 			o.writeFirstByte(now)
@@ -131,12 +131,12 @@ func (o *outbox) flush() {
 		o.wroteAt.Store(now)
 	}
 	var err error
-	if len(o.parts) > 0 && !o.s.client.Gone.Load() {
+	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
 		o.journalResponses()
-		o.written.Add(o.size) // before the client can have it
-		var taken int64
-		taken, err = o.writer.Write(o.s.socket, o.parts)
-		o.taken.Store(o.written.Add(taken - o.size))
+		o.offered.Add(o.size) // before the client can have it
+		var accepted int64
+		accepted, err = o.writer.Write(o.s.socket, o.parts)
+		o.accepted.Store(o.offered.Add(accepted - o.size))
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0
@@ -164,7 +164,7 @@ func (o *outbox) journalResponses() {
 	}
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for i := o.unconfirmed.size - 1; i >= 0 && o.unconfirmed.at(i).end() > o.written.Load(); i-- {
+	for i := o.unconfirmed.size - 1; i >= 0 && o.unconfirmed.at(i).end() > o.offered.Load(); i-- {
 		o.s.pipe.BeforeDelivery(&o.unconfirmed.at(i).Request)
 	}
 }
@@ -188,7 +188,7 @@ func (o *outbox) forgetIfMany() {
 
 // forgetArrived releases the requests whose responses have arrived.
 func (o *outbox) forgetArrived() {
-	arrived := o.taken.Load()
+	arrived := o.accepted.Load()
 	if o.s.cfg.remembered.Load() < o.s.cfg.Budget.Size()/UnconfirmedShare {
 		arrived = peer.Received(o.s.socket, arrived)
 	}

@@ -79,7 +79,8 @@ func (r *requestReader) routeReserved(next coalesce.Request) (err error) {
 func (r *requestReader) forwardProduce(p *pending) error {
 	s := r.s
 	s.mu.Lock()
-	if s.client.Ended.Load() { // a retry that comes after Queueing must wait until p's copies are open
+	if s.client.MissesRecorded.Load() {
+		// The client has gone, so p will leave receipts. Its retry on another connection must wait until they exist.
 		ended := s.pipe.BeginDisconnect()
 		defer ended()
 	}

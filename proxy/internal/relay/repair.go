@@ -109,7 +109,7 @@ func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 // and an old value must not be stored after a newer one. A client with acks=0 is the exception: it expects
 // that all it has sent is stored. The session's mu is held.
 func (u *uplink) isAbandoned() bool {
-	if !u.s.inputDone && !u.s.client.Gone.Load() {
+	if !u.s.inputDone && !u.s.client.Disconnected.Load() {
 		return false
 	}
 	for i := range u.s.pending.size {

@@ -37,7 +37,7 @@ func (r *responseReader) read() {
 		err := r.readFrom(f)
 		r.flushHeld()
 		f.Drop()
-		if err == errPartialResponse || err == step.ErrCopyRefused {
+		if err == errPartialResponse || err == step.ErrClientMustResend {
 			r.s.halfClose(err)
 			return
 		}
@@ -176,14 +176,14 @@ func (r *responseReader) streamResponse(f *frame.Reader, size int) error {
 	defer r.s.client.Endpoint.Connected()
 	r.s.out.mu.Lock()
 	var to io.Writer = r.s.socket
-	if r.s.client.Gone.Load() {
+	if r.s.client.Disconnected.Load() {
 		to = io.Discard
 	}
-	r.s.out.written.Add(int64(frame.LengthPrefix + size))
+	r.s.out.offered.Add(int64(frame.LengthPrefix + size))
 	r.s.out.streaming.Store(true)
 	err := f.Stream(to, size)
 	r.s.out.streaming.Store(false)
-	r.s.out.taken.Store(r.s.out.written.Load())
+	r.s.out.accepted.Store(r.s.out.offered.Load())
 	r.s.out.mu.Unlock()
 	if err != nil {
 		// The client has a part of a response, and nothing can complete it. Usually the client

@@ -37,7 +37,7 @@ func TestClientThatDoesNotReadBlocksNobody(t *testing.T) {
 		if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
-		Eventually(t, "the end is noticed", s.Client().Gone.Load)
+		Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 		begun := time.Now()
 		Expect(t, "another client", other.Produce(ProduceRequest(9, 1, Plain(0, "y", 2))), []Answer{{0, 0, 1}})
 		defer c.Conn.Close()
@@ -78,7 +78,7 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	Eventually(t, "the end is noticed", s.Client().Gone.Load)
+	Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 	c.Receive(fetch, ids[0])
 	Expect(t, "the success", AnswersOf(c.Receive(req, ids[1])), []Answer{{0, 0, 0}})
 	Expect(t, "the next equal message", r.Dial(t).Produce(req), []Answer{{0, 0, 1}})

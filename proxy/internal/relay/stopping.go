@@ -72,7 +72,7 @@ func (s *Session) isTooLate() bool {
 	if spent < left && 2*wait < left {
 		return false
 	}
-	if usesAcks0 || s.client.Gone.Load() || s.hasClosed() {
+	if usesAcks0 || s.client.Disconnected.Load() || s.hasClosed() {
 		return false
 	}
 	s.client.Log().Info("DRAIN_TIMEOUT leaves no time for the rest of a client's backlog; it is not stored, and the client has to send it again")
@@ -93,7 +93,7 @@ func (r *requestReader) afterStop(read int, midFrame bool) (more, wait bool) {
 	switch {
 	case r.s.client.Ctx.Err() != nil || read >= maxBacklog:
 		return false, false
-	case r.s.client.Gone.Load() && !r.stop.halfClosed || r.s.hasClosed():
+	case r.s.client.Disconnected.Load() && !r.stop.halfClosed || r.s.hasClosed():
 		return true, true
 	case usesAcks0:
 		r.tellToStop()

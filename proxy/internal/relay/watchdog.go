@@ -43,7 +43,7 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 		// A client that reads no responses must not hold memory that others wait for. Closing its
 		// upstream connection doesn't end such a session.
 		s.Kill()
-	case isOverdue && up != nil && (inputDone || blocksOthers || s.client.Gone.Load()):
+	case isOverdue && up != nil && (inputDone || blocksOthers || s.client.Disconnected.Load()):
 		hadGivenUp := s.up.gaveUp.Swap(true)
 		if !hadGivenUp {
 			up.Close()

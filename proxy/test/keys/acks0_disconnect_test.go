@@ -46,7 +46,7 @@ func TestBacklogWithoutAcksOutlivesABreak(t *testing.T) {
 			Eventually(t, "the broker has the first one", func() bool { return produces.Load() == 1 })
 			s := r.TheSession(t)
 			c.Conn.Close()
-			Eventually(t, "the end is noticed", s.Client().Gone.Load)
+			Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 			close(release)
 			r.AwaitSessions(t, 0)
 			if comesBack {

@@ -56,7 +56,7 @@ func resetAfterASuccess(t *testing.T) (unacknowledged bool) {
 	written := s.Written.Load()
 	unacknowledged = peer.Received(s.Socket, written) < written
 	answers <- struct{}{}
-	Eventually(t, "the write has failed", s.Client().Ended.Load)
+	Eventually(t, "the write has failed", s.Client().MissesRecorded.Load)
 	goOn()
 	l.Off()
 	Eventually(t, "the session has ended", func() bool { return r.Stats().Connections.Load() == 0 })

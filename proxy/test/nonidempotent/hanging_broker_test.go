@@ -163,7 +163,7 @@ func TestClosedWhileReplicasLag(t *testing.T) {
 // A message is no retry of an equal one that was sent just before it, even if the program has exited since.
 func TestEqualMessagesBeforeAnEndAreStored(t *testing.T) {
 	t.Parallel()
-	ended := func(s *Session) bool { return s.Client().Ended.Load() }
+	ended := func(s *Session) bool { return s.Client().MissesRecorded.Load() }
 	twin, ours := leaving{requests: 20, acks: 1, equal: true, end: closeHalf}.stored(t, newHanging(t, true), ended)
 	Expect(t, "stored by Kafka alone", twin, 20)
 	Expect(t, "stored through Oncegate", ours, 20)

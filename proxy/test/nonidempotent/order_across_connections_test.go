@@ -66,7 +66,7 @@ func endUnread(r *Rig, t *testing.T) *Session {
 	s := r.SessionOf(t, c)
 	Eventually(t, "the answer is written", func() bool { return s.Taken.Load() > size })
 	c.Conn.(*net.TCPConn).CloseWrite()
-	Eventually(t, "the end is noticed", s.Client().Gone.Load)
+	Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 	return s
 }
 
@@ -81,7 +81,7 @@ func mustNotWaitForOthers(r *Rig, t *testing.T, count int, produce func(n int64)
 			others = append(others, endUnread(r, t))
 		}
 		n++
-		if produce(n); slices.ContainsFunc(others, func(s *Session) bool { return s.Client().Ended.Load() }) {
+		if produce(n); slices.ContainsFunc(others, func(s *Session) bool { return s.Client().MissesRecorded.Load() }) {
 			return errors.New("the answer came only after the end of another connection was recorded")
 		}
 		return nil

@@ -32,7 +32,7 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 	s.OutboxMu.Lock() // it takes a while to learn what has arrived
 	defer s.OutboxMu.Unlock()
 	c.Conn.Close()
-	Eventually(t, "the end is noticed", s.Client().Gone.Load)
+	Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 	r.Ends.Look()
 	Expect(t, "a retry counts as new", r.Receipts.Empty(), false)
 }

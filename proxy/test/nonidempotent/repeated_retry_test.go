@@ -33,7 +33,7 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 					return conn.Queued(0).Batches[0].Disposition == step.Settled
 				})
 				c.Conn.Close()
-				Eventually(t, "the end is noticed", s.Client().Gone.Load)
+				Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 			}()
 			c = r.Dial(t)
 			Expect(t, "retry", c.Produce(req), []Answer{{0, 0, 0}})

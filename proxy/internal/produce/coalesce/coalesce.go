@@ -91,7 +91,7 @@ func (c *Writer) Write(first Request) error {
 		c.watchLag(blocked, first.WantsResponse)
 		return c.routeAlone(first)
 	}
-	trip, full, err := c.Pipe.AwaitTurn()
+	trip, full, err := c.Pipe.AwaitEarlierResponses()
 	if err != nil {
 		c.Memory.Release(first.Cost)
 		return err
@@ -103,7 +103,8 @@ func (c *Writer) Write(first Request) error {
 		c.widen()
 	}
 	c.watchLag(blocked || trip > 0, first.WantsResponse)
-	// Requests that go one after the other are always joined. Otherwise it is quicker to have several in flight.
+	// If each request would have to wait for the one before it, joining is always quicker. Otherwise it is
+	// quicker to have several requests in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
 	serial := joining == produce.ByIDs && (idempotent || !first.WantsResponse || c.Pipe.IsSerial() || c.decisionTime >= c.tripLeft/8)
 	hasWaited := blocked || trip > 0

@@ -290,7 +290,7 @@ func TestWithoutAcksTheEndComesBehindTheBacklog(t *testing.T) {
 	held := r.HoldProduce(release)
 	c.Conn.Write(frames[len(frames)-1:])
 	<-held
-	Expect(t, "the client was told to stop", r.TheSession(t).Client().Gone.Load(), false)
+	Expect(t, "the client was told to stop", r.TheSession(t).Client().Disconnected.Load(), false)
 	close(release)
 	c.MustBeClosed()
 	Expect(t, "log", r.Values(t), "a")

@@ -164,9 +164,9 @@ func (s *Step) splitIfNeeded(p *step.Request, kb *keyed.Batch) bool {
 	return true
 }
 
-// noteStored tells a group the outcome of each part of a stored batch. baseOffset is the offset of the whole batch.
+// setPartOutcomes tells a group the outcome of each part of a stored batch. baseOffset is the offset of the whole batch.
 // writtenAt is the offset of the records that the last turn has written.
-func (s *Step) noteStored(p *step.Request, kb *keyed.Batch, baseOffset, writtenAt int64) {
+func (s *Step) setPartOutcomes(p *step.Request, kb *keyed.Batch, baseOffset, writtenAt int64) {
 	if p.Group == nil {
 		return
 	}

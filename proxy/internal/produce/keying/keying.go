@@ -214,7 +214,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	p.EnsureStamps()
 	kb, err := s.openBatch(p, i, topic, chosen.rule)
 	ruleIsUnusable := kb == nil && err == nil && b.Disposition == step.Untracked
-	if ruleIsUnusable && chosen.stamped && p.Group == nil { // the broker lacks the client's sequence numbers
+	if ruleIsUnusable && chosen.producerWasStamped && p.Group == nil { // the broker lacks the client's sequence numbers
 		kb, err = s.openBatch(p, i, topic, withoutIDs)
 	}
 	if err := s.finishStage(p, i, chosen.rule, err); err != nil {
@@ -224,7 +224,7 @@ func (s *Step) takeBatch(p *step.Request, i int) (*keyed.Batch, error) {
 	case kb == nil && b.Disposition == step.Untracked: // a later step may still recognise the batch as a retry
 		splitIfWithoutIDs(p, i)
 		s.rules.noteRule(p, i, chosen.rule)
-	case kb != nil && !p.Stamps[i].IsCheckedForRetries():
+	case kb != nil && !p.Stamps[i].IsStampable():
 		s.replaceValues(i)
 	}
 	return kb, nil

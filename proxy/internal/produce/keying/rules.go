@@ -93,10 +93,10 @@ func (rc *ruleChooser) topicRule(name []byte, id [16]byte) *keyed.Rule {
 
 // choice is the rule for a batch, and the reason for it.
 type choice struct {
-	rule           *keyed.Rule // nil unless it is enforced
-	isRetry        bool        // the batch was sent before, and the topic's rule has changed since
-	stamped        bool        // Oncegate has stamped the producer's last batch
-	beginsStamping bool        // Oncegate would begin to stamp with this batch; see prepareStamping
+	rule               *keyed.Rule // nil unless it is enforced
+	isRetry            bool        // the batch was sent before, and the topic's rule has changed since
+	producerWasStamped bool        // Oncegate has stamped the producer's last batch
+	beginsStamping     bool        // Oncegate would begin to stamp with this batch; see prepareStamping
 }
 
 // chooseRule returns the rule for a batch. current is the present rule of its topic. It changes nothing, and never
@@ -113,7 +113,7 @@ func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, current *keyed.Ru
 	spans := rc.cfg.history.of(producer)
 	for _, earlier := range spans {
 		if earlier.covers(h) {
-			return choice{rule: earlier.rule, isRetry: earlier.rule != current, stamped: earlier.stamped}
+			return choice{rule: earlier.rule, isRetry: earlier.rule != current, producerWasStamped: earlier.stamped}
 		}
 	}
 	newest := spans[1]
@@ -124,9 +124,9 @@ func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, current *keyed.Ru
 		}
 	}
 	if newest.stamped && current == nil {
-		return choice{rule: withoutIDs, stamped: true}
+		return choice{rule: withoutIDs, producerWasStamped: true}
 	}
-	return choice{rule: current, stamped: newest.stamped, beginsStamping: !newest.stamped && current != nil && current != newest.rule}
+	return choice{rule: current, producerWasStamped: newest.stamped, beginsStamping: !newest.stamped && current != nil && current != newest.rule}
 }
 
 // ruleFor returns the rule for batch i of the current request. Unlike chooseRule, it may wait, or split a joined

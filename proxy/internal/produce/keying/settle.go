@@ -49,12 +49,12 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	switch {
 	case m.Outcome == produceerr.Stored:
 		writtenAt := m.Offset
-		k.NoteAcknowledged(kb, writtenAt)
-		k.NoteStored(kb)
+		k.NoteIDsStored(kb, writtenAt)
+		k.NoteClientSuccess(kb)
 		s.report.countAcknowledged(kb)
 		k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: b.Partition}, writtenAt)
 		offset := k.Offset(kb, b.Partition, writtenAt)
-		s.noteStored(p, kb, offset, writtenAt)
+		s.setPartOutcomes(p, kb, offset, writtenAt)
 		if offset != writtenAt || len(kb.Verdict.Write) < len(kb.Records) {
 			b.ReplaceResponse(wire.None)
 			b.Response.BaseOffset = offset

@@ -34,7 +34,7 @@ func (s *Step) lookUp(p *step.Request, batches ...*keyed.Batch) (err error) {
 		}
 		s.acks0.attemptsOn(kb.Index).note(kb.NewSlot, reserved) // does nothing unless the client uses acks=0
 	}
-	unchecked, err := s.store.LookUp(s.client.Ctx, batches, s.flush)
+	unchecked, err := s.store.Prepare(s.client.Ctx, batches, s.flush)
 	s.claimFailed = err != nil
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, kb := range batches {
@@ -88,7 +88,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		// The slot holds the records that were written.
 		s.noteFilled(topics.Partition{Topic: kb.Producer.Topic, Index: v.Claim.Slot.Partition}, job.Batch)
 		if v.Sure {
-			k.NoteAcknowledged(kb, res.Offset)
+			k.NoteIDsStored(kb, res.Offset)
 		} else {
 			k.NoteSlotMarks(kb, writtenMarks(kb), res.Offset)
 		}

@@ -22,8 +22,11 @@ import (
 // Each round of the loop is a turn. In a turn, the core gives a verdict, which names at most one slot. Nearly all
 // batches need one turn: all their ids are stored already, or the new records go into one slot with the client's
 // request. But some ids may be pending in an older slot, and nobody knows yet whether they are stored. Their records
-// must go into that same slot, so that the broker recognises a second copy. Oncegate writes them there with a request
-// of its own, finds out what the slot holds, and asks the core again. The last turn handles the remaining records.
+// must go into that same slot, so that the broker recognises a second copy.
+//
+// The usual retry has all records of that slot and no other new ones, and goes to the same partition. It needs one turn,
+// too: the client's request goes into the older slot. Otherwise Oncegate writes the records there with a request of its
+// own, finds out what the slot holds, and asks the core again. The last turn handles the remaining records.
 // A turn also starts again if the core needs more information for its verdict.
 func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err error) {
 	k := s.cfg.Keys
@@ -50,13 +53,13 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 
-		// Get a verdict. Unless all ids are new, the topic must be verified first.
+		// Get a verdict. If some ids are stored, the topic must be verified first.
 		s.beginTurn(kb)
-		isAllNew := false
+		noneStored := false
 		if !isVerified {
-			isAllNew = k.SubmitIfAllNew(kb, s.mayBeForgotten)
+			noneStored = k.SubmitIfNoneStored(kb, s.mayBeForgotten)
 		}
-		if !isAllNew && !isVerified {
+		if !noneStored && !isVerified {
 			isVerified, err = s.verifyTopic(kb)
 			if err != nil {
 				return nil, err
@@ -69,7 +72,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				continue
 			}
 		}
-		if !isAllNew {
+		if !noneStored {
 			kb.Verdict = k.Submit(kb, s.mayBeForgotten)
 		}
 		wasSplit := s.splitIfNeeded(p, kb)
@@ -216,7 +219,7 @@ func (s *Step) finishLastTurn(p *step.Request, kb *keyed.Batch, writtenCount int
 	if kb.Verdict.Claim != nil {
 		return s.sendKeyed(p, kb)
 	}
-	s.cfg.Keys.NoteStored(kb)
+	s.cfg.Keys.NoteClientSuccess(kb)
 	s.report.countAcknowledged(kb)
 	s.report.countSkipped(kb, max(0, len(kb.Records)-writtenCount))
 	b := &p.Batches[kb.Index]
@@ -224,20 +227,23 @@ func (s *Step) finishLastTurn(p *step.Request, kb *keyed.Batch, writtenCount int
 	resp := step.Failure(wire.None)
 	resp.BaseOffset = kb.Verdict.Offset(b.Partition, step.UnknownOffset)
 	b.RespondLocally(resp)
-	s.noteStored(p, kb, resp.BaseOffset, step.UnknownOffset)
+	s.setPartOutcomes(p, kb, resp.BaseOffset, step.UnknownOffset)
 	return nil, nil
 }
 
-// releaseUnusedSlot releases a batch's new slot, unless the client's request will go into it, in this turn or a later one.
+// releaseUnusedSlot gives up the reservation of a batch's NewSlot if the client's request won't use it. If ids are
+// pending in the slot, it is parked. Otherwise it is freed.
 func releaseUnusedSlot(kb *keyed.Batch, st *step.Stamp) {
 	v := &kb.Verdict
 	switch {
-	case v.Claim == nil:
+	case v.Claim == nil: // nothing has to be written
 		st.ReleaseSlot()
-	case v.Claim.Slot == kb.NewSlot && !v.Last:
+	case v.Claim.Slot == kb.NewSlot && !v.Last: // a separate request fills it
 		st.Keyed = kb // ReleaseSlot then parks the slot, so that no other records get it
 		st.ReleaseSlot()
 	case v.Claim.Slot != kb.NewSlot && (v.Last || !kb.Claimed):
+		// This turn writes into an older slot. NewSlot stays reserved only if the shared store has claimed ids
+		// for it, and a later turn can write them.
 		st.ReleaseSlot()
 	}
 }

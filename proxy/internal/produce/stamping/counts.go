@@ -24,7 +24,7 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	isNew := s.client.Round.Load() <= maxComparedRounds
 	// If the client has disconnected, it sent this batch before it knew of a failure. So this is no retry.
 	compares := false
-	if !s.client.Gone.Load() {
+	if !s.client.Disconnected.Load() {
 		compares = watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
 	}
 	samples := s.sampler.Takes(part.End-part.Start, s.cfg.Clock.Seconds())

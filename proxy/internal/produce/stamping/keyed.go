@@ -22,7 +22,7 @@ func (s *Step) FollowKeyed(p *step.Request) {
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]
 		switch {
-		case !st.IsCheckedForRetries(): // this step has not seen the batch
+		case !st.IsStampable(): // this step has not seen the batch
 		case b.Disposition == step.Keyed:
 			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
 			st.Sent = st.WritesValueWithoutID()
@@ -51,7 +51,7 @@ func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
 // SettleKeyed records the broker's response for a batch that package keying has just settled.
 func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 	b, st := &p.Batches[i], &p.Stamps[i]
-	if !st.IsCheckedForRetries() {
+	if !st.IsStampable() {
 		return
 	}
 	if m.Outcome != produceerr.Stored {
@@ -59,7 +59,9 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 		if st.Sent && m.Outcome == produceerr.Refused {
 			s.cfg.Receipts.Refused(&st.Batch)
 		}
-		if !p.Resent { // an offset tells search that no copy is in flight any more
+		if !p.Resent {
+			// The only write has been answered. Give Step.search the slot's lowest possible offset, so that it
+			// won't wait for a write in flight.
 			st.Offset = st.Keyed.Verdict.Claim.Slot.From
 		}
 		missed := s.missOne(p, i)

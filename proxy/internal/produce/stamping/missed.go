@@ -39,7 +39,8 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 	s.cfg.Stats.Doubts.Add(1)
 	s.noteOpened(p.Stamps[i].Copy)
 	if st := &p.Stamps[i]; st.Keyed != nil {
-		// No broker has said that the slot is filled, so the log is searched only once.
+		// No broker has said that the slot is filled, so the first search that finds nothing is final.
+		// Count all allowed searches as used.
 		st.Copy.Searches = receipts.MaxSearches
 	}
 	batch := p.Records(i)
@@ -79,7 +80,7 @@ func withoutFirst(batch []byte, n int) []byte {
 // returns p's open copies. The caller holds the connection's lock.
 func (s *Step) Queued(p *step.Request) Missed {
 	s.deciding = nil
-	if s.client.Ended.Load() {
+	if s.client.MissesRecorded.Load() {
 		return s.Miss(p, nil)
 	}
 	return nil
@@ -126,7 +127,7 @@ func (s *Step) Delivered(p *step.Request) {
 // the connection's lock.
 func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
 	s.deciding = p
-	if s.client.Ended.Load() {
+	if s.client.MissesRecorded.Load() {
 		s.returnClaims(st)
 	}
 }

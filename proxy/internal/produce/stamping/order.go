@@ -23,7 +23,7 @@ type resentBatch struct {
 func (s *Step) ForgetResent() { s.resent = nil }
 
 // checkResentOrder records that batch i was sent again, and is stored at offset. If an earlier batch with
-// record keys is stored after it, the result is step.ErrCopyRefused. The session must then end without this
+// record keys is stored after it, the result is step.ErrClientMustResend. The session must then end without this
 // success, as it would without Oncegate. The client's retry puts its newer values at the end of the log.
 func (s *Step) checkResentOrder(p *step.Request, i int, offset int64) error {
 	at, receipts := p.Stamps[i].Place, s.cfg.Receipts
@@ -33,7 +33,7 @@ func (s *Step) checkResentOrder(p *step.Request, i int, offset int64) error {
 		for _, r := range s.resent {
 			receipts.Acknowledge(r.place, r.records, r.offset)
 		}
-		return step.ErrCopyRefused
+		return step.ErrClientMustResend
 	}
 	if s.sent.ReadOnce(p.Frame) != nil {
 		return nil

@@ -100,7 +100,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	r.waits = false
 	for err == nil && b.Disposition == step.Untracked {
-		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Gone.Load(), Sure: r.confirmed, Tail: &r.tail}
+		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Disconnected.Load(), Sure: r.confirmed, Tail: &r.tail}
 		v, changed := receipts.Submit(question)
 		switch v.Kind {
 		case stamp.New:

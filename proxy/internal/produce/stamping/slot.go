@@ -81,14 +81,14 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 	return failure
 }
 
-// search reads from the log what the slot of copy c holds. The copy is in the topic of batch i. It has an
-// offset only if a broker has answered it. Then no write is in flight, and the search need not wait for one.
+// search reads from the log what the slot of copy c holds. The copy is in the topic of batch i.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
 	s.confirmedTopic = -1 // the search takes a while, so the topic must be confirmed again
 	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
 		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}
+		// from is known only after a broker's response. Then no write is in flight, so don't wait for one.
 		if from >= 0 {
 			search.Reach = resolver.Written
 		}

@@ -139,7 +139,7 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 		return false
 	}
 	for i := range p.Stamps {
-		if p.Stamps[i].IsCheckedForRetries() && s.cfg.Receipts.MayHaveRetries(p.Stamps[i].Place) {
+		if p.Stamps[i].IsStampable() && s.cfg.Receipts.MayHaveRetries(p.Stamps[i].Place) {
 			return true
 		}
 	}
@@ -177,7 +177,7 @@ func (s *Step) Stamp(p *step.Request) error {
 			return s.failRetriably(p, err)
 		}
 	}
-	if s.client.Gone.Load() { // stamping may have taken a while, so the client's retry may have come meanwhile
+	if s.client.Disconnected.Load() { // stamping may have taken a while, so the client's retry may have come meanwhile
 		return s.checkNotOvertaken(p)
 	}
 	return nil
@@ -186,7 +186,7 @@ func (s *Step) Stamp(p *step.Request) error {
 // hasUnstamped reports whether a batch of p waits for its stamp.
 func (s *Step) hasUnstamped(p *step.Request) bool {
 	for i := range p.Stamps {
-		if p.Stamps[i].IsCheckedForRetries() && p.Batches[i].Disposition == step.Untracked {
+		if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
 			return true
 		}
 	}
@@ -201,7 +201,7 @@ func (s *Step) hasRetries(p *step.Request) bool {
 // leaveUnstamped leaves the undecided batches of p without a stamp.
 func (s *Step) leaveUnstamped(p *step.Request) {
 	for i := range p.Stamps {
-		if p.Stamps[i].IsCheckedForRetries() && p.Batches[i].Disposition == step.Untracked {
+		if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
 			p.Stamps[i] = step.Stamp{}
 			s.ReplaceValues(i)
 		}
@@ -236,7 +236,7 @@ func (s *Step) failRetriably(p *step.Request, err error) error {
 	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
 	for i := range p.Stamps {
 		disposition := p.Batches[i].Disposition
-		if p.Stamps[i].IsCheckedForRetries() && (disposition == step.Untracked || disposition == step.Stamped) {
+		if p.Stamps[i].IsStampable() && (disposition == step.Untracked || disposition == step.Stamped) {
 			s.unstamp(&p.Stamps[i])
 			p.Batches[i].RespondLocally(step.Failure(code))
 		}
@@ -294,7 +294,7 @@ func (s *Step) Undo(p *step.Request) {
 
 // Queueing is called just before p goes upstream. The caller holds the connection's lock.
 func (s *Step) Queueing(p *step.Request) error {
-	if s.client.Ended.Load() {
+	if s.client.MissesRecorded.Load() {
 		newest, _ := s.registerWrite(p)
 		if !newest { // the client's retry has come since the last check
 			return ErrOvertaken

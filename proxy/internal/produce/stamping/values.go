@@ -33,7 +33,7 @@ func (s *Step) ReplaceValues(i int) {
 func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 	timer := time.NewTimer(s.cfg.GiveUp)
 	defer timer.Stop()
-	for !s.client.Gone.Load() {
+	for !s.client.Disconnected.Load() {
 		changed := s.cfg.Receipts.PendingChange(at)
 		if changed == nil {
 			break
@@ -49,7 +49,7 @@ func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 // success for the new values. Usually no copy is open, and then it returns at once.
 func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 	st := &p.Stamps[i]
-	if s.client.Gone.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
+	if s.client.Disconnected.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return
 	}
 	sent := st.Records

@@ -28,7 +28,7 @@ func (s *Step) Unregister() {
 
 // noteOpened is called for each new open copy of this connection. The caller holds the connection's lock.
 func (s *Step) noteOpened(c *stamp.Copy) {
-	if !s.client.Ended.Load() {
+	if !s.client.MissesRecorded.Load() {
 		return
 	}
 	if s.openedByDisconnect == nil {
@@ -62,7 +62,7 @@ func (s *Step) checkNotOvertaken(p *step.Request) error {
 		}
 		s.cancelRecoveryElsewhere(p)
 	}
-	if !newest && s.client.Gone.Load() {
+	if !newest && s.client.Disconnected.Load() {
 		return ErrOvertaken
 	}
 	return nil

@@ -22,7 +22,7 @@ type Batch struct {
 	NotLeader        bool  // DescribeProducers has shown that the broker does not lead the partition
 	Messages         int32 // the number of records in the client's batch
 	LeftOut          int32 // how many of them are retries that are answered from receipts
-	Unsure           int32 // how many of those retries may have been the first attempt to be stored
+	Unsure           int32 // how many of those went into an old slot that may have been empty; they may be no duplicates
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
@@ -79,8 +79,9 @@ type Stamp struct {
 	Keyed       *keyed.Batch // set if the disposition is Keyed
 }
 
-// IsCheckedForRetries reports whether the batch has been compared with its client's open copies.
-func (st *Stamp) IsCheckedForRetries() bool { return st.Place.Client != "" }
+// IsStampable reports whether the stamping step has found that the batch can get a stamp, and has set its Place.
+// Only such a batch is compared with its client's open copies.
+func (st *Stamp) IsStampable() bool { return st.Place.Client != "" }
 
 // WriteStamp writes the slot into the header of b, a batch of count records.
 func (st *Stamp) WriteStamp(b []byte, count int32) {

@@ -88,9 +88,10 @@ type Client struct {
 	Round atomic.Uint64
 
 	SASLPassthrough atomic.Bool // the client has logged in to the broker itself
-	Gone            atomic.Bool // it has closed its connection
-	// Ended is set once the responses that the client has missed are recorded. It is changed under Conn's lock.
-	Ended atomic.Bool
+	Disconnected    atomic.Bool // it has closed its connection
+	// MissesRecorded is set after Disconnected, once the responses that the client has missed are recorded. It is
+	// changed under Conn's lock.
+	MissesRecorded atomic.Bool
 	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
 	// have been sent twice.
 	Uplinks atomic.Uint32

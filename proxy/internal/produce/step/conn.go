@@ -58,12 +58,12 @@ type ProtocolError struct{ Fault string }
 
 func (e *ProtocolError) Error() string { return e.Fault }
 
-// ErrCopyRefused ends a connection without a response, so that the client sends again. That is needed if
+// ErrClientMustResend ends a connection without a response, so that the client sends again. That is needed if
 //   - the broker refuses a batch of which an earlier copy may be stored,
 //   - the broker may have refused an earlier copy in a response that was lost,
 //   - the broker may have forgotten an earlier copy, or
 //   - dead letters can't be written after the broker's success.
-var ErrCopyRefused = errors.New("the broker refused a batch that may be stored")
+var ErrClientMustResend = errors.New("the broker refused a batch that may be stored")
 
 // OnOwnStack runs f in a new goroutine, and waits for it. It is for rare work that needs a deep
 // stack, which an idle connection would keep.

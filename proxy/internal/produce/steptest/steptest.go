@@ -136,8 +136,8 @@ func (c *Conn) StopReading()                   { c.Stopped = true }
 func (c *Conn) StopWhenCaughtUp()              { c.Stopped = true }
 
 func (c *Conn) End() {
-	c.Client.Gone.Store(true)
-	c.Client.Ended.Store(true)
+	c.Client.Disconnected.Store(true)
+	c.Client.MissesRecorded.Store(true)
 }
 
 func (c *Conn) Queued(i int) *step.Request {

@@ -66,7 +66,7 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err error) {
 	b := &p.Batches[i]
 	from, mayBeStored := s.cfg.Windows.MayBeStored(&b.Tracked)
-	if !mayBeStored || s.client.SASLPassthrough.Load() || s.client.Gone.Load() || s.sent.ReadOnce(p.Frame) != nil {
+	if !mayBeStored || s.client.SASLPassthrough.Load() || s.client.Disconnected.Load() || s.sent.ReadOnce(p.Frame) != nil {
 		return 0, false, nil
 	}
 	s.conn.FlushResponses()
@@ -85,7 +85,7 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 	if upstream.IsTemporary(err) {
 		s.client.Log().Info("can't tell yet whether a batch that Kafka calls out of order is stored; the client has to send again",
 			zap.String("topic", topic), zap.Int32("partition", part.Index), zap.Error(err))
-		return 0, false, step.ErrCopyRefused
+		return 0, false, step.ErrClientMustResend
 	}
 	if err != nil && s.client.Ctx.Err() == nil && s.cfg.loggedUnreadable.For(b.Tracked.ProducerID) {
 		s.client.Log().Warn("can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",
