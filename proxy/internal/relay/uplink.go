@@ -68,7 +68,9 @@ func (u *uplink) flush() {
 	u.renewal.unwritten = 0
 	u.s.mu.Unlock()
 	if _, err := u.writer.Write(u.conn, segments); err != nil {
-		u.wasReset.Store(peer.IsReset(err))
+		if peer.IsReset(err) { // later writes fail with another error, and must not clear it
+			u.wasReset.Store(true)
+		}
 		u.conn.Close()
 	}
 }
