@@ -166,6 +166,30 @@ func TestKeysOfARecreatedTopic(t *testing.T) {
 	}
 }
 
+// A topic is deleted and created again while ids are pending in it. However the records are sent again,
+// the new topic holds each acknowledged record once.
+func TestPendingKeysOfARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	for name, retry := range map[string]Batch{
+		"whole":                Plain(0, "abc", Recent),
+		"a part":               Plain(0, "b", Recent),
+		"with new ones":        Plain(0, "xaby", Recent),
+		"to another partition": Plain(1, "abc", Recent),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
+			c := r.Dial(t)
+			l.Once()
+			Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "abc", Recent))), []Answer{{0, 7, -1}})
+			r.RemakeTopic(t)
+			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, retry))[0].Code, 0)
+			ends := r.Direct(t).Ends(2)
+			Expect(t, "records in the new topic", ends[0]+ends[1], int64(len(retry.Values)))
+		})
+	}
+}
+
 // On a compacted topic, an older value may be meant to replace a newer one. So record keys are
 // not used there.
 func TestRecordKeysOfACompactedTopic(t *testing.T) {

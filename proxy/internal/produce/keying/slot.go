@@ -63,9 +63,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		return nil, err
 	}
 	// These records may take another connection. They must not overtake the client's earlier batches.
-	err = s.awaitKeyed(func(earlier *keyed.Batch) bool {
-		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == v.Claim.Slot.Partition
-	})
+	err = s.awaitEarlierInSlotPartition(kb)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +118,14 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		kb.SlotUnreadable = true
 	}
 	return nil, nil
+}
+
+// awaitEarlierInSlotPartition waits until the connection has no batch with ids in flight in the partition of a
+// batch's verdict.
+func (s *Step) awaitEarlierInSlotPartition(kb *keyed.Batch) error {
+	return s.awaitKeyed(func(earlier *keyed.Batch) bool {
+		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == kb.Verdict.Claim.Slot.Partition
+	})
 }
 
 // askHasLostLeadership finds out whether the connection's broker no longer leads a batch's partition. The client

@@ -117,6 +117,22 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			return s.finishLastTurn(p, kb, writtenCount)
 		}
 
+		// The next turn would verify the topic. Do it before the write: if the topic was created again, the records
+		// would go into the new topic now, and once more as new records.
+		if !isVerified {
+			isVerified, err = s.verifyBeforeFill(kb)
+			if err != nil {
+				return nil, err
+			}
+			if !isVerified {
+				kb, err = s.reopenBatch(p, kb)
+				if kb == nil || err != nil {
+					return nil, err
+				}
+				continue
+			}
+		}
+
 		// In an earlier turn, fill the verdict's slot with a separate request.
 		if wouldOvertakeRecordWithoutID(kb) { // a duplicate is better than a wrong last value
 			abandoned := s.store.Abandon(kb)
@@ -165,6 +181,20 @@ func (s *Step) verifyTopic(kb *keyed.Batch) (isSame bool, err error) {
 		s.verifiedTopics = append(s.verifiedTopics, kb.Topic)
 	}
 	return s.client.Topics.ID([]byte(kb.Topic), [16]byte{}) == kb.TopicID, nil
+}
+
+// verifyBeforeFill is verifyTopic for a batch that has its verdict. It asks when nothing else delays the write.
+// Unless the topic is the same, it cancels the verdict.
+func (s *Step) verifyBeforeFill(kb *keyed.Batch) (isSame bool, err error) {
+	s.conn.Flush()
+	err = s.awaitEarlierInSlotPartition(kb)
+	if err == nil {
+		isSame, err = s.verifyTopic(kb)
+	}
+	if !isSame {
+		s.store.Withdraw(kb)
+	}
+	return isSame, err
 }
 
 // reopenBatch reads a batch again after its topic was created again. It returns nil if the batch needs no slot now.
