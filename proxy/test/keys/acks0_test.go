@@ -190,7 +190,8 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if r.Broker.KeepControl(); len(r.Notices()) == 0 {
+		r.Broker.KeepControl()
+		if r.Logs.FilterMessageSnippet("sends faster").Len() == 0 {
 			time.Sleep(coalesce.LagNoticeAfter / 20) // the broker is far away
 		}
 		return nil, nil, false

@@ -171,6 +171,29 @@ func TestUnheardRecordsCountOnce(t *testing.T) {
 	)
 }
 
+// A rule protects a client with acks=0 less than others, so its row points to a notice.
+func TestRowOfAcks0UnderARule(t *testing.T) {
+	t.Parallel()
+	r := newPage(t, withRules(byJSON))
+	req := raw.Request(batchOf(0, `{"id":1}`))
+	req.Acks = 0
+	if _, err := r.dial("hasty").Send(req); err != nil {
+		t.Fatal(err)
+	}
+	r.eventually("the batch is stored", func() bool {
+		all := r.state("").Producers
+		return len(all) == 1 && all[0].Stored == 1
+	})
+	r.produce(r.dial("patient"), batchOf(0, `{"id":2}`))
+	s := r.state("sort=client")
+	if len(s.Producers) != 2 || !strings.Contains(s.Producers[0].Notice, "acks=0") || s.Producers[1].Notice != "" {
+		t.Errorf("the page has %+v", s.Producers)
+	}
+	if len(s.Notices) != 1 || !strings.Contains(s.Notices[0].Remedy, "acks=all") {
+		t.Errorf("the notices are %+v", s.Notices)
+	}
+}
+
 // The slot of a record is in another partition than its retry, so the retry is written in turns.
 func TestRecordsWrittenInTurnsCountOnce(t *testing.T) {
 	t.Parallel()

@@ -27,6 +27,11 @@ var acks0Unchecked = notices.Notice{
 	Remedy: "set acks=all in the client",
 }
 
+var acks0IsWeaker = notices.Notice{
+	What:   "a rule protects a client with acks=0 only in part: its messages can be lost if a broker goes down, and their ids are sometimes not checked",
+	Remedy: "set acks=all in the client; in kafka-go, whose default is acks=0, RequiredAcks: kafka.RequireAll",
+}
+
 // acks0Writer writes the requests with acks=0 of one connection.
 type acks0Writer struct {
 	cfg          *Config

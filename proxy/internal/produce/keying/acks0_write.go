@@ -44,7 +44,10 @@ func (w *acks0Writer) attempt(p *step.Request, batches []*acks0Batch) error {
 		switch p.Batches[i].Disposition {
 		case step.Untracked:
 			batches[i].Next = acks0.Forward
+		case step.Keyed:
+			w.report.noticeRule(&w.view.Partitions[i], acks0IsWeaker)
 		case step.Local:
+			w.report.noticeRule(&w.view.Partitions[i], acks0IsWeaker)
 			w.handleLocalResponse(p, i)
 		}
 	}
