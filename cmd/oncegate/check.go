@@ -198,10 +198,11 @@ func machineOf(cfg *config.Config) check.Machine {
 // without a cluster.
 func planOf(cfg *config.Config, report *check.Report) check.Plan {
 	plan := check.Plan{
-		Stamp:    bool(cfg.Stamp),
-		Window:   cfg.IdempotencyWindow,
-		OwnUsers: cfg.ListenSASLFile != "",
-		Rebuild:  bool(cfg.IdempotencyRebuild),
+		Stamp:     bool(cfg.Stamp),
+		RaiseAcks: bool(cfg.RaiseAcks),
+		Window:    cfg.IdempotencyWindow,
+		OwnUsers:  cfg.ListenSASLFile != "",
+		Rebuild:   bool(cfg.IdempotencyRebuild),
 	}
 	plan.Room = check.Room{Bytes: int64(cfg.IdempotencyBytes), Shared: cfg.IdempotencyStore.Addresses != nil}
 	for _, r := range cfg.IdempotencyKeys {

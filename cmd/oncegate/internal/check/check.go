@@ -23,10 +23,11 @@ import (
 
 // Plan says what Oncegate is configured to do.
 type Plan struct {
-	Stamp  bool          // protect producers without idempotence
-	Rules  []Rule        // the first one that matches a topic applies
-	Window time.Duration // how long Oncegate remembers ids
-	Room   Room
+	Stamp     bool          // protect producers without idempotence
+	RaiseAcks bool          // turn their acks=1 into acks=all
+	Rules     []Rule        // the first one that matches a topic applies
+	Window    time.Duration // how long Oncegate remembers ids
+	Room      Room
 
 	Registry *identity.Registry // nil if the settings name none
 	OwnUsers bool               // clients log in to Oncegate

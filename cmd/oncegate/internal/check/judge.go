@@ -82,7 +82,8 @@ func promises(cluster Cluster, stamp, enforces, emulates bool) []Producer {
 		rarely = ", with rare exceptions"
 	}
 	with := Producer{"with_idempotence", "once", "the library's retries are stored once" + rarely + "; what your program sends again needs a rule"}
-	without := Producer{"without_idempotence", "retry_once", "a retry is stored once if it is unchanged and goes to the same partition (docs/guarantees.md has the exceptions)"}
+	without := Producer{"without_idempotence", "retry_once", "a retry is stored once if it is unchanged and goes to the same partition, " +
+		"but not if your program or library sends it after its own timeout, while the first answer can still arrive (docs/guarantees.md has the exceptions)"}
 	transactional := Producer{"transactions", "kafka", "what Kafka itself promises"}
 	acks0 := Producer{"acks_0", "kafka", "no protection: set acks=all in the client (kafka-go's default is 0)"}
 	if enforces {

@@ -53,7 +53,7 @@ func TestEstimateOfTheWindow(t *testing.T) {
 	estimate := func(name string, room Room, leader string) (*Estimate, string) {
 		rule := Rule{Topics: name, Has: func(topic string) bool { return topic == name }, Enforce: true}
 		c := &checker{Report: New(), plan: Plan{Window: window, Rules: []Rule{rule}}, dialer: upstream.NewDialer(upstream.Config{DialTimeout: time.Minute, Log: zap.NewNop()})}
-		e := c.checkRoom(t.Context(), []topic{{name: name, partitions: []partition{{0, leader}, {1, leader}}}}, room)[0]
+		e := c.checkRoom(t.Context(), []topic{{name: name, partitions: []partition{{index: 0, leader: leader}, {index: 1, leader: leader}}}}, room)[0]
 		return e, fmt.Sprint(c.Warnings)
 	}
 	leader, half := k.ListenAddrs()[0], Room{Bytes: 7200 * 40}

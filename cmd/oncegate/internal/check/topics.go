@@ -28,12 +28,15 @@ type topic struct {
 }
 
 type partition struct {
-	index  int32
-	leader string // its address; empty if there is none
+	index    int32
+	leader   string // its address; empty if there is none
+	replicas int
+	inSync   int // how many of the replicas are in sync
 }
 
 const (
 	retention, policy            = "retention.ms", "cleanup.policy"
+	minInSync                    = "min.insync.replicas"
 	read, write, describeConfigs = kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs
 )
 
@@ -70,6 +73,7 @@ func (c *checker) checkTopics(ctx context.Context, from *visit) {
 		}
 		c.checkRights(all)
 		c.checkCompaction(all)
+		c.checkReplicas(all, from.limitsMinInSync())
 	}
 }
 
@@ -96,7 +100,8 @@ func (c *checker) listTopics(ctx context.Context, from *visit) (all []topic, err
 				rights:  t.AuthorizedOperations,
 			})
 			for _, p := range t.Partitions {
-				all[len(all)-1].partitions = append(all[len(all)-1].partitions, partition{p.Partition, addrs[p.Leader]})
+				found := partition{index: p.Partition, leader: addrs[p.Leader], replicas: len(p.Replicas), inSync: len(p.ISR)}
+				all[len(all)-1].partitions = append(all[len(all)-1].partitions, found)
 			}
 		}
 	}
@@ -118,7 +123,7 @@ func (c *checker) describeTopicConfigs(ctx context.Context, conn net.Conn, all [
 	for i := range all {
 		names[i] = all[i].name
 	}
-	resp, err := c.dialer.Ask(ctx, conn, upstream.AboutSettings(names, retention, policy))
+	resp, err := c.dialer.Ask(ctx, conn, upstream.AboutSettings(names, retention, policy, minInSync))
 	if err != nil {
 		return err
 	}

@@ -128,6 +128,16 @@ func (v *visit) hasTopicIDs() bool {
 	return maxVersion >= metadataWithTopicIDs
 }
 
+// produceOfKafka37 is the newest Produce version of Kafka 3.7.
+const produceOfKafka37 = 10
+
+// limitsMinInSync reports whether the broker never asks for more in-sync replicas than a partition
+// has replicas, whatever min.insync.replicas says. Kafka does so from 3.7 on.
+func (v *visit) limitsMinInSync() bool {
+	maxVersion, _ := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce))
+	return maxVersion >= produceOfKafka37
+}
+
 // name returns the address as the report shows it.
 func (v *visit) name() string {
 	if v.broker == nil {
