@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/redis"
 )
 
 // A record whose key is stored is left out, whoever sends it, to whatever partition. The others
@@ -170,23 +171,28 @@ func TestKeysOfARecreatedTopic(t *testing.T) {
 // the new topic holds each acknowledged record once.
 func TestPendingKeysOfARecreatedTopic(t *testing.T) {
 	t.Parallel()
-	for name, retry := range map[string]Batch{
-		"whole":                Plain(0, "abc", Recent),
-		"a part":               Plain(0, "b", Recent),
-		"with new ones":        Plain(0, "xaby", Recent),
-		"to another partition": Plain(1, "abc", Recent),
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
-			c := r.Dial(t)
-			l.Once()
-			Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "abc", Recent))), []Answer{{0, 7, -1}})
-			r.RemakeTopic(t)
-			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, retry))[0].Code, 0)
-			ends := r.Direct(t).Ends(2)
-			Expect(t, "records in the new topic", ends[0]+ends[1], int64(len(retry.Values)))
-		})
+	for where, store := range map[string]func(*proxy.Config){"in memory": ByHeader, "shared": Sharing(t, redis.Start(t))} {
+		for name, retry := range map[string]struct {
+			partition int32
+			letters   string
+		}{
+			"whole":                {0, "abc"},
+			"a part":               {0, "b"},
+			"with new ones":        {0, "xaby"},
+			"to another partition": {1, "abc"},
+		} {
+			t.Run(where+", "+name, func(t *testing.T) {
+				t.Parallel()
+				r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, store)
+				c := r.Dial(t)
+				l.Once()
+				Expect(t, "first", c.Produce(ProduceRequest(9, 1, Lettered(0, "abc"))), []Answer{{0, 7, -1}})
+				r.RemakeTopic(t)
+				Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Lettered(retry.partition, retry.letters)))[0].Code, 0)
+				ends := r.Direct(t).Ends(2)
+				Expect(t, "records in the new topic", ends[0]+ends[1], int64(len(retry.letters)))
+			})
+		}
 	}
 }
 
