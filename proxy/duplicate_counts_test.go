@@ -2,7 +2,6 @@ package proxy_test
 
 import (
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -238,7 +237,7 @@ func TestEqualMessagesAreNoException(t *testing.T) {
 // A client that sends equal messages anyway, such as heartbeats, is not taken for one that retries elsewhere.
 func TestHeartbeatsAreNoException(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ before, open string }{"sent before": {"aa", "a"}, "open together": {"", "aa"}} {
+	for name, c := range map[string]struct{ before, open string }{"sent before": {"aa", "a"}, "open together": {"", "aa"}, "among recurring values": {"", "abbccddee"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := NewRig(t)
@@ -246,7 +245,7 @@ func TestHeartbeatsAreNoException(t *testing.T) {
 			for _, beat := range c.before {
 				write(client, Plain(2, string(beat), 7))
 			}
-			r.HangUp(t, client, Plain(0, c.open+strings.Repeat("x", 1000), 7)) // too large for a sample
+			r.HangUp(t, client, Plain(0, c.open, 7))
 			write(r.Dial(t), Plain(1, "a", 7))
 			Expect(t, "counted", counted(r), map[string]uint64{})
 			Expect(t, "notices", r.Notices(), []proxy.Notice{})

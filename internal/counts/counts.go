@@ -23,6 +23,7 @@ type Messages struct {
 
 	DeadLetters Letters
 	Unlisted    Unlisted
+	Abandoned   Abandoned
 }
 
 // Letters counts the messages for dead-letter topics.

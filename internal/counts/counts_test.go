@@ -1,8 +1,10 @@
 package counts
 
 import (
+	"slices"
 	"strconv"
 	"testing"
+	"time"
 )
 
 func TestStoppedCountsOnlyWhatKafkaWouldHaveStoredTwice(t *testing.T) {
@@ -19,7 +21,7 @@ func TestStoppedCountsOnlyWhatKafkaWouldHaveStoredTwice(t *testing.T) {
 }
 
 func TestWhichExceptionsAreDuplicates(t *testing.T) {
-	duplicates := map[string]bool{"other_partition": true, "other_client": true, "too_late": true, "newer_value": true, "unreadable": true}
+	duplicates := map[string]bool{"other_partition": true, "other_client": true, "too_late": true, "newer_value": true, "stopped_waiting": true, "unreadable": true}
 	for e, words := range Exceptions {
 		if got := Exception(e).IsDuplicate(); got != duplicates[words.Name] {
 			t.Errorf("%s: IsDuplicate is %v", words.Name, got)
@@ -47,5 +49,18 @@ func TestUnlistedForgetsNobodyAndIncludesFewOthers(t *testing.T) {
 	}
 	if others > clients/30 { // about 10 are usual
 		t.Errorf("it includes %d concerns that were not added", others)
+	}
+}
+
+func TestAbandonedMessagesAreTakenOnceAndExpire(t *testing.T) {
+	var a Abandoned
+	now := time.Now()
+	a.Add("shop", 3, now)
+	a.Add("shop", 2, now)
+	got := []uint64{a.Take("other", 9, now), a.Take("shop", 4, now), a.Take("shop", 4, now), a.Take("shop", 4, now)}
+	a.Add("shop", 2, now)
+	got = append(got, a.Take("shop", 1, now.Add(abandonedFor+1)))
+	if want := []uint64{0, 4, 1, 0, 0}; !slices.Equal(got, want) {
+		t.Errorf("taken: %v, want %v", got, want)
 	}
 }

@@ -9,6 +9,7 @@ const (
 	OtherClient
 	TooLate
 	NewerValue
+	StoppedWaiting
 	Unreadable
 	Deleted
 	TooFewReplicas
@@ -51,6 +52,11 @@ var Exceptions = [...]Words{
 		What:   "a client sent an unacknowledged message again after a newer value of its record key; it is stored twice, so that the last value sent is the last in Kafka",
 		Remedy: "after an error, send the failed values again in their order, before any new one",
 		Mild:   true,
+	},
+	StoppedWaiting: {
+		Name:   "stopped_waiting",
+		What:   "a client sent an equal message while it was still waiting for the acknowledgement of the first; such a retry is stored twice",
+		Remedy: "use the library's timeout instead of your own; in kafkajs, set enforceRequestTimeout: false; or give the messages ids and set a rule",
 	},
 	Unreadable: {
 		Name:   "unreadable",

@@ -1,6 +1,6 @@
 // Package retries detects the retries that Oncegate can't leave out: they go to another partition, come from
-// another client, or come after their receipt has ended. They must be stored, but the user should know. No
-// decision depends on this package.
+// another client, come after their receipt has ended, or come before their first attempt is answered. They must be
+// stored, but the user should know. No decision depends on this package.
 package retries
 
 import (
@@ -24,15 +24,15 @@ const (
 // Watch remembers the records for which a client got no success. If a topic has several equal ones, it
 // remembers only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
-	busy     atomic.Bool // records is not empty
-	repeated repeatFilter
+	busy atomic.Bool // records is not empty
 
-	mu      sync.Mutex
-	copies  map[*stamp.Copy]bool // true if the log could not be read for the copy
-	records map[content]record
-	writers map[writer]writerCounts
-	ended   []content // the records whose receipts have ended, oldest first
-	expired int64     // copies that were opened before this time are too old
+	mu       sync.Mutex
+	repeated repeatFilter
+	copies   map[*stamp.Copy]bool // true if the log could not be read for the copy
+	records  map[content]record
+	writers  map[writer]writerCounts
+	ended    []content // the records whose receipts have ended, oldest first
+	expired  int64     // copies that were opened before this time are too old
 }
 
 // content identifies equal records in one topic.
@@ -113,7 +113,13 @@ func (w *Watch) open(c *stamp.Copy) {
 			continue
 		}
 		at := content{c.Place.Topic, r.Sum}
-		if w.records[at].copy != nil { // two equal records are open, so the client repeats this one on purpose
+		// If two equal records are open, the client repeats this one on purpose. In the same partition that is
+		// sure, since a retry would have been skipped.
+		switch first := w.records[at]; {
+		case first.copy == nil:
+		case first.place == c.Place:
+			w.repeated.seeAgain(at)
+		default:
 			w.repeated.add(at)
 		}
 		w.put(at, record{place: c.Place, time: r.Time, copy: c})

@@ -1,6 +1,7 @@
 package retries
 
 import (
+	"math/rand/v2"
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
@@ -58,5 +59,39 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	w.Sweep(1, 1001+endedTTL)
 	if !empty(w) {
 		t.Errorf("%d old records are kept", len(w.records))
+	}
+}
+
+// Sensor readings recur, also those that no sample has met twice. Payments don't, even beside a heartbeat.
+func TestTopicWhoseValuesRecur(t *testing.T) {
+	const readings, payments, heartbeat = 1, 2, 1 << 40
+	w := new(Watch)
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range uint64(400) {
+		w.Sample(readings, []stamp.Record{{Sum: random.Uint64N(2000)}})
+		w.Sample(payments, []stamp.Record{{Sum: heartbeat}, {Sum: 2048 + 4*i}})
+	}
+	if !w.repeated.has(content{readings, 2001}) {
+		t.Error("an equal reading would count as a retry")
+	}
+	if !w.repeated.has(content{payments, heartbeat}) || w.repeated.has(content{payments, 2052}) {
+		t.Error("heartbeats and payments are not told apart")
+	}
+}
+
+func TestComparingOfLateMessagesEnds(t *testing.T) {
+	var l Late
+	if l.NoteResponse(0, LateAfter-1) {
+		t.Error("a prompt response is compared")
+	}
+	if !l.NoteResponse(LateAfter, LateAfter) || !l.NoteResponse(2*LateAfter-1, 0) {
+		t.Error("a late response, or the one after it, is not compared")
+	}
+	new(Watch).FindImpatient(&l, 1, make([]stamp.Record, 2*maxLate))
+	if l.NoteResponse(2*LateAfter, LateAfter) {
+		t.Errorf("more than %d messages are compared", maxLate)
+	}
+	if l.NoteResponse(3*LateAfter, 0) || l.timestamps != nil || !l.NoteResponse(4*LateAfter, LateAfter) {
+		t.Error("prompt responses don't end the comparing, or it does not begin again")
 	}
 }

@@ -1,7 +1,11 @@
 package produce
 
 import (
+	"slices"
+	"time"
+
 	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
@@ -66,7 +70,7 @@ func (s *Pipeline) showOnStatusPage(at topics.Partition, hasIDs bool) {
 // countLeftOut counts the retries that were answered from receipts.
 func (s *Pipeline) countLeftOut(b *step.Batch) {
 	if b.LeftOut > 0 {
-		s.client.Counts().Retried.Add(uint64(b.LeftOut - b.Unsure))
+		s.client.CountStopped(&s.client.Counts().Retried, uint64(b.LeftOut-b.Unsure))
 		s.client.Counts().Unsure.Add(uint64(b.Unsure))
 	}
 }
@@ -78,16 +82,41 @@ func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, resp *wir
 	}
 	h, all := &s.sent.Partitions[i].Batch, s.client.Counts()
 	success := step.Success{Version: p.Version, Code: resp.ErrorCode, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
-	count := &all.ByID
+	messages := uint64(max(0, h.RecordCount))
 	switch {
 	case !sent.stamped, sent.idempotent && p.Resent:
-		count = &all.Idempotent
+		all.Idempotent.Add(messages)
 	case sent.idempotent, !s.client.HadBatch(sent.to, success, h.MaxTimestamp):
-		count = &all.Unsure
+		all.Unsure.Add(messages)
 	case p.Batches[i].Retry:
-		count = &all.Retried
+		s.client.CountStopped(&all.Retried, messages)
 	case p.Resent:
-		count = &all.SentAgain
+		s.client.CountStopped(&all.SentAgain, messages)
+	default:
+		s.client.CountStopped(&all.ByID, messages)
 	}
-	count.Add(uint64(max(0, h.RecordCount)))
+}
+
+// countAbandoned is called before a response is settled. If the client has given up on a hanging broker, it counts
+// the messages that the response shows to be stored. The first such request does not count.
+func (s *Pipeline) countAbandoned(p *step.Request, r *wire.ProduceResponse) {
+	if !s.client.Disconnected.Load() {
+		return
+	}
+	if !s.client.GaveUp.Load() {
+		waited := time.Duration(s.cfg.Clock.Now() - p.Since)
+		s.client.GaveUp.Store(waited >= retries.LateAfter)
+		return
+	}
+	isStored := func(resp wire.ProduceResponsePartition) bool { return resp.ErrorCode == wire.None }
+	if !slices.ContainsFunc(r.Partitions, isStored) {
+		return
+	}
+	var messages uint64
+	for i := range p.Batches {
+		if b := &p.Batches[i]; b.Disposition != step.Local {
+			messages += uint64(max(0, b.Messages))
+		}
+	}
+	s.client.Counts().Abandoned.Add(s.client.Digest(), messages, time.Now())
 }

@@ -38,6 +38,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	if !p.Resent {
 		s.stamping.ForgetResent()
 	}
+	s.countAbandoned(p, r)
 	byNumber := false // the batches can be found by their partition numbers alone
 	if sameSingleTopic(p, r) {
 		byNumber = s.index.note(p.Batches)

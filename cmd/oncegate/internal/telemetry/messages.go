@@ -18,7 +18,7 @@ var messageMetrics = []metric{
 	},
 	{
 		name: "harmless_retries_total", kind: counter, labels: []string{"why"},
-		help: "Other messages that were sent twice and stored once. idempotent: Kafka alone would have stored them once, too; unsure: their first attempt was probably not stored.",
+		help: "Other messages that were sent twice and stored once. idempotent: Kafka alone would have stored them once, too; unsure: Kafka alone might not have stored their first attempt.",
 		values: func(r *reading, emit emitFunc) {
 			emit(float64(r.messages.Idempotent), "idempotent")
 			emit(float64(r.messages.Unsure), "unsure")

@@ -177,7 +177,7 @@ func (rep *reporter) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
 	if repeats > 0 {
 		rep.client.Counts().Idempotent.Add(retried)
 		rep.client.Counts().Conflicts.Add(conflicts)
-		rep.client.Counts().ByID.Add(repeats - retried - conflicts)
+		rep.client.CountStopped(&rep.client.Counts().ByID, repeats-retried-conflicts)
 	}
 }
 
@@ -188,7 +188,7 @@ func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64) {
 	switch {
 	case kb.Verdict.Claim.Slot == kb.NewSlot:
 	case rep.foundFull && kb.Producer.ID < 0:
-		rep.client.Counts().ByID.Add(records)
+		rep.client.CountStopped(&rep.client.Counts().ByID, records)
 	default:
 		rep.client.Counts().Unsure.Add(records)
 	}

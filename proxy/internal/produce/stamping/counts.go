@@ -2,6 +2,7 @@ package stamping
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,34 +19,58 @@ import (
 const maxComparedRounds = 16
 
 // noticeRetries tells the user if batch i is stored as new, but looks like a retry. Usually no copy is open.
-// Then it only reads a flag, and sometimes takes a sample.
+// Then it only reads a flag.
 func (s *Step) noticeRetries(st *step.Stamp, i int) {
+	if s.client.Disconnected.Load() { // the client sent this batch before it knew of a failure, so this is no retry
+		return
+	}
 	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
 	isNew := s.client.Round.Load() <= maxComparedRounds
-	// If the client has disconnected, it sent this batch before it knew of a failure. So this is no retry.
-	compares := false
-	if !s.client.Disconnected.Load() {
-		compares = watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
-	}
-	samples := s.sampler.Takes(part.End-part.Start, s.cfg.Clock.Seconds())
-	if !compares && !samples {
+	mustCompare := watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
+	if !mustCompare {
 		return
 	}
 	digests := st.Records
 	if digests == nil {
 		digests, _ = s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
 	}
-	if samples {
-		defer watch.Sample(st.Place, digests)
-	}
-	if !compares {
-		return
-	}
 	for e, n := range watch.Find(st.Place, digests, isNew) {
 		if n > 0 {
 			s.client.CountException(counts.Exception(e), part.Topic, part.TopicID, int32(n))
 		}
 	}
+}
+
+// watchAcknowledged looks at batch i, which is about to be acknowledged. If acknowledgements are late, it tells the
+// user of messages that the client has sent twice meanwhile. Otherwise it sometimes takes a sample.
+func (s *Step) watchAcknowledged(p *step.Request, i int) {
+	if b := &p.Batches[i]; b.Retry || b.LeftOut > 0 || s.client.Disconnected.Load() {
+		return
+	}
+	watch, topic := retries.Of(s.cfg.Receipts), p.Stamps[i].Place.Topic
+	now := time.Duration(s.cfg.Clock.Now())
+	mustCompare := s.late.NoteResponse(now, now-time.Duration(p.Since))
+	if mustCompare {
+		if n := watch.FindImpatient(&s.late, topic, s.digestsOfSent(p, i)); n > 0 {
+			part := &s.sent.Partitions[i]
+			s.client.CountException(counts.StoppedWaiting, part.Topic, part.TopicID, int32(n))
+		}
+		return
+	}
+	isSample := s.sampler.Takes(len(p.Frame)/len(p.Batches), s.cfg.Clock.Seconds()) // the batches' average size
+	if isSample {
+		watch.Sample(topic, s.digestsOfSent(p, i))
+	}
+}
+
+// digestsOfSent returns the digests of the records in batch i of the request that is being settled. It returns nil
+// if the batch can't be read.
+func (s *Step) digestsOfSent(p *step.Request, i int) []stamp.Record {
+	if err := s.sent.ReadOnce(p.Frame); err != nil {
+		return nil
+	}
+	digests, _ := s.cfg.Receipts.Digest(s.sent.RecordsOf(i))
+	return digests
 }
 
 // hadBatch reports whether r shows that a slot was filled before. r is the success for writing some records of

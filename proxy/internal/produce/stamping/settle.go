@@ -25,6 +25,7 @@ func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartitio
 			return err
 		}
 	}
+	s.watchAcknowledged(p, i)
 	s.acknowledge(p, i, m.Offset)
 	s.conn.Lock()
 	defer s.conn.Unlock()

@@ -56,11 +56,14 @@ type Step struct {
 
 	handlesVersion uint64 // topics.Table.Version at the time of the last findPlaces
 
-	sampler            retries.Sampler      // see noticeRetries
 	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
 
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
-	resent   []resentBatch // see checkResentOrder; used by the goroutine that reads the responses
+
+	// Used by the goroutine that reads the responses.
+	resent  []resentBatch // see checkResentOrder
+	late    retries.Late  // see watchAcknowledged
+	sampler retries.Sampler
 }
 
 // Init prepares s for a client.

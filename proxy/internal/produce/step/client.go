@@ -92,6 +92,8 @@ type Client struct {
 	// MissesRecorded is set after Disconnected, once the responses that the client has missed are recorded. It is
 	// changed under Conn's lock.
 	MissesRecorded atomic.Bool
+	// GaveUp is set once a late response has come after the client had disconnected; see counts.Abandoned.
+	GaveUp atomic.Bool
 	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
 	// have been sent twice.
 	Uplinks atomic.Uint32

@@ -1,6 +1,9 @@
 package step
 
 import (
+	"sync/atomic"
+	"time"
+
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
@@ -33,6 +36,20 @@ func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had 
 
 // Counts returns the counters of messages.
 func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
+
+// CountStopped adds duplicates of the client's to a counter of stopped ones. But those count as unsure that
+// Kafka alone may have dropped; see counts.Abandoned.
+func (c *Client) CountStopped(stopped *atomic.Uint64, duplicates uint64) {
+	if duplicates == 0 {
+		return
+	}
+	unsure := duplicates
+	if !c.GaveUp.Load() {
+		unsure = c.Counts().Abandoned.Take(c.Digest(), duplicates, time.Now())
+	}
+	c.Counts().Unsure.Add(unsure)
+	stopped.Add(duplicates - unsure)
+}
 
 // CountException counts the messages that an exception affects. It raises one notice for each client and topic.
 func (c *Client) CountException(e counts.Exception, topic []byte, id [16]byte, messages int32) {
