@@ -75,7 +75,7 @@ Topics are created when you write to them. Each partition keeps its last 4 MB.
 Try a producer of your own (kcat needs -E, or it stops at the first error):
 
   %-16s through Oncegate: lost acknowledgements do no harm
-  %-16s without Oncegate: the same network, and you get duplicates
+  %-16s without Oncegate: lost acknowledgements cause duplicates
 
 Status page: %[3]s   Metrics: %[3]smetrics
 Ctrl-C ends the demo.
