@@ -182,7 +182,7 @@ function plot(svg, values, name, text) {
 function harmless(m) {
   const parts = [
     m.idempotent && `${number(m.idempotent)} sent again (Kafka would have stopped these, too)`,
-    m.unsure && `${number(m.unsure)} perhaps not stored before`,
+    m.unsure && `${number(m.unsure)} that might not have become duplicates`,
     m.conflicts && `${number(m.conflicts)} skipped with a known id but other content`,
   ].filter(Boolean);
   return parts.length ? `Not counted: ${parts.join(', ')}` : '';
