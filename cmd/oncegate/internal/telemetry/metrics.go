@@ -343,7 +343,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_rejected_total", kind: counter,
-		help:   "Times that the cache of idle producers refused new entries. The effect and the remedy are those of oncegate_cache_evictions_total.",
+		help:   "Times that idle producers were forgotten at once, because their cache was full or busy. If it rises, raise DEDUP_CACHE_BYTES.",
 		values: single(func(r *reading) uint64 { return r.idle.Rejected }),
 	},
 	{
