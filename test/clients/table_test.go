@@ -215,7 +215,7 @@ func (b *book) summary() string {
 		text += " Each acknowledged record was stored, and none twice."
 	}
 	control := b.sum(of(All[0].Name, "", false, controlOfAll))
-	text += fmt.Sprintf("\n\n| client | version | has idempotence | duplicates in %d records, with neither idempotence nor Oncegate |\n|---|---|---|---|\n%s", control.Sent, rows.String())
+	text += fmt.Sprintf("\n\n| client | version | has idempotence | extra copies after sending %d records, with neither idempotence nor Oncegate |\n|---|---|---|---|\n%s", control.Sent, rows.String())
 	if wrong.Len() > 0 {
 		text += "\nWhat went wrong:\n\n" + wrong.String()
 	}
