@@ -230,7 +230,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_window_seconds", kind: gauge,
-		help:   "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. A repeat of an older message may be stored twice.",
+		help:   "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. For a rule with its own window, use oncegate_rule_window_seconds.",
 		values: single(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
 	},
 	{
