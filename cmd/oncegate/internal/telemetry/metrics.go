@@ -164,7 +164,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "doubts_total", kind: counter,
-		help:   "All batches that were ever added to oncegate_open_batches.",
+		help:   "Batches that got no acknowledgement since the start, from clients with idempotence off.",
 		values: single(func(r *reading) uint64 { return r.stats.Doubts.Load() }),
 	},
 	{
