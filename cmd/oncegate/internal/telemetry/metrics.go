@@ -343,7 +343,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "cache_rejected_total", kind: counter,
-		help:   "Times that idle producers were forgotten at once, because their cache was full or busy. If it rises, raise DEDUP_CACHE_BYTES.",
+		help:   "Times that the cache had no room for producers that had become idle, so that they were forgotten. If it rises, raise DEDUP_CACHE_BYTES.",
 		values: single(func(r *reading) uint64 { return r.idle.Rejected }),
 	},
 	{
