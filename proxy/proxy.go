@@ -263,8 +263,8 @@ func (p *Proxy) relayConfig() *relay.Config {
 // the cluster runs.
 func (p *Proxy) RememberPorts(dir string, unused bool) { p.listeners.RememberPorts(dir, unused) }
 
-// SetKeyRules replaces the rules in Config.Keys, which must not have been nil. An idempotent producer
-// keeps the rule under which it began to write to a partition.
+// SetKeyRules replaces the rules in Config.Keys, which must not have been nil. They apply from each
+// producer's next batch. The retry of an idempotent producer keeps the rule of its first attempt.
 func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
 	p.keys.SetRules(rules)
 	p.keepCounts(rules)
