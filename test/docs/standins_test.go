@@ -216,7 +216,8 @@ func checkTests(args []string) error {
 		case !isFlag || slices.Contains(standard, name):
 		case name == "run" || name == "bench" || name == "fuzz":
 			of := map[string]string{"run": "Test", "bench": "Benchmark", "fuzz": "Fuzz"}[name]
-			want, err := regexp.Compile(args[i+1])
+			pattern, _, _ := strings.Cut(args[i+1], "/") // as in go test, the rest is for subtests
+			want, err := regexp.Compile(pattern)
 			if err != nil {
 				return err
 			}
