@@ -48,6 +48,9 @@ func TestChart(t *testing.T) {
 	t.Run("an upgrade keeps the certificate", func(t *testing.T) { upgrade(t, at) })
 	first.stop(t)
 	second.stop(t)
+	if !strings.Contains(first.log.String(), "a pod is admitted with warnings") {
+		t.Error("the injector has not logged its warnings")
+	}
 
 	helm(t, "upgrade", release, chart, "-f", image, "-f", "../chart/topologies/injector-openshift.yaml", at.flag())
 	reachable(t)

@@ -137,8 +137,22 @@ func resources(t *testing.T) {
 func ownKeys(t *testing.T) {
 	const rule, text = "orders key enforce", "each pod has idempotency keys of its own"
 	warnings.taken()
-	if err := dry(t, annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule)); err != nil || !warned(text) {
-		t.Errorf("without a store, there is no warning: %v", err)
+	own := annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule)
+	create(t, own)
+	if !warned(text) {
+		t.Error("without a store, there is no warning")
+	}
+	// For a Deployment's pod, only its controller gets that warning. So the pod carries it, too.
+	const annotation = "injector.oncegate.io/warnings"
+	get(t, "plain", "own", own)
+	if !strings.Contains(own.Annotations[annotation], text) {
+		t.Errorf("the pod's annotations are %v", own.Annotations)
+	}
+	isFromAnnotation := func(v corev1.EnvVar) bool {
+		return v.Name == "POD_WARNINGS" && v.ValueFrom != nil && strings.Contains(v.ValueFrom.FieldRef.FieldPath, annotation)
+	}
+	if !slices.ContainsFunc(sidecar(own).Env, isFromAnnotation) {
+		t.Errorf("the sidecar does not get the warnings: %v", sidecar(own).Env)
 	}
 	if err := dry(t, annotated("plain", "shared", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "redis://redis:6379")); err != nil || warned(text) {
 		t.Errorf("with a store, there is a warning: %v", err)
