@@ -40,7 +40,7 @@ func (l *Late) NoteResponse(now, waited time.Duration) (mustCompare bool) {
 	return l.timestamps != nil && l.compared < maxLate
 }
 
-// FindImpatient counts the records of a batch that look like retries of messages in l, and adds the others to
+// FindImpatient counts the records of a batch that look like retries of messages in l, and adds the batch to
 // l. Equal messages that were created in quick succession are a burst, and no retries.
 func (w *Watch) FindImpatient(l *Late, topic uint32, batch []stamp.Record) (found int) {
 	w.mu.Lock()

@@ -84,7 +84,7 @@ func (w *Watch) Sample(topic uint32, batch []stamp.Record) {
 // A batch must be decoded for its digests. So only a few small batches of each connection are sampled.
 const (
 	samplesPerSecond = 4
-	sampleBytes      = 4 << 10
+	MaxSampleBytes   = 4 << 10
 )
 
 // Sampler chooses the samples among a connection's batches. The zero value is ready for use.
@@ -98,7 +98,7 @@ func (s *Sampler) Takes(bytes int, second uint32) bool {
 	if second != s.second {
 		*s = Sampler{second: second}
 	}
-	if bytes > sampleBytes || s.taken == samplesPerSecond {
+	if bytes > MaxSampleBytes || s.taken == samplesPerSecond {
 		return false
 	}
 	s.taken++

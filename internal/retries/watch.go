@@ -113,8 +113,8 @@ func (w *Watch) open(c *stamp.Copy) {
 			continue
 		}
 		at := content{c.Place.Topic, r.Sum}
-		// If two equal records are open, the client repeats this one on purpose. In the same partition that is
-		// sure, since a retry would have been skipped.
+		// If two equal records are open, the client probably repeats this one on purpose. If both are in the
+		// same partition, that is a stronger sign, since a retry would have been skipped.
 		switch first := w.records[at]; {
 		case first.copy == nil:
 		case first.place == c.Place:

@@ -98,7 +98,7 @@ func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, resp *wir
 }
 
 // countAbandoned is called before a response is settled. If the client has given up on a hanging broker, it counts
-// the messages that the response shows to be stored. The first such request does not count.
+// the request's forwarded messages, unless the broker has refused all of them. The first such request does not count.
 func (s *Pipeline) countAbandoned(p *step.Request, r *wire.ProduceResponse) {
 	if !s.client.Disconnected.Load() {
 		return

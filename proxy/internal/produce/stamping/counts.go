@@ -57,8 +57,12 @@ func (s *Step) watchAcknowledged(p *step.Request, i int) {
 		}
 		return
 	}
-	isSample := s.sampler.Takes(len(p.Frame)/len(p.Batches), s.cfg.Clock.Seconds()) // the batches' average size
-	if isSample {
+	// The batches' average size is known without reading the request, so it decides first.
+	mayBeSample := s.sampler.Takes(len(p.Frame)/len(p.Batches), s.cfg.Clock.Seconds())
+	if !mayBeSample {
+		return
+	}
+	if err := s.sent.ReadOnce(p.Frame); err == nil && len(s.sent.RecordsOf(i)) <= retries.MaxSampleBytes {
 		watch.Sample(topic, s.digestsOfSent(p, i))
 	}
 }

@@ -37,8 +37,8 @@ func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had 
 // Counts returns the counters of messages.
 func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
 
-// CountStopped adds duplicates of the client's to a counter of stopped ones. But those count as unsure that
-// Kafka alone may have dropped; see counts.Abandoned.
+// CountStopped counts duplicates that were stopped for this client. If Kafka alone might have dropped a first
+// attempt, its duplicate counts as unsure instead; see counts.Abandoned.
 func (c *Client) CountStopped(stopped *atomic.Uint64, duplicates uint64) {
 	if duplicates == 0 {
 		return
