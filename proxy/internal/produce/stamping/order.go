@@ -35,10 +35,7 @@ func (s *Step) checkResentOrder(p *step.Request, i int, offset int64) error {
 		}
 		return step.ErrClientMustResend
 	}
-	if s.sent.ReadOnce(p.Frame) != nil {
-		return nil
-	}
-	records, _ := receipts.Digest(s.sent.RecordsOf(i)) // nil if it can't be read
+	records := s.digestsOfSent(p, i)
 	if hasRecordKey(records) {
 		s.resent = append(s.resent, resentBatch{at, records, offset})
 	}

@@ -53,8 +53,8 @@ func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
 		return
 	}
 	sent := st.Records
-	if sent == nil && s.sent.ReadOnce(p.Frame) == nil {
-		sent, _ = s.cfg.Receipts.Digest(s.sent.RecordsOf(i)) // nil if it can't be read
+	if sent == nil {
+		sent = s.digestsOfSent(p, i)
 	}
 	if sent == nil || offset < 0 { // the batch may be stored after any open copy
 		s.cfg.Receipts.Replace(st.Place, sent)
