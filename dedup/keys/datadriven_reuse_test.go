@@ -32,7 +32,7 @@ func stamped(letters string, first int32) (all []Record) {
 }
 
 func (d *loanDialogue) run(t *testing.T, td *datadriven.TestData) string {
-	letters, args := "", make(map[string]int32)
+	letters, args := "", map[string]int32{"offset": -1}
 	for _, a := range td.CmdArgs {
 		if len(a.Vals) == 0 {
 			letters += a.Key
@@ -52,8 +52,11 @@ func (d *loanDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "stored": // the broker's success
 		d.table.Acknowledged(&d.verdict, stamped(d.letters, d.own.First), -1)
 		return "ok\n"
+	case "taken": // the broker refuses the slot
+		d.table.Taken(d.verdict.Claim)
+		return "ok\n"
 	case "found": // the log holds these records in the slot
-		d.table.Found(d.verdict.Claim, marksOf(letters), -1)
+		d.table.Found(d.verdict.Claim, marksOf(letters), int64(args["offset"]))
 	case "told": // the producer's last batch in the log has these records, and begins at this sequence
 		last := Logged{Next: args["seq"] + int32(len(letters)), Records: stamped(letters, args["seq"])}
 		d.table.Told(d.own, ProducerState{Known: true, Next: last.Next, Batches: []Logged{last}})

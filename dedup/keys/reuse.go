@@ -108,9 +108,11 @@ func (t *Table) reuse(batch []Record, client Slot, link uint64, now int64, noneS
 	if producer.basis == confirmed && !producer.knownToBroker && !producer.hasWritten && !producer.hasPending { // the broker still accepts any sequence
 		producer.next = client.First
 	}
-	inStep := newCount == len(batch) && client.First == producer.next
 	brokerNext := sequence.Add(producer.next, int32(newCount))
 	clientNext := sequence.Add(client.First, int32(len(batch)))
+	// A joined batch may begin with retries. Its other records then keep their sequence numbers, too.
+	retried := len(batch) - newCount
+	inStep := brokerNext == clientNext && t.countNew(batch[:retried], noneStored) == 0
 	switch {
 	case producer.hasPending, producer.basis == ended:
 		return Verdict{}, LacksSlot

@@ -1,6 +1,9 @@
 package keys
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // Key is a digest of a record's id and its topic. The zero Key stands for a record without an id. Such a
 // record is always new.
@@ -408,6 +411,9 @@ func (t *Table) Holds(c *Claim, logged []Record, offset int64) {
 func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 	if c.over {
 		return
+	}
+	if offset >= c.Slot.From && slices.EqualFunc(c.records, marks, func(r Record, mark uint64) bool { return r.Mark == mark }) {
+		c.taken = false // the log shows all that a success for the whole claim would have shown
 	}
 	c.end(cmp.Or(len(marks), unknownSize))
 	t.settled = true
