@@ -9,13 +9,21 @@ import (
 // ClientConn reads and writes logs over a client's connection, and so with that client's rights. It
 // reaches only one broker: see IsElsewhere. It is for one goroutine.
 type ClientConn struct {
-	Ask      Ask
+	// One of these two is set. Only with a Merger can several requests be in flight.
+	Ask    Ask
+	Merger *Merger
+
 	versions Versions
+}
+
+// Reader returns a reader of a partition's log.
+func (c *ClientConn) Reader(topic string, index int32) *Reader {
+	return &Reader{Ask: c.askInTime, Topic: topic, Index: index, Versions: c.versions, onlyBroker: true, merger: c.Merger}
 }
 
 // Log returns a partition's log.
 func (c *ClientConn) Log(topic string, index int32) Log {
-	return Log{clientRoute{c, topic, index}}
+	return Log{route: clientRoute{c, topic, index}}
 }
 
 type clientRoute struct {
@@ -28,7 +36,7 @@ type clientRoute struct {
 func (to clientRoute) Believing(int32) Route { return to }
 
 func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
-	r := &Reader{Ask: to.conn.askInTime, Topic: to.topic, Index: to.index, Versions: to.conn.versions, onlyBroker: true}
+	r := to.conn.Reader(to.topic, to.index)
 	err := f(r)
 	to.conn.versions = r.Versions
 	return err
@@ -39,6 +47,9 @@ func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
 func (c *ClientConn) askInTime(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if c.Merger != nil {
+		return c.Merger.Post(req)()
 	}
 	return c.Ask(ctx, req)
 }

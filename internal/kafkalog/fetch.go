@@ -65,6 +65,11 @@ func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]b
 	if err != nil {
 		return nil, err
 	}
+	return r.batchesIn(resp)
+}
+
+// batchesIn returns the batches in a response, and records the high watermark.
+func (r *Reader) batchesIn(resp *kmsg.FetchResponse) ([]byte, error) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic != r.Topic || p.Partition != r.Index {

@@ -48,6 +48,16 @@ func (s *Search) matches(h *wire.BatchHeader) bool {
 	return IsMarked(h, emulate.Batch{ProducerID: s.ProducerID, Epoch: s.Epoch, First: s.BaseSequence})
 }
 
+// In looks for the batch among some that were read from the log.
+func (s *Search) In(batches []byte) (found Found) {
+	headers(batches, func(h *wire.BatchHeader, raw []byte) {
+		if h.BaseOffset >= s.From && s.matches(h) {
+			found = Found{h.BaseOffset, raw}
+		}
+	})
+	return found
+}
+
 // fromFollowers is the first version of Fetch that a follower answers (KIP-392, Kafka 2.4).
 const fromFollowers = 11
 
@@ -76,11 +86,9 @@ func (r *Reader) Find(ctx context.Context, s Search) (found Found, err error) {
 // search looks for a batch at one broker, from the offset s.From on.
 func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error) {
 	end := int64(-1) // the leader's log end offset; it is requested once
+	var awaitEnd Await
 	if s.Reach == resolver.Written {
-		end, err = r.Offset(ctx, AsReplica, Newest)
-		if err != nil {
-			end, s.Reach = -1, resolver.Awaited
-		}
+		awaitEnd = r.post(ctx, ListOffsetsRequest(r.Topic, AsReplica, Newest, r.Index))
 	}
 	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
 	for attempt := 0; attempt < searchAttempts; {
@@ -90,6 +98,14 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 				found = Found{h.BaseOffset, raw}
 			}
 		})
+		if awaitEnd != nil {
+			var endErr error
+			end, endErr = r.offsetIn(awaitEnd())
+			awaitEnd = nil
+			if endErr != nil {
+				end, s.Reach = -1, resolver.Awaited
+			}
+		}
 		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
 			return Found{}, nil
 		}

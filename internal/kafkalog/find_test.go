@@ -3,7 +3,6 @@ package kafkalog
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"testing"
 
@@ -21,7 +20,6 @@ type broker struct {
 	batch    []byte
 	room     int  // how many batches fit into a response
 	follower bool // it leads no partition
-	fetches  int
 }
 
 func (b *broker) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -32,8 +30,13 @@ func (b *broker) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error)
 			topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: 1})
 		}
 		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{topic}}, nil
+	case *kmsg.ProduceRequest:
+		topic := kmsg.ProduceResponseTopic{Topic: "orders"}
+		for _, p := range slices.Backward(req.Topics[0].Partitions) {
+			topic.Partitions = append(topic.Partitions, kmsg.ProduceResponseTopicPartition{Partition: p.Partition})
+		}
+		return &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{topic}}, nil
 	case *kmsg.FetchRequest:
-		b.fetches++
 		topic := kmsg.FetchResponseTopic{Topic: "orders"}
 		for n, p := range req.Topics[0].Partitions {
 			part := kmsg.FetchResponseTopicPartition{Partition: p.Partition, HighWatermark: 1}
@@ -85,41 +88,5 @@ func TestSearchAtAFollower(t *testing.T) {
 	_, err = log.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 4, Reach: resolver.Committed})
 	if !errors.Is(err, sarama.ErrNotLeaderForPartition) {
 		t.Errorf("the error for another batch is %v", err)
-	}
-}
-
-// A merged response has room for only some partitions. The others are asked for again, together.
-func TestEachWithFullResponses(t *testing.T) {
-	t.Parallel()
-	b := &broker{batch: stamped(7, 0, 3), room: 2}
-	r := Reader{Ask: b.ask, Topic: "orders"}
-	indexes := []int32{4, 2, 9, 0, 5, 1}
-	var seen []int32
-	err := r.Each(t.Context(), indexes, func(n int, r *Reader) {
-		found, _ := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3, Reach: resolver.Written})
-		if found.Batch != nil && r.Index == indexes[n] {
-			seen = append(seen, r.Index)
-		}
-	})
-	if !slices.Equal(seen, indexes) || b.fetches != 3 || err != nil {
-		t.Errorf("found in %v with %d requests; %v", seen, b.fetches, err)
-	}
-}
-
-// Nothing more is sent over a connection that has failed, and every reader learns of it.
-func TestEachAfterAFailure(t *testing.T) {
-	t.Parallel()
-	asked, failed := 0, 0
-	r := Reader{Topic: "orders", Ask: func(context.Context, kmsg.Request) (kmsg.Response, error) {
-		asked++
-		return nil, io.EOF
-	}}
-	err := r.Each(t.Context(), []int32{0, 1, 2}, func(_ int, r *Reader) {
-		if _, err := r.Find(t.Context(), Search{Reach: resolver.Written}); err != nil {
-			failed++
-		}
-	})
-	if asked != 1 || failed != 3 || err != io.EOF {
-		t.Errorf("%d requests, %d readers have failed; %v", asked, failed, err)
 	}
 }

@@ -63,7 +63,7 @@ func (a ClusterAccess) clusterBrokers() Brokers { return a.brokers }
 
 // Log returns a partition's log. It uses the known leader, and asks for the leader only after a failure.
 func (lc *LeaderClient) Log(c Cluster, topic string, index int32) Log {
-	return Log{leaderRoute{client: lc, cluster: c, topic: topic, index: index, expected: -1}}
+	return Log{route: leaderRoute{client: lc, cluster: c, topic: topic, index: index, expected: -1}}
 }
 
 // Uncached returns a partition's log that asks for the leader and opens a new connection each time.
@@ -71,7 +71,7 @@ func (lc *LeaderClient) Log(c Cluster, topic string, index int32) Log {
 func Uncached(c Cluster, topic string, index int32) Log {
 	var closed LeaderClient // it keeps no connection
 	closed.Close()
-	return Log{leaderRoute{client: &closed, cluster: c, topic: topic, index: index, uncached: true}}
+	return Log{route: leaderRoute{client: &closed, cluster: c, topic: topic, index: index, uncached: true}}
 }
 
 // Sweep closes the connections that have been idle for a while.

@@ -1,11 +1,9 @@
 package kafkalog
 
 import (
-	"context"
-	"iter"
+	"cmp"
 	"slices"
 
-	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
@@ -14,72 +12,63 @@ import (
 // mergedFetchBytes is how much of several logs is read at once.
 const mergedFetchBytes = 8 * fetchBytes
 
-// call holds the request of one reader, and the response to it.
-type call struct {
-	index int32
-	req   kmsg.Request
-	resp  kmsg.Response
-	err   error
-	next  func() (*call, bool) // lets the reader go on until its next request
+// partition is a partition as a request names it.
+type partition struct {
+	topic   string
+	topicID [16]byte
+	index   int32
 }
 
-// Each calls read for several partitions of r's topic, with a reader for each. The readers share r's
-// connection, and their requests of the same kind are merged into one. So all partitions together need no
-// more round trips than one. Only one call of read runs at a time. The partitions must differ. If the
-// connection fails, Each returns its error, and all further requests of the readers fail.
-func (r *Reader) Each(ctx context.Context, indexes []int32, read func(n int, r *Reader)) error {
-	var waiting []*call
-	resume := func(next func() (*call, bool)) {
-		if c, ok := next(); ok {
-			c.next = next
-			waiting = append(waiting, c)
-		}
+// partitionOf returns the partition that a request is about. It is zero for the kinds that are never merged.
+func partitionOf(req kmsg.Request) partition {
+	switch req := req.(type) {
+	case *kmsg.ProduceRequest:
+		t := &req.Topics[0]
+		return partition{topic: t.Topic, topicID: t.TopicID, index: t.Partitions[0].Partition}
+	case *kmsg.ListOffsetsRequest:
+		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0].Partition}
+	case *kmsg.FetchRequest:
+		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0].Partition}
+	case *kmsg.DescribeProducersRequest:
+		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0]}
 	}
-	for n, index := range indexes {
-		next, stop := iter.Pull(func(yield func(*call) bool) {
-			ask := func(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-				c := &call{index: index, req: req}
-				if !yield(c) {
-					return nil, context.Canceled
-				}
-				return c.resp, c.err
-			}
-			read(n, &Reader{Ask: ask, Topic: r.Topic, Index: index, Versions: r.Versions})
-		})
-		defer stop()
-		resume(next)
-	}
-	for len(waiting) > 0 {
-		all := waiting
-		group := slices.DeleteFunc(slices.Clone(all), func(c *call) bool { return c != all[0] && !canMerge(all[0].req, c.req) })
-		resp, err := r.Ask(ctx, merge(group))
-		if err != nil {
-			return err
-		}
-		split(resp, group)
-		waiting = nil
-		for _, c := range all {
-			if c.resp == nil && c.err == nil {
-				waiting = append(waiting, c)
-			} else {
-				resume(c.next)
-			}
-		}
-	}
-	return nil
+	return partition{}
 }
 
-// canMerge reports whether the requests of two readers can go out as one.
+// groupsOf returns the calls that can go out as one request, in the order in which the groups must be sent.
+func groupsOf(calls []*call) (groups [][]*call) {
+	earliest := make(map[partition]int) // the index of the group after the partition's last one
+	for _, c := range calls {
+		at := partitionOf(c.req)
+		n := earliest[at]
+		for n < len(groups) && !canMerge(groups[n][0].req, c.req) {
+			n++
+		}
+		if n == len(groups) {
+			groups = append(groups, nil)
+		}
+		groups[n] = append(groups[n], c)
+		earliest[at] = n + 1
+	}
+	return groups
+}
+
+// canMerge reports whether the requests about two partitions can go out as one.
 func canMerge(a, b kmsg.Request) bool {
 	if a.Key() != b.Key() || a.GetVersion() != b.GetVersion() {
 		return false
 	}
+	if x, y := partitionOf(a), partitionOf(b); x.topic != y.topic || x.topicID != y.topicID {
+		return false
+	}
 	switch a := a.(type) {
+	case *kmsg.ProduceRequest:
+		return a.Acks == b.(*kmsg.ProduceRequest).Acks && a.TimeoutMillis == b.(*kmsg.ProduceRequest).TimeoutMillis
 	case *kmsg.ListOffsetsRequest:
 		return a.ReplicaID == b.(*kmsg.ListOffsetsRequest).ReplicaID
 	case *kmsg.FetchRequest: // a Fetch that waits would end as soon as any partition has records
 		return a.MinBytes == 0 && b.(*kmsg.FetchRequest).MinBytes == 0
-	case *kmsg.DescribeProducersRequest, *kmsg.ApiVersionsRequest:
+	case *kmsg.DescribeProducersRequest:
 		return true
 	}
 	return false
@@ -87,7 +76,17 @@ func canMerge(a, b kmsg.Request) bool {
 
 // merge returns one request for a group of calls.
 func merge(group []*call) kmsg.Request {
+	if len(group) == 1 {
+		return group[0].req
+	}
 	switch first := group[0].req.(type) {
+	case *kmsg.ProduceRequest:
+		req, topic := *first, kmsg.ProduceRequestTopic{Topic: first.Topics[0].Topic, TopicID: first.Topics[0].TopicID}
+		for _, c := range group {
+			topic.Partitions = append(topic.Partitions, c.req.(*kmsg.ProduceRequest).Topics[0].Partitions[0])
+		}
+		req.Topics = []kmsg.ProduceRequestTopic{topic}
+		return &req
 	case *kmsg.ListOffsetsRequest:
 		req, topic := *first, kmsg.ListOffsetsRequestTopic{Topic: first.Topics[0].Topic}
 		for _, c := range group {
@@ -105,19 +104,32 @@ func merge(group []*call) kmsg.Request {
 	case *kmsg.DescribeProducersRequest:
 		req, topic := *first, kmsg.DescribeProducersRequestTopic{Topic: first.Topics[0].Topic}
 		for _, c := range group {
-			topic.Partitions = append(topic.Partitions, c.index)
+			topic.Partitions = append(topic.Partitions, partitionOf(c.req).index)
 		}
 		req.Topics = []kmsg.DescribeProducersRequestTopic{topic}
 		return &req
 	}
-	return group[0].req
+	panic("kafkalog: these requests can't be merged")
 }
 
-// split gives each call its part of a response. A call that gets neither a response nor an error has to be
-// sent again.
+// split gives each call its part of a response. That part has no topic if the broker has left the partition out.
+// A call that gets no response has to be sent again.
 func split(resp kmsg.Response, group []*call) {
+	if len(group) == 1 {
+		group[0].resp = resp
+		return
+	}
 	parts := make(map[int32]kmsg.Response)
+	leftOut := group[0].req.ResponseKind()
 	switch resp := resp.(type) {
+	case *kmsg.ProduceResponse:
+		for _, t := range resp.Topics {
+			for i, p := range t.Partitions {
+				part := *resp
+				part.Topics = []kmsg.ProduceResponseTopic{{Topic: t.Topic, TopicID: t.TopicID, Partitions: t.Partitions[i : i+1]}}
+				parts[p.Partition] = &part
+			}
+		}
 	case *kmsg.ListOffsetsResponse:
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
@@ -125,6 +137,7 @@ func split(resp kmsg.Response, group []*call) {
 			}
 		}
 	case *kmsg.FetchResponse:
+		leftOut = &kmsg.FetchResponse{ThrottleMillis: resp.ThrottleMillis} // see withinQuota
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
 				parts[p.Partition] = &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: t.Topic, Partitions: t.Partitions[i : i+1]}}}
@@ -136,16 +149,9 @@ func split(resp kmsg.Response, group []*call) {
 				parts[p.Partition] = &kmsg.DescribeProducersResponse{Topics: []kmsg.DescribeProducersResponseTopic{{Topic: t.Topic, Partitions: t.Partitions[i : i+1]}}}
 			}
 		}
-	default:
-		for _, c := range group {
-			parts[c.index] = resp
-		}
 	}
 	for _, c := range group {
-		c.resp = parts[c.index]
-		if c.resp == nil {
-			c.err = sarama.ErrIncompleteResponse
-		}
+		c.resp = cmp.Or(parts[partitionOf(c.req).index], leftOut)
 	}
 	if !slices.ContainsFunc(group, hasBatch) {
 		return
@@ -162,7 +168,7 @@ func split(resp kmsg.Response, group []*call) {
 // fetched returns the partition in the response to a call, nil unless that is a Fetch without an error.
 func fetched(c *call) *kmsg.FetchResponseTopicPartition {
 	resp, ok := c.resp.(*kmsg.FetchResponse)
-	if !ok || resp.Topics[0].Partitions[0].ErrorCode != wire.None {
+	if !ok || len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != wire.None {
 		return nil
 	}
 	return &resp.Topics[0].Partitions[0]

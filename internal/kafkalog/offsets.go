@@ -42,7 +42,11 @@ func ListOffsetsRequest(topic string, replica int32, at int64, indexes ...int32)
 // Offset returns the offset of the first record with a timestamp >= at, −1 if there is none. With Newest,
 // it returns the high watermark to a consumer, and the log end offset to a replica.
 func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, error) {
-	resp, err := r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, r.Index))
+	return r.offsetIn(r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, r.Index)))
+}
+
+// offsetIn returns the offset in the result of a ListOffsets request.
+func (r *Reader) offsetIn(resp kmsg.Response, err error) (int64, error) {
 	if err != nil {
 		return 0, err
 	}

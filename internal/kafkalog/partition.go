@@ -33,13 +33,25 @@ type Route interface {
 }
 
 // Log implements PartitionLog over a Route.
-type Log struct{ route Route }
+type Log struct {
+	route    Route
+	readFrom *int64 // see ReadingAhead
+}
+
+// ReadingAhead returns a log whose Append also reads from an offset on, if that takes no further round trip.
+// See Appended.ReadAhead.
+func (l Log) ReadingAhead(from int64) Log {
+	if from >= 0 {
+		l.readFrom = &from
+	}
+	return l
+}
 
 // Run calls f with a reader of the log, as Route.Run does.
 func (l Log) Run(ctx context.Context, f func(*Reader) error) error { return l.route.Run(ctx, f) }
 
 // Believing returns a log that expects this broker to be the leader. See Route.Believing.
-func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker)} }
+func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker), l.readFrom} }
 
 // Appended is the result of an Append.
 type Appended struct {
@@ -48,6 +60,8 @@ type Appended struct {
 	Sent     bool // a copy went out, so it may be stored even if Append has failed
 	Resent   bool // an earlier copy went out too, so an error does not prove that the batch is not stored
 	Lost     bool // a copy got no response
+	// ReadAhead has batches that were read after the write. A batch that it lacks may be in the log all the same.
+	ReadAhead []byte
 }
 
 // Partition returns the broker's response for the batch.
@@ -62,9 +76,27 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		if err != nil {
 			return err
 		}
+		var fetch *kmsg.FetchRequest
+		if l.readFrom != nil && r.merger != nil {
+			fetch, err = r.request(ctx, *l.readFrom, fetchBytes)
+			if err != nil {
+				return err
+			}
+		}
 		a.Resent = a.Sent
 		a.Sent = true
-		a.Response, err = r.produce(ctx, version, batch)
+		uplinks := r.uplinks()
+		awaitWrite := r.post(ctx, r.produceRequest(version, batch))
+		if fetch != nil {
+			resp, err := r.Ask(ctx, fetch)
+			if err == nil {
+				a.ReadAhead, _ = r.batchesIn(resp.(*kmsg.FetchResponse)) // a search will report the error
+			}
+		}
+		a.Response, err = Produced(awaitWrite())
+		if r.uplinks() != uplinks {
+			a.Resent, a.Lost = true, true
+		}
 		if err != nil {
 			a.Lost = true
 			return fmt.Errorf("can't write to %s/%d: %w", r.Topic, r.Index, err)
@@ -131,14 +163,26 @@ func (r *Reader) produceVersion(ctx context.Context) (int16, error) {
 	return r.Versions.produce, nil
 }
 
-// produce sends a batch. The response has one partition.
-func (r *Reader) produce(ctx context.Context, version int16, batch []byte) (*kmsg.ProduceResponse, error) {
+// uplinks returns a number that changes if the connection may have sent a request twice.
+func (r *Reader) uplinks() uint32 {
+	if r.merger == nil {
+		return 0
+	}
+	return r.merger.Uplinks()
+}
+
+// produceRequest returns a request that writes a batch.
+func (r *Reader) produceRequest(version int16, batch []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = version, -1, int32(ReplicasTimeout/time.Millisecond)
 	one := kmsg.NewProduceRequestTopicPartition()
 	one.Partition, one.Records = r.Index, batch
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
-	raw, err := r.Ask(ctx, req)
+	return req
+}
+
+// Produced checks the result of a Produce request for one partition. The response has exactly that partition.
+func Produced(raw kmsg.Response, err error) (*kmsg.ProduceResponse, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -29,10 +29,20 @@ type Reader struct {
 	// Versions may be those of an earlier reader of the same connection. That saves a request.
 	Versions Versions
 
-	onlyBroker bool // no other broker can be asked, so a search also tries a follower
+	onlyBroker bool    // no other broker can be asked, so a search also tries a follower
+	merger     *Merger // nil if only one request can be in flight
 
 	highWatermark int64         // as of the last read
 	wait          time.Duration // how long the broker may take for records below highWatermark; see readNext
+}
+
+// post sends a request. If the connection allows it, the next request shares its round trip.
+func (r *Reader) post(ctx context.Context, req kmsg.Request) Await {
+	if r.merger != nil && ctx.Err() == nil {
+		return r.merger.Post(req)
+	}
+	resp, err := r.Ask(ctx, req)
+	return func() (kmsg.Response, error) { return resp, err }
 }
 
 // Versions holds the versions of requests for one connection. Each is 0 until the broker was asked.

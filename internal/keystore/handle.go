@@ -45,11 +45,11 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time.D
 //go:noinline
 func (s *Store) Free(b *Batch) { s.hidden.(*backend).Free(b) }
 
-// CountWriters changes the writers of a slot; see backend.CountWriters.
+// CountWriters changes the writers of some slots; see backend.CountWriters.
 //
 //go:noinline
-func (s *Store) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
-	return s.hidden.(*backend).CountWriters(ctx, slot, window, change)
+func (s *Store) CountWriters(ctx context.Context, counts ...*WriterCount) error {
+	return s.hidden.(*backend).CountWriters(ctx, counts)
 }
 
 // Stats returns the store's state and counters.

@@ -23,26 +23,52 @@ const swap = `local was = redis.call('GET', KEYS[1]) or ARGV[4]
 if was == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return was`
 
-// CountWriters changes the writers of a slot in one step, and returns the result. If it fails, they
-// are changed once or not at all. window is as in Batch.
-func (s *backend) CountWriters(ctx context.Context, slot keys.Slot, window time.Duration, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
-	for expected := keys.OnlyOwner; ; {
-		if err := s.down.Load(); err != nil {
-			return 0, *err
-		}
-		next := change(expected)
-		response := noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(slot), int(expected), int(next), (s.window(window) + extraPendingTTL).Milliseconds(), int(keys.OnlyOwner))}
-		if err := s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Process(ctx, response) }); err != nil {
-			return 0, err
-		}
-		was, err := strconv.ParseInt(response.Val(), 10, 32)
-		if err != nil {
-			s.errors.Add(1)
-			return 0, fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", response.Val())
-		}
-		if keys.Writers(was) == expected {
-			return next, nil
-		}
-		expected = keys.Writers(was)
+// WriterCount is a change of the writers of a slot.
+type WriterCount struct {
+	Slot   keys.Slot
+	Window time.Duration // as in Batch
+	Change func(keys.Writers) keys.Writers
+	Result keys.Writers // set once the change is made
+
+	expected keys.Writers
+}
+
+// CountWriters makes each change in one step. They share their round trips. If it fails, each is made once or not at
+// all.
+func (s *backend) CountWriters(ctx context.Context, counts []*WriterCount) error {
+	for _, c := range counts {
+		c.expected = keys.OnlyOwner
 	}
+	for len(counts) > 0 {
+		if err := s.down.Load(); err != nil {
+			return *err
+		}
+		responses := make([]noRetry, len(counts))
+		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+			for n, c := range counts {
+				ttl := s.window(c.Window) + extraPendingTTL
+				responses[n] = noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(c.Slot), int(c.expected), int(c.Change(c.expected)), ttl.Milliseconds(), int(keys.OnlyOwner))}
+				pipe.Process(ctx, responses[n])
+			}
+		})
+		if err != nil {
+			return err
+		}
+		var unchanged []*WriterCount
+		for n, c := range counts {
+			was, err := strconv.ParseInt(responses[n].Val(), 10, 32)
+			switch {
+			case err != nil:
+				s.errors.Add(1)
+				return fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", responses[n].Val())
+			case keys.Writers(was) == c.expected:
+				c.Result = c.Change(c.expected)
+			default:
+				c.expected = keys.Writers(was)
+				unchanged = append(unchanged, c)
+			}
+		}
+		counts = unchanged
+	}
+	return nil
 }

@@ -50,6 +50,7 @@ const (
 	NextSlot                               // the slot after this batch
 	SameSlot                               // this slot, unless another writer may fill it
 	AfterSlotContent                       // the slot after this one, once the log has shown what this one holds
+	LeavePartition                         // none, but the producer id goes on in other partitions
 )
 
 // Meaning is what follows from a Response.
@@ -93,6 +94,8 @@ func Of(resp Response) Meaning {
 		m.Producer = AfterSlotContent
 	case cause != Sequence && m.Outcome == Refused:
 		m.Producer = SameSlot
+	case cause == NotLeader:
+		m.Producer = LeavePartition
 	default:
 		m.Producer = RetireProducerID
 	}

@@ -75,7 +75,7 @@ func describe(m Meaning) string {
 	if m.Taken {
 		words = append(words, "slot taken")
 	}
-	words = append(words, []string{RetireProducerID: "id retired", NextSlot: "next slot", SameSlot: "same slot", AfterSlotContent: "id goes on behind the slot"}[m.Producer])
+	words = append(words, []string{RetireProducerID: "id retired", NextSlot: "next slot", SameSlot: "same slot", AfterSlotContent: "id goes on behind the slot", LeavePartition: "id leaves the partition"}[m.Producer])
 	if m.Retry != Never {
 		words = append(words, []string{Sometimes: "some retry", Always: "all retry"}[m.Retry])
 	}

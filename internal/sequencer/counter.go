@@ -24,6 +24,7 @@ type Counter struct {
 	next    int32 // the sequence number of the next record
 	busy    bool  // a batch is in flight
 	started bool  // a batch was stored
+	left    bool  // its next sequence number will never be known
 	parked  bool
 	from    int64 // while parked, the lowest offset that the slot's batch can have
 }
@@ -60,8 +61,8 @@ func (p *Producer) Counters(yield func(Partition, *Counter) bool) {
 }
 
 // Take reserves the counter of a partition for one batch. The caller must have checked Suits. Take returns nil
-// if another batch has the counter, or if the producer is retired. If the counter is parked, Take retires the
-// producer and returns nil, so that nobody waits for it.
+// if another batch has the counter, or if the producer is retired. If the counter is parked, or the producer has left
+// the partition, Take retires the producer and returns nil, so that nobody waits for it.
 func (p *Producer) Take(at Partition) *Counter {
 	if p.retired {
 		return nil
@@ -74,7 +75,7 @@ func (p *Producer) Take(at Partition) *Counter {
 		}
 	}
 	c := p.last
-	if c.parked {
+	if c.parked || c.left {
 		p.retired = true
 		return nil
 	}
@@ -112,6 +113,8 @@ func (p *Producer) End(c *Counter, w Write, action produceerr.SequenceAction) {
 		}
 	case action == produceerr.AfterSlotContent && w.PendingIDs:
 		c.busy, c.parked, c.from = false, true, w.From
+	case action == produceerr.LeavePartition:
+		c.busy, c.left = false, true
 	default:
 		p.retired = true
 	}

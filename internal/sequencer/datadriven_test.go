@@ -41,7 +41,7 @@ type dropped map[uint32]bool
 func (d *dropped) InUse(handle uint32) bool { return !(*d)[handle] }
 
 var codes = map[string]int16{
-	"NONE": 0, "UNKNOWN_TOPIC_OR_PARTITION": 3, "REQUEST_TIMED_OUT": 7, "NOT_ENOUGH_REPLICAS": 19,
+	"NONE": 0, "UNKNOWN_TOPIC_OR_PARTITION": 3, "NOT_LEADER_OR_FOLLOWER": 6, "REQUEST_TIMED_OUT": 7, "NOT_ENOUGH_REPLICAS": 19,
 	"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "UNKNOWN_PRODUCER_ID": 59,
 }
 

@@ -98,10 +98,10 @@ func (p *Producer) isFor(n *Need) bool {
 }
 
 // Reusable reports whether other sessions may use a producer that its session has released. That requires a
-// response for each of its batches.
+// response for each of its batches. And it must have left no partition: the next session may be for that one's new leader.
 func (p *Producer) Reusable() bool {
 	for _, c := range p.counters {
-		if c.busy {
+		if c.busy || c.left {
 			return false
 		}
 	}

@@ -274,7 +274,8 @@ func (k *Keys) GiveUp(kb *Batch) {
 
 func (k *Keys) Join(ctx context.Context, kb *Batch) (open bool, err error) {
 	defer kb.out()
-	return k.in().KeyStore().AddWriter(ctx, kb.in())
+	all, err := k.in().KeyStore().AddWriters(ctx, []*keyed.Batch{kb.in()})
+	return all[0], err
 }
 
 func (k *Keys) Release(ctx context.Context, kb *Batch) {

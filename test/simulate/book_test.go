@@ -208,9 +208,9 @@ func mayOvertake(y, x *message) bool {
 }
 
 // isStoredAgain reports whether a message that is known by its id or its sequence was compacted while its outcome was
-// unknown. The log then doesn't show that it was stored.
+// unknown. The log then doesn't show that it was stored. That is no excuse if leaders only move.
 func (m *message) isStoredAgain() bool {
-	return m.compacted && (m.hasID() || m.of.plan.idempotent && m.of.w.plan.keys.place != noKeys)
+	return m.compacted && !m.of.w.plan.onlyElections() && (m.hasID() || m.of.plan.idempotent && m.of.w.plan.keys.place != noKeys)
 }
 
 // allowedDuplicates returns how many further copies of a message the promise allows. row has all messages

@@ -229,6 +229,9 @@ func (b *broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 			continue
 		}
 		one.TopicID = topicID
+		if req.IncludeTopicAuthorizedOperations && b.w.plan.setting.listsRights {
+			one.AuthorizedOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationWrite | 1<<kmsg.ACLOperationDescribe
+		}
 		for _, p := range b.w.log.partitions {
 			part := kmsg.NewMetadataResponseTopicPartition()
 			part.Partition, part.Leader, part.LeaderEpoch = p.index, p.leader, p.leaderEpoch

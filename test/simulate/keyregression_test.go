@@ -47,7 +47,7 @@ var keyRegressions = []regression{
 			faults: []fault{
 				{moment: taken, nth: 1, action: refuse, code: codeNotEnoughReplicas},
 				{moment: appended, nth: 5, action: failAfter, code: codeTimedOut},
-				{moment: sent, nth: 8, action: killProxy, time: 2 * time.Second},
+				{moment: sent, nth: 7, action: killProxy, time: 2 * time.Second},
 			},
 		},
 	},

@@ -17,6 +17,8 @@ type setting struct {
 	compacted bool
 	logins    bool // the brokers ask for SASL, and only the clients have credentials
 	emulated  bool // the brokers check no sequences: UPSTREAM_IDEMPOTENCE=none
+	// listsRights is set if Metadata lists the user's rights. Kafka does that, but not every other service.
+	listsRights bool
 }
 
 // streamPlan describes an application that makes messages at its own pace, and its producer.
@@ -131,6 +133,7 @@ func drawElections(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 13))
 	n, action := 1+r.IntN(3), pick(r, elect, elect, rollBroker)
 	p := drawStreams(r, seed, time.Duration(n)*faultGap)
+	p.setting.listsRights = true
 	for i := range n {
 		f := fault{moment: pick(r, taken, appended), from: p.warmUp() + time.Duration(i)*faultGap, action: action}
 		if action == rollBroker {
@@ -235,6 +238,7 @@ func (s setting) String() string {
 		clause{s.store > 0, fmt.Sprintf("the store %v", s.store)},
 		clause{s.compacted, "the topic is compacted"},
 		clause{s.logins, "clients log in to Kafka themselves"},
+		clause{s.listsRights, "brokers list the user's rights"},
 		clause{s.emulated, "Kafka has no idempotence"},
 	)
 }

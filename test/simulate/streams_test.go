@@ -46,11 +46,10 @@ func check(t *testing.T, p plan, o options) *world {
 	return w
 }
 
-// missesGoals reports whether Oncegate is known to be worse than the twin's bounds allow in some plans like p.
-// They are still checked for all that is promised.
+// missesGoals reports whether Oncegate is known to be slower than the twin's bounds allow in some plans like p.
+// All else is checked for them, too.
 //
-//   - After an election, a retry with ids costs some round trips for each old slot. A second election
-//     within that time can make a client retry in another order.
+//   - After an election, a retry with ids costs two round trips more, and further ones if some records have no id.
 //   - Without a rule, a retry costs two to four round trips more. If Kafka is far away, the next election can
 //     come within them, and the messages wait through both.
 //   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
@@ -67,7 +66,7 @@ func TestStreams(t *testing.T) {
 			runs, broken := 0, make(map[string][]uint64)
 			eachStreamPlan(kind, func(p plan) {
 				runs++
-				o := options{noTwin: missesGoals(p) && !*goalsFlag}
+				o := options{mayBeSlow: missesGoals(p) && !*goalsFlag}
 				w := check(t, p, o)
 				for _, invariant := range w.invariants() {
 					broken[invariant] = append(broken[invariant], p.seed)
@@ -156,6 +155,10 @@ func namedStreams() []regression {
 	for i := range 4 {
 		lostAnswers.faults = append(lostAnswers.faults, fault{moment: answered, from: lostAnswers.warmUp() + time.Duration(i)*500*ms, action: resetUpstream})
 	}
+	far := setting{kafka: 70 * ms, listsRights: true}
+	farWithStore := setting{kafka: 70 * ms, store: 5 * ms, listsRights: true}
+	busyJava, busySarama := java, sarama
+	busyJava.rate, busySarama.rate, busySarama.keys = 1000, 1000, 200
 	farStore := setting{kafka: 2 * ms, store: 20 * ms}
 	return []regression{
 		{"rows outlive an election", with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms}), rows, 3)},
@@ -172,6 +175,13 @@ func namedStreams() []regression {
 		{"the cleaner removes records from a slot in doubt", drawFaults(180)},
 		{"a failed value is retried over another connection", drawElections(105)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
+		{"an election with ids, and five requests in flight", drawElections(87)},
+		{"an election of many partitions with ids in memory", with(streamsOver(inMemory, 60, far), busySarama, 1)},
+		{"an election of many partitions with ids in a store", with(streamsOver(inStore, 60, farWithStore), busySarama, 1)},
+		{"an election of many partitions with reused producer ids", with(streamsOver(inMemory, 60, far), busyJava, 1)},
+		{"an election of many partitions with Java and a store", with(streamsOver(inStore, 60, farWithStore), busyJava, 1)},
+		{"an election of many partitions with librdkafka", with(streamsOver(inMemory, 60, far), plain, 1)},
+		{"an election of many partitions without a rule", with(streamsOver(noKeys, 60, far), busySarama, 1)},
 	}
 }
 
@@ -183,5 +193,12 @@ func TestStreamPlans(t *testing.T) {
 				t.Errorf("only %d of %d faults struck", len(w.struck), len(r.plan.faults))
 			}
 		})
+	}
+}
+
+// A second election comes during the recovery from the first, and the cleaner removes records from slots in doubt.
+func TestCompactionDuringARecovery(t *testing.T) {
+	for _, seed := range []uint64{25, 156} {
+		check(t, drawElections(seed), options{mayBeSlow: true})
 	}
 }

@@ -14,7 +14,7 @@ func judge(t *testing.T, p plan, o options) *world {
 		return w
 	}
 	switch {
-	case o.noTwin, p.change.at > 0:
+	case o.mayBeSlow && !p.onlyElections(), p.change.at > 0:
 	case p.streams[0].cold:
 		w.compareCold(t, o)
 	case o.direct && o.flaw == noFlaw: // it would be its own twin
@@ -22,7 +22,11 @@ func judge(t *testing.T, p plan, o options) *world {
 	case len(p.faults) == 0:
 		w.compareSteady(w.twin(t, p, options{direct: true}))
 	case p.onlyElections():
-		w.compareElections(w.twin(t, p, options{direct: true}))
+		twin := w.twin(t, p, options{direct: true})
+		w.compareOrder(twin)
+		if !o.mayBeSlow {
+			w.compareElections(twin)
+		}
 	}
 	return w
 }
@@ -54,12 +58,16 @@ func (w *world) compareSteady(twin *world) {
 }
 
 // compareElections checks a run in which leaders move. The longest wait is at most twice that with Kafka
-// alone, plus two round trips to the store. And the retries of clients change the order no more often.
+// alone, plus two round trips to the store.
 func (w *world) compareElections(twin *world) {
 	for i, s := range w.streams {
 		longest, alone := slices.Max(s.waits(w.plan.warmUp())), slices.Max(twin.streams[i].waits(w.plan.warmUp()))
 		w.checkWait(s, "the longest wait", longest, alone, 2*alone+2*w.plan.setting.store)
 	}
+}
+
+// compareOrder checks that the retries of clients change the order no more often than with Kafka alone.
+func (w *world) compareOrder(twin *world) {
 	if w.book.overtaken > twin.book.overtaken {
 		w.violate("overtaken: retries have put %d messages behind a newer one with their key; with Kafka alone, %d", w.book.overtaken, twin.book.overtaken)
 	}

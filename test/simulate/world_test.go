@@ -66,12 +66,12 @@ type world struct {
 
 // options select how a plan is run.
 type options struct {
-	noTwin  bool // a plan with streams is not compared with Kafka alone
-	control bool // no producer ids, no stamping, no rule for keys
-	bug     bug
-	loud    bool // keep the trace
-	direct  bool // Kafka alone: the streams run without Oncegate
-	flaw    flaw // only with direct
+	mayBeSlow bool // in a plan with streams, the waits are not compared with the twin's
+	control   bool // no producer ids, no stamping, no rule for keys
+	bug       bug
+	loud      bool // keep the trace
+	direct    bool // Kafka alone: the streams run without Oncegate
+	flaw      flaw // only with direct
 }
 
 // simulate runs a plan in a new synctest bubble.

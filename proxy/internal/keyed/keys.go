@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
@@ -62,8 +63,9 @@ type Keys struct {
 
 	compacted  map[[16]byte]bool // by topic id
 	logEnds    logEnds
-	paused     map[Partition]time.Time // see Pause
-	shutdownAt time.Time               // see IsShutdownLate
+	paused     map[Partition]time.Time    // see Pause
+	wholeSizes recent.Map[claimName, int] // see NoteInDoubt
+	shutdownAt time.Time                  // see IsShutdownLate
 }
 
 // New loads the ids that the journal holds. It returns nil if no topic ever has a rule.

@@ -76,7 +76,7 @@ func (m *memoryStore) Rivals(_ context.Context, owners []*Batch, resent bool) []
 // batch's.
 func (s *sharedStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim.Slot == kb.NewSlot }
 
-// AddRival has nothing to do, since AddWriter tells the server.
+// AddRival has nothing to do, since AddWriters tells the server.
 func (s *sharedStore) AddRival(*Batch, func() bool) {}
 
 // Rivals learns only whether a slot has had a rival, so each of its ids counts.

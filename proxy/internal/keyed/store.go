@@ -30,13 +30,13 @@ type KeyStore interface {
 	// isStale says that other batches may have stored or freed the batch's ids meanwhile.
 	EndTurn(kb *Batch, isStale bool)
 
-	// AddWriter counts the batch as a writer of the slot, before it writes there. It reports whether the slot is
+	// AddWriters counts each batch as a writer of its slot, before it writes there. It reports whether the slots are
 	// still open; see keys.Writers.
-	AddWriter(ctx context.Context, kb *Batch) (open bool, err error)
+	AddWriters(ctx context.Context, all []*Batch) (open []bool, err error)
 	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
 	// must be called before the client gets the error, and it may wait.
 	Refused(kb *Batch)
-	// Withdraw cancels a verdict for which AddWriter was not called.
+	// Withdraw cancels a verdict for which AddWriters was not called.
 	Withdraw(kb *Batch)
 	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
 	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)

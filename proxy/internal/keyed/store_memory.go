@@ -2,6 +2,7 @@ package keyed
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -64,8 +65,10 @@ func (m *memoryStore) Prepare(_ context.Context, all []*Batch, _ func()) (unchec
 // EndTurn always asks for a lookup: that costs nothing, and brings a new slot.
 func (m *memoryStore) EndTurn(kb *Batch, _ bool) { kb.LookedUp = false }
 
-// AddWriter has nothing to do, since the verdict has counted the batch as a writer.
-func (m *memoryStore) AddWriter(context.Context, *Batch) (open bool, err error) { return true, nil }
+// AddWriters has nothing to do, since the verdicts have counted the batches as writers.
+func (m *memoryStore) AddWriters(_ context.Context, all []*Batch) (open []bool, err error) {
+	return slices.Repeat([]bool{true}, len(all)), nil
+}
 
 func (m *memoryStore) Refused(kb *Batch) {
 	m.k.settle(kb, true, func() { kb.Table.Refused(kb.Verdict.Claim) })

@@ -75,15 +75,25 @@ func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
 	kb.LookedUp = !isStale && kb.CanSkipLookup()
 }
 
-func (s *sharedStore) AddWriter(ctx context.Context, kb *Batch) (open bool, err error) {
-	slot := kb.Verdict.Claim.Slot
-	isCounted := kb.UseSlot(slot)
-	if isCounted {
-		return true, nil
+func (s *sharedStore) AddWriters(ctx context.Context, all []*Batch) (open []bool, err error) {
+	counts := make([]keystore.WriterCount, len(all))
+	var changes []*keystore.WriterCount
+	for n, kb := range all {
+		slot := kb.Verdict.Claim.Slot
+		isCounted := kb.UseSlot(slot)
+		if isCounted {
+			continue
+		}
+		inOtherPartition := slot.Partition != kb.NewSlot.Partition
+		join := func(w keys.Writers) keys.Writers { return w.Join(inOtherPartition) }
+		counts[n] = keystore.WriterCount{Slot: slot, Window: s.k.WindowOf(kb.Rule), Change: join}
+		changes = append(changes, &counts[n])
 	}
-	inOtherPartition := slot.Partition != kb.NewSlot.Partition
-	writers, err := s.changeWriters(ctx, kb, slot, func(w keys.Writers) keys.Writers { return w.Join(inOtherPartition) })
-	return writers != keys.Closed, err
+	err = s.server.CountWriters(ctx, changes...)
+	for _, count := range counts {
+		open = append(open, count.Result != keys.Closed)
+	}
+	return open, err
 }
 
 func (s *sharedStore) Refused(kb *Batch) { s.leave(kb, kb.Verdict.Claim.Slot) }
@@ -118,7 +128,9 @@ func (s *sharedStore) Release(ctx context.Context, kb *Batch) {
 }
 
 func (s *sharedStore) changeWriters(ctx context.Context, kb *Batch, slot keys.Slot, change func(keys.Writers) keys.Writers) (keys.Writers, error) {
-	return s.server.CountWriters(ctx, slot, s.k.WindowOf(kb.Rule), change)
+	count := keystore.WriterCount{Slot: slot, Window: s.k.WindowOf(kb.Rule), Change: change}
+	err := s.server.CountWriters(ctx, &count)
+	return count.Result, err
 }
 
 // Abandon ends the whole claim, since the batch's table knows only the batch's own ids.

@@ -61,25 +61,29 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 // MayBeRetry reports whether a batch without a producer id may be a retry. Each such batch costs extra requests.
 func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
-// IsSerial reports whether batches with ids must currently go one at a time, even without a producer id.
-func (s *Pipeline) IsSerial() bool { return s.keying.EndsTombstones() }
+// Waited says how a request has waited for the responses to earlier ones.
+type Waited struct {
+	Trip   time.Duration // how long the broker took for them; 0 if the request has not waited
+	ForIDs bool          // it has waited for a batch with ids
+	Full   bool          // it has waited because too many batches were in flight
+}
 
-// AwaitEarlierResponses waits for the responses that Decide would wait for. trip is how long the broker took for them, or
-// 0 if there were none. full reports whether it waited because too many batches were in flight.
-func (s *Pipeline) AwaitEarlierResponses() (trip time.Duration, full bool, err error) {
+// AwaitEarlierResponses waits for the responses that Decide would wait for. If oneSlot is set, it also waits for all
+// batches with ids in the request's partitions.
+func (s *Pipeline) AwaitEarlierResponses(oneSlot bool) (w Waited, err error) {
 	since, queued := s.oldestInFlight()
 	if queued == 0 {
-		return 0, false, nil
+		return w, nil
 	}
-	waited, err := s.keying.AwaitEarlierBatches()
+	w.ForIDs, err = s.keying.AwaitEarlierBatches(oneSlot)
 	for err == nil && queued >= MaxInFlight && s.isFull(&s.view.Partitions[0]) {
-		full = true
+		w.Full = true
 		err = s.pids.AwaitResponse()
 	}
-	if waited || full {
-		trip = max(1, time.Duration(s.cfg.Clock.Now()-since))
+	if w.ForIDs || w.Full {
+		w.Trip = max(1, time.Duration(s.cfg.Clock.Now()-since))
 	}
-	return trip, full, err
+	return w, err
 }
 
 // oldestInFlight returns when the oldest request without a response came, and how many there are, up to MaxInFlight.

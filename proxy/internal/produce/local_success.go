@@ -27,7 +27,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 			continue
 		}
 		one := localSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
-		tracked, hadCopy := b.Tracked.Link != 0, i < len(p.Stamps) && p.Stamps[i].IsStampable()
+		tracked, hadCopy := b.Tracked.Link != 0, b.LeftOut > 0
 		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
 			a := &b.Response
 			if b.LeftOut > 0 && !b.Shortened && a.LogStartOffset >= 0 { // the broker has just returned it
@@ -71,7 +71,7 @@ func (s *Pipeline) askStarts(p *step.Request, all []localSuccess) {
 		start, ok := starts[one.at]
 		if ok && start.ErrorCode == wire.None {
 			p.Batches[one.i].Response.LogStartOffset = start.Offset
-			s.client.Topics.WithLog(one.at, func(l *topics.Log) { l.Start, l.StartAt = start.Offset, s.cfg.Clock.Seconds() })
+			s.client.NoteLogStart(one.at, start.Offset)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package proxytest
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"net"
 	"strconv"
@@ -170,11 +169,16 @@ func ErrorInstead(answer []byte, code int16) []byte {
 	return out
 }
 
-// FailNextSearch makes the broker close the connection at both attempts of the next search.
-func (r *Rig) FailNextSearch() {
-	for range 2 {
-		r.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("it stops"), true })
-	}
+// FailSearches makes the broker answer each Fetch with LEADER_NOT_AVAILABLE, until stop is called.
+func (r *Rig) FailSearches() (stop func()) {
+	var stopped atomic.Bool
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: 5}}}}
+		return resp, nil, !stopped.Load()
+	})
+	return func() { stopped.Store(true) }
 }
 
 // CountProduces counts the Produce requests that reach the broker from now on.

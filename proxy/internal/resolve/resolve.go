@@ -51,7 +51,7 @@ func Run(ctx context.Context, job Job) (res Result) {
 		case resolver.Append:
 			res.Appended, res.Err = job.append(ctx, &r)
 		case resolver.Find:
-			res.Held, res.Err = job.find(ctx, &r, step)
+			res.Held, res.Err = job.find(ctx, &r, step, res.Appended.ReadAhead)
 		default:
 			res.Err = job.ask(ctx, &r, step.Kind)
 		}
@@ -74,10 +74,13 @@ func (job *Job) append(ctx context.Context, r *resolver.Resolver) (kafkalog.Appe
 	return a, err
 }
 
-func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.Step) ([]byte, error) {
+func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.Step, readAhead []byte) (_ []byte, err error) {
 	search := job.Search
 	search.From, search.Reach = step.From, step.Reach
-	found, err := job.Log.Find(ctx, search)
+	found := search.In(readAhead)
+	if found.Batch == nil {
+		found, err = job.Log.Find(ctx, search)
+	}
 	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.Failed(resolver.Unreadable)

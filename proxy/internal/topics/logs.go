@@ -18,6 +18,7 @@ type Log struct {
 	StartAt uint32 // when Start was reported, on the caller's clock
 	Clock   Clock
 	Hidden  bool // the user is not allowed to read the log
+	Moving  bool // a former leader has refused a batch, and none was stored since
 
 	appends *appends // nil until a broker reports an append time
 }

@@ -32,6 +32,7 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 			var sent []int32
 			for _, values := range batches {
 				b := Plain(0, values, Recent)
+				b.Large = true
 				for _, v := range values {
 					b.IDs += string(v) + " "
 				}
@@ -40,11 +41,8 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 				Eventually(t, "the broker has the first batch", holds.Load)
 				Eventually(t, "the second goes by itself", func() bool { return r.Stats().Stamped.Load() >= uint64(min(len(sent), 2)) })
 			}
-			Eventually(t, "the last batch waits, or has overtaken", func() (waits bool) {
-				for _, s := range r.Probes() {
-					waits = waits || s.Pipeline().ProducerIDs().Awaits()
-				}
-				return waits || direct.End(0) > 0
+			Eventually(t, "the last batch waits for its question to the broker, or has overtaken", func() bool {
+				return r.Unanswered() > 2 || direct.End(0) > 0
 			})
 			close(release)
 			for i, id := range sent {

@@ -449,10 +449,11 @@ func TestLogThatCannotBeRead(t *testing.T) {
 func TestLogThatIsAwayForAMoment(t *testing.T) {
 	t.Parallel()
 	r := ErrorRig(t, 7, true)
-	r.FailNextSearch()
+	stopFailing := r.FailSearches()
 	c := r.Dial(t)
 	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
 	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 7, -1}})
+	stopFailing()
 	Expect(t, "once more", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 1}})
 	Expect(t, "log end", c.End(0), 2)
 }

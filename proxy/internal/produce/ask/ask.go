@@ -7,7 +7,6 @@
 package ask
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/lockstep"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -32,17 +32,22 @@ func (c *Config) HasUnstamped() bool { return c.unstamped.Any() }
 
 // Broker asks the broker of one connection. Only the goroutine that reads the requests may ask.
 type Broker struct {
+	// Tasks decide on the batches of a request side by side. Reconfirm and all requests about a log yield, so the
+	// batches share their round trips.
+	Tasks lockstep.Tasks
+
 	cfg    *Config
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
 
 	logs           kafkalog.ClientConn
-	confirmed      map[uint32]struct{}      // see ConfirmTopics; by the topic's handle in Client.Topics
-	rights         map[uint32]access        // by the topic's handle
-	doubts         atomic.Bool              // see Doubt
-	justConfirmed  []string                 // see JustConfirmed
-	once           map[string]awaitResponse // see Once; by the request's bytes
+	reconfirming   map[string]func() error   // see Reconfirm; by topic
+	confirmed      map[uint32]struct{}       // see ConfirmTopics; by the topic's handle in Client.Topics
+	rights         map[uint32]access         // by the topic's handle
+	doubts         atomic.Bool               // see Doubt
+	justConfirmed  []string                  // the topics that are confirmed for the current request
+	once           map[string]kafkalog.Await // see Once; by the request's bytes
 	loginConfirmed bool
 	unstampable    atomic.Bool
 	former         formerLeader
@@ -51,17 +56,14 @@ type Broker struct {
 // Init prepares b for a client, whose requests are read into view.
 func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.cfg, b.client, b.conn, b.view = cfg, client, client.Conn, view
-	b.logs.Ask = b.SendIfOffered
+	b.logs.Merger = &kafkalog.Merger{Send: b.postIfOffered, Yield: b.Tasks.Yield, Uplinks: client.Uplinks.Load}
 }
-
-// awaitResponse waits for the response to a request that has been sent.
-type awaitResponse = func() (kmsg.Response, error)
 
 // Send sends a request, and decodes the response.
 func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) { return b.post(req)() }
 
 // post sends a request, and returns a function that waits for the response.
-func (b *Broker) post(req kmsg.Request) awaitResponse {
+func (b *Broker) post(req kmsg.Request) kafkalog.Await {
 	await := b.conn.RoundTrip(req)
 	return func() (kmsg.Response, error) {
 		a, err := await()
@@ -79,36 +81,35 @@ func (b *Broker) post(req kmsg.Request) awaitResponse {
 
 // SendIfOffered calls Send, but refuses a request that the broker doesn't support, since the broker
 // would close the connection. It answers ApiVersions with what Newest has learnt.
-func (b *Broker) SendIfOffered(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if err := b.checkOffered(req); err != nil {
-		return nil, err
-	}
-	if req.Key() == int16(kmsg.ApiVersions) {
-		return &kmsg.ApiVersionsResponse{ApiKeys: b.client.Endpoint.Versions.Load().All}, nil
-	}
-	return b.Send(req)
+func (b *Broker) SendIfOffered(req kmsg.Request) (kmsg.Response, error) {
+	return b.postIfOffered(req)()
 }
 
-func (b *Broker) checkOffered(req kmsg.Request) error {
+// postIfOffered is SendIfOffered without the wait.
+func (b *Broker) postIfOffered(req kmsg.Request) kafkalog.Await {
+	var local kmsg.Response
 	newest, err := b.Newest(kmsg.Key(req.Key()))
-	if err == nil && newest < req.GetVersion() && req.Key() != int16(kmsg.ApiVersions) {
-		return ErrNotOffered
+	switch {
+	case err != nil:
+	case req.Key() == int16(kmsg.ApiVersions):
+		local = &kmsg.ApiVersionsResponse{ApiKeys: b.client.Endpoint.Versions.Load().All}
+	case newest < req.GetVersion():
+		err = ErrNotOffered
+	default:
+		return b.post(req)
 	}
-	return err
+	return func() (kmsg.Response, error) { return local, err }
 }
 
 // Once sends a request, unless Once has sent an equal one for the same request of the client. So a request can
 // be sent ahead of time, together with others.
-func (b *Broker) Once(req kmsg.Request) (await awaitResponse) {
-	if err := b.checkOffered(req); err != nil {
-		return func() (kmsg.Response, error) { return nil, err }
-	}
+func (b *Broker) Once(req kmsg.Request) (await kafkalog.Await) {
 	if b.once == nil {
-		b.once = make(map[string]awaitResponse)
+		b.once = make(map[string]kafkalog.Await)
 	}
 	text := string(wire.AppendRequest(nil, 0, "", req))
 	if b.once[text] == nil {
-		b.once[text] = sync.OnceValues(b.post(req))
+		b.once[text] = sync.OnceValues(b.postIfOffered(req))
 	}
 	return b.once[text]
 }
@@ -134,8 +135,8 @@ func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	return -1, nil
 }
 
-// Produce sends a batch for partition i in a request of Oncegate's own. await waits for the response, which
-// has one partition.
+// Produce sends a batch for partition i in a request of Oncegate's own. The caller must call await, which waits for
+// the response. That has one partition.
 func (b *Broker) Produce(i int, batch []byte) (await func() (*kmsg.ProduceResponse, error)) {
 	part := &b.view.Partitions[i]
 	req := kmsg.NewPtrProduceRequest()
@@ -145,17 +146,8 @@ func (b *Broker) Produce(i int, batch []byte) (await func() (*kmsg.ProduceRespon
 	one.Partition, one.Records = part.Index, batch
 	topic.Partitions = append(topic.Partitions, one)
 	req.Topics = append(req.Topics, topic)
-	posted := b.post(req)
-	return func() (*kmsg.ProduceResponse, error) {
-		resp, err := posted()
-		if err != nil {
-			return nil, err
-		}
-		if r := resp.(*kmsg.ProduceResponse); len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
-			return r, nil
-		}
-		return nil, sarama.ErrIncompleteResponse
-	}
+	posted := b.logs.Merger.Post(req)
+	return func() (*kmsg.ProduceResponse, error) { return kafkalog.Produced(posted()) }
 }
 
 // ConfirmLogin makes sure that the client has logged in to the broker, if clients do that
@@ -175,12 +167,11 @@ func (b *Broker) ConfirmLogin() error {
 // ViewLog returns a reader of the log that batch i is for. It uses the client's connection.
 func (b *Broker) ViewLog(i int) *kafkalog.Reader {
 	part := &b.view.Partitions[i]
-	return &kafkalog.Reader{Ask: b.SendIfOffered, Topic: b.client.Topics.Name(part.Topic, part.TopicID), Index: part.Index}
+	return b.logs.Reader(b.client.Topics.Name(part.Topic, part.TopicID), part.Index)
 }
 
-// Log returns a partition's log. If the client has logged in to the broker itself, it is reached over the
-// client's connection. Otherwise Oncegate's own connections are used: they follow the leader, have time
-// limits, and leave the client's connection repairable.
+// Log returns the log of any partition. It uses Oncegate's own connections, which follow the leader. But if the
+// client has logged in to the broker itself, there is only the client's connection.
 func (b *Broker) Log(topic string, index int32) kafkalog.Log {
 	if b.client.SASLPassthrough.Load() {
 		return b.logs.Log(topic, index)
@@ -188,12 +179,14 @@ func (b *Broker) Log(topic string, index int32) kafkalog.Log {
 	return b.cfg.Leaders.Log(b.cfg.Cluster, topic, index)
 }
 
-// LogOf is Log for the partition of batch i. The client may know its leader better than Oncegate does.
+// LogOf returns the log that batch i is for. It uses the client's connection: that is open already, and a write
+// there can't overtake the client's earlier batches. If the leader has moved, the client gets the error, and follows it.
+// A client with acks=0 gets no errors, so Oncegate follows the leader for it.
 func (b *Broker) LogOf(i int) kafkalog.Log {
 	part := &b.view.Partitions[i]
 	topic := b.client.Topics.Name(part.Topic, part.TopicID)
-	if b.client.SASLPassthrough.Load() {
-		return b.logs.Log(topic, part.Index)
+	if b.view.Acks == 0 {
+		return b.Log(topic, part.Index).Believing(b.client.Endpoint.Node)
 	}
-	return b.client.LeaderLog(topic, part.Index)
+	return b.logs.Log(topic, part.Index)
 }

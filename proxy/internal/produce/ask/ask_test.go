@@ -14,7 +14,7 @@ import (
 func TestUnsupportedRequestIsNotSent(t *testing.T) {
 	c := NewWorld(t).Connect()
 	for range 2 {
-		_, err := c.Ask.SendIfOffered(t.Context(), kmsg.NewPtrListOffsetsRequest())
+		_, err := c.Ask.SendIfOffered(kmsg.NewPtrListOffsetsRequest())
 		Expect(t, "error", err, ask.ErrNotOffered)
 	}
 	Expect(t, "requests", c.Questions, []kmsg.Key{kmsg.ApiVersions})

@@ -2,6 +2,7 @@ package ask
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,14 +13,22 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
-// NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it retires a producer id,
+// NOT_LEADER_OR_FOLLOWER does not prove that a batch is not stored. So each batch that gets it may cost a producer id,
 // and its retry has to be resolved. Oncegate therefore sends no more batches of that partition to this broker. The
 // batches that have arrived by then get the same error at once, so that their client can retry them all in order.
 // For later batches, Oncegate asks the broker first. A batch that is never sent leaves nothing in doubt.
+//
+// A broker often hands over many partitions at once. So after such an error, Oncegate also asks once about the others,
+// unless the client shows that it has new metadata.
 
 // formerLeader holds the partitions that the broker may no longer lead.
 type formerLeader struct {
-	any atomic.Bool
+	any             atomic.Bool
+	mayHaveLostMore atomic.Bool // a partition was added since the broker was last asked
+
+	// Only the goroutine that reads the requests uses these.
+	askedIn    uint64 // the round in which the broker was last asked
+	sendsAhead bool   // a request has arrived while Oncegate was asking
 
 	mu sync.Mutex
 	// until has the last step.Client.Round in which the broker's error still applies. That is the round of the
@@ -37,11 +46,15 @@ func (b *Broker) DoubtLeader(at topics.Partition) {
 	if b.conn.HasUnread() {
 		round++
 	}
+	b.client.Topics.WithLog(at, func(l *topics.Log) { l.Moving = true })
 	f := &b.former
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.until == nil || len(f.until) >= maxMoved {
 		f.until = make(map[topics.Partition]uint64)
+	}
+	if _, wasDoubted := f.until[at]; !wasDoubted {
+		f.mayHaveLostMore.Store(true)
 	}
 	f.until[at] = round
 	f.any.Store(true)
@@ -56,7 +69,13 @@ func (b *Broker) HasMoved(part *wire.ProducePartition) bool {
 	}
 	at := topics.Partition{Topic: b.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
 	until, doubted := f.lookUp(at)
-	if doubted && until < b.client.Round.Load() {
+	mustAsk := doubted && until < b.client.Round.Load()
+	if !doubted && f.mayHaveLostMore.Load() {
+		// If the partition comes from another broker, the client knows the new leaders.
+		b.client.Topics.WithLog(at, func(l *topics.Log) { mustAsk = !l.Moving })
+		f.mayHaveLostMore.Store(mustAsk)
+	}
+	if mustAsk {
 		b.askDoubted()
 		_, doubted = f.lookUp(at)
 	}
@@ -70,19 +89,16 @@ func (f *formerLeader) lookUp(at topics.Partition) (until uint64, doubted bool) 
 	return until, doubted
 }
 
-// askDoubted asks about all doubted partitions at once. It keeps only those that get NOT_LEADER_OR_FOLLOWER again.
+// askDoubted asks the broker which partitions it leads. Only those that get NOT_LEADER_OR_FOLLOWER stay doubted.
 func (b *Broker) askDoubted() {
 	f := &b.former
-	var all []topics.Partition
-	f.mu.Lock()
-	for at := range f.until {
-		all = append(all, at)
-	}
-	f.mu.Unlock()
-
+	all := b.partitionsToAsk()
 	offsets := b.LogStarts(all)
+	f.mayHaveLostMore.Store(false)
 	round := b.client.Round.Load()
+	f.askedIn = round
 	if b.conn.HasMore() {
+		f.sendsAhead = true
 		round++
 	}
 	f.mu.Lock()
@@ -97,6 +113,44 @@ func (b *Broker) askDoubted() {
 	f.any.Store(len(f.until) > 0)
 }
 
+// partitionsToAsk returns the partitions of the current request. For a client with several requests in flight, it adds
+// all doubted ones, so that these requests need not ask one by one. After a new error, it adds all that the broker was
+// known to lead in the request's topics. It may list a partition twice.
+func (b *Broker) partitionsToAsk() (all []topics.Partition) {
+	f := &b.former
+	if f.sendsAhead || f.askedIn == b.client.Round.Load() {
+		f.mu.Lock()
+		all = slices.Collect(maps.Keys(f.until))
+		f.mu.Unlock()
+	}
+	for i := range b.view.Partitions {
+		part := &b.view.Partitions[i]
+		topic := b.client.Topics.Known(part.Topic, part.TopicID)
+		all = append(all, topics.Partition{Topic: topic, Index: part.Index})
+		isNextTopic := i == 0 || part.TopicIndex != b.view.Partitions[i-1].TopicIndex
+		if !isNextTopic || !f.mayHaveLostMore.Load() {
+			continue
+		}
+		for _, index := range b.LedBy(b.client.Endpoint.Node, b.client.Topics.NameOf(topic)) {
+			all = append(all, topics.Partition{Topic: topic, Index: index})
+		}
+	}
+	return all
+}
+
+// LedBy returns the partitions of a topic that a broker leads, according to the last metadata.
+func (b *Broker) LedBy(broker int32, topic string) (indexes []int32) {
+	for index := int32(0); ; index++ {
+		leader, exists := b.cfg.Cluster.Leader(topic, index)
+		if !exists {
+			return indexes
+		}
+		if leader == broker {
+			indexes = append(indexes, index)
+		}
+	}
+}
+
 // LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that. The
 // result lacks the partitions for which there is no response.
 func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition {
@@ -107,7 +161,7 @@ func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.Lis
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version = 1 // Kafka 0.10.1
 	handles := make(map[string]uint32)
-	for _, at := range all {
+	for _, at := range slices.Compact(all) {
 		name := b.client.Topics.NameOf(at.Topic)
 		if name == "" {
 			continue
@@ -122,7 +176,7 @@ func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.Lis
 	if len(req.Topics) == 0 {
 		return nil
 	}
-	resp, err := b.SendIfOffered(b.client.Ctx, req)
+	resp, err := b.SendIfOffered(req)
 	if err != nil {
 		return nil
 	}

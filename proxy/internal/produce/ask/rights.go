@@ -77,7 +77,7 @@ func (b *Broker) MayWrite(i int) error {
 	if b.doubts.Load() {
 		b.doubts.Store(false)
 		clear(b.rights)
-		b.justConfirmed = nil
+		b.DoubtTopics()
 	}
 	part := &b.view.Partitions[i]
 	if topic := b.client.Topics.Known(part.Topic, part.TopicID); b.rights[topic].write == granted && b.IsConfirmed(topic) {
@@ -86,16 +86,12 @@ func (b *Broker) MayWrite(i int) error {
 	return b.Verify(i)
 }
 
-// Verify asks for the id of batch i's topic as Topics does, and whether the connection's user may write
+// Verify asks for the id of batch i's topic as Reconfirm does, and whether the connection's user may write
 // to it. If not, the error is a Refusal. If the broker lists no rights, Verify assumes that Oncegate's
 // own user may write.
 func (b *Broker) Verify(i int) error {
 	part := &b.view.Partitions[i]
-	var err error
-	if !b.JustConfirmed(part) {
-		b.conn.Flush()
-		err = b.Topics(b.client.Topics.Name(part.Topic, part.TopicID))
-	}
+	err := b.Reconfirm(part)
 	topic := b.client.Topics.Known(part.Topic, part.TopicID)
 	switch r := b.rights[topic].write; {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -69,10 +70,34 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 // NextRequest is called before a request is decided on.
 func (b *Broker) NextRequest() { b.justConfirmed, b.once = nil, nil }
 
-// JustConfirmed reports whether ConfirmTopics has asked about a batch's topic for the current request.
-func (b *Broker) JustConfirmed(part *wire.ProducePartition) bool {
-	return b.justConfirmed != nil && slices.Contains(b.justConfirmed, b.client.Topics.Name(part.Topic, part.TopicID))
+// Reconfirm calls Topics for a batch's topic, unless the broker has confirmed it for the current request.
+func (b *Broker) Reconfirm(part *wire.ProducePartition) error {
+	name := b.client.Topics.Name(part.Topic, part.TopicID)
+	if slices.Contains(b.justConfirmed, name) {
+		return nil
+	}
+	if b.reconfirming == nil {
+		b.reconfirming = make(map[string]func() error)
+	}
+	await := b.reconfirming[name]
+	if await == nil {
+		posted := b.postTopics([]string{name})
+		await = sync.OnceValue(func() error {
+			delete(b.reconfirming, name)
+			err := posted()
+			if err == nil {
+				b.justConfirmed = append(b.justConfirmed, name)
+			}
+			return err
+		})
+		b.reconfirming[name] = await
+	}
+	b.Tasks.Yield()
+	return await()
 }
+
+// DoubtTopics makes Reconfirm ask again. It is called after a wait that may have been long.
+func (b *Broker) DoubtTopics() { b.justConfirmed = nil }
 
 // IsConfirmed reports whether the broker has confirmed the topic with this handle.
 func (b *Broker) IsConfirmed(topic uint32) bool {
@@ -104,28 +129,38 @@ var ErrNoTopic = errors.New("there is no such topic")
 
 // Topics asks for the ids of topics, and records them in Client.Topics. It asks the broker that the
 // session writes to: another one may not know yet that a topic was deleted and created again.
-func (b *Broker) Topics(names ...string) error {
-	passthrough, cluster := b.client.SASLPassthrough.Load(), b.cfg.Cluster
-	if !passthrough && cluster.Guarded() {
-		return nil
+func (b *Broker) Topics(names ...string) error { return b.postTopics(names)() }
+
+// postTopics is Topics without the wait.
+func (b *Broker) postTopics(names []string) (await func() error) {
+	passthrough := b.client.SASLPassthrough.Load()
+	if !passthrough && b.cfg.Cluster.Guarded() {
+		return func() error { return nil }
 	}
 	for _, name := range names {
-		cluster.Watch(name)
+		b.cfg.Cluster.Watch(name)
 	}
 	version, err := b.Newest(kmsg.Metadata)
 	if version < WithTopicIDs {
 		if passthrough {
-			return cmp.Or(err, ErrUnstampable)
+			err = cmp.Or(err, ErrUnstampable)
 		}
-		return err
+		return func() error { return err }
 	}
 	req := upstream.AboutTopics(WithTopicIDs, names)
 	req.IncludeTopicAuthorizedOperations = true
-	resp, err := b.Send(req)
-	if err != nil {
-		return err
+	posted := b.post(req)
+	return func() error {
+		resp, err := posted()
+		if err != nil {
+			return err
+		}
+		return b.learnTopics(names, resp.(*kmsg.MetadataResponse))
 	}
-	r := resp.(*kmsg.MetadataResponse)
+}
+
+// learnTopics records the broker's response about the topics with these names.
+func (b *Broker) learnTopics(names []string, r *kmsg.MetadataResponse) error {
 	if id := r.ClusterID; id != nil && !b.client.Topics.BelongTo(strings.Clone(*id)) { // the client has to connect again
 		b.cfg.Kafka.NoteCluster(strings.Clone(*id))
 		b.conn.Kill()
@@ -138,14 +173,14 @@ func (b *Broker) Topics(names ...string) error {
 		case t.ErrorCode == wire.TopicAuthorizationFailed:
 			missing = sarama.ErrTopicAuthorizationFailed
 		case t.ErrorCode != wire.None || t.Topic == nil:
-		case t.TopicID == [16]byte{} && passthrough:
+		case t.TopicID == [16]byte{} && b.client.SASLPassthrough.Load():
 			b.StopStamping("they have no topic ids, so Oncegate needs a login of its own (UPSTREAM_SASL_MECHANISM)")
 			return ErrUnstampable
 		default:
 			name := strings.Clone(*t.Topic)
 			b.client.Topics.Learn(name, t.TopicID)
 			b.noteRights(b.client.Topics.Handle([]byte(name), [16]byte{}), rights(t.AuthorizedOperations))
-			cluster.NoteLeaders(name, &t)
+			b.cfg.Cluster.NoteLeaders(name, &t)
 			known = append(known, name)
 		}
 	}

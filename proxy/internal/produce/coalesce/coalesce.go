@@ -91,30 +91,47 @@ func (c *Writer) Write(first Request) error {
 		c.watchLag(blocked, first.WantsResponse)
 		return c.routeAlone(first)
 	}
-	trip, full, err := c.Pipe.AwaitEarlierResponses()
+	// After a fault, each slot with ids that was in flight takes round trips of its own. So if joining can keep
+	// up with the client, a partition has only one.
+	oneSlot := joining == produce.ByIDs && c.areSmall(view)
+	waited, err := c.Pipe.AwaitEarlierResponses(oneSlot)
 	if err != nil {
 		c.Memory.Release(first.Cost)
 		return err
 	}
-	if trip > 0 {
-		c.trip, c.answered = trip, time.Now()
+	if waited.Trip > 0 {
+		c.trip, c.answered = waited.Trip, time.Now()
 	}
-	if full && len(first.Frame) > maxSmall {
+	if waited.Full && len(first.Frame) > maxSmall {
 		c.widen()
 	}
-	c.watchLag(blocked || trip > 0, first.WantsResponse)
+	hasWaited := blocked || waited.Trip > 0
+	c.watchLag(hasWaited, first.WantsResponse)
 	// If each request would have to wait for the one before it, joining is always quicker. Otherwise it is
 	// quicker to have several requests in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
-	serial := joining == produce.ByIDs && (idempotent || !first.WantsResponse || c.Pipe.IsSerial() || c.decisionTime >= c.tripLeft/8)
-	hasWaited := blocked || trip > 0
+	serial := joining == produce.ByIDs && (oneSlot || idempotent || !first.WantsResponse || waited.ForIDs || c.decisionTime >= c.tripLeft/8)
 	switch {
 	case serial, hasWaited && len(first.Frame) <= maxSmall:
-		return c.gather(first, idempotent, serial, full)
+		return c.gather(first, idempotent, serial, waited.Full)
 	case joining == produce.ByIDs:
 		return c.routeAlone(first)
 	}
 	return c.Route(first)
+}
+
+// areSmall reports whether one joined batch has room for as many batches like those of a request as could be in
+// flight one by one.
+func (c *Writer) areSmall(view *wire.Produce) bool {
+	size := 0
+	for i := range view.Partitions {
+		part := &view.Partitions[i]
+		size += part.End - part.Start
+		if part.Batch.Attributes&codecBits != 0 && (part.End-part.Start)*produce.MaxInFlight > c.limits().Compressed {
+			return false
+		}
+	}
+	return size <= maxSmall
 }
 
 // widen allows more batches in flight, for a client whose large batches wait for round trips.

@@ -104,12 +104,11 @@ func (w *waiting) chooseBatches(full bool) {
 	}
 }
 
-// hasBacklog reports whether more requests wait than a client with Kafka's usual limit has in flight, and some of them
-// would have to wait for each other: for a slot in their partition, or for the extra requests that each costs.
+// hasBacklog reports whether the requests would have to wait for each other. Retries always do, since each costs
+// round trips of its own. Other batches count only if more requests wait than a client with Kafka's usual limit has in
+// flight: they wait for a slot in their partition, or for the lookup of their ids.
 func (w *waiting) hasBacklog() bool {
-	if len(w.requests) <= produce.MaxInFlight {
-		return false
-	}
+	areMany := len(w.requests) > produce.MaxInFlight
 	counts := make([]int, len(w.places))
 	for i, joining := range w.joining {
 		if joining != produce.ByIDs && joining != produce.ByStamp {
@@ -118,7 +117,7 @@ func (w *waiting) hasBacklog() bool {
 		count := &counts[w.batches[i].Place]
 		*count++
 		m, at := w.of(i)
-		if joining == produce.ByIDs || *count > produce.MaxInFlight || *count == 1 && w.Pipe.MayBeRetry(&m.view.Partitions[at]) {
+		if areMany && joining == produce.ByIDs || *count > produce.MaxInFlight || *count == 1 && w.Pipe.MayBeRetry(&m.view.Partitions[at]) {
 			return true
 		}
 	}

@@ -22,8 +22,8 @@ import (
 // the broker would acknowledge it even if the slot holds the other batch.
 //
 // The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
-// receipt can answer the retry of a batch whose letters are missing. The batches of a request wait together for the
-// letters of their last turns. The requests that arrive meanwhile are joined.
+// receipt can answer the retry of a batch whose letters are missing. The batches of a request wait together for
+// their letters. The requests that arrive meanwhile are joined.
 
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
@@ -42,34 +42,19 @@ type letterState struct {
 	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
 }
 
-// waitingBatch is a batch whose last verdict waits for its letters.
-type waitingBatch struct {
-	kb           *keyed.Batch
-	writtenCount int // see storeBatch
-	delivery     *deadletter.Delivery
-}
-
-// errWaitsForLetters means that finishWaitingBatches will finish the decision on a batch.
-var errWaitsForLetters = errors.New("the batch waits for its dead letters")
-
-// beginLastLetters begins to write the letters for a batch's last verdict. It returns nil if there are none, and
-// errWaitsForLetters if they are being written.
-func (s *Step) beginLastLetters(p *step.Request, kb *keyed.Batch, l *letterState, writtenCount int) error {
-	d, err := s.postLetters(p, kb, l)
-	if d == nil {
-		return err
-	}
-	s.waiting = append(s.waiting, waitingBatch{kb, writtenCount, d})
-	return errWaitsForLetters
-}
-
-// writeLetters writes the letters for a turn that is not the last one, and waits for them.
+// writeLetters writes the letters for a verdict, and waits for them. If they fail, it withdraws the verdict.
 func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letterState) error {
 	d, err := s.postLetters(p, kb, l)
 	if d == nil {
 		return err
 	}
-	return s.awaitLetters(p, kb, d, time.Now())
+	until := time.Now().Add(s.lettersTimeout(p))
+	s.ask.Tasks.Yield()
+	err = s.awaitDelivery(kb, d, until)
+	if err != nil {
+		s.withdraw(kb)
+	}
+	return err
 }
 
 // noteSurelyStored records which of a batch's records a turn has surely stored.
@@ -181,15 +166,6 @@ func (s *Step) lettersTimeout(p *step.Request) time.Duration {
 	return s.cfg.GiveUp
 }
 
-// awaitLetters waits for the letters of a verdict. If they fail, it withdraws the verdict.
-func (s *Step) awaitLetters(p *step.Request, kb *keyed.Batch, d *deadletter.Delivery, since time.Time) error {
-	err := s.awaitDelivery(kb, d, since.Add(s.lettersTimeout(p)))
-	if err != nil {
-		s.withdraw(kb)
-	}
-	return err
-}
-
 // awaitDelivery waits until the letters are written, and gives a notice if that fails. Both goroutines of the
 // connection may call it.
 func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time.Time) (err error) {
@@ -218,25 +194,4 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 func (s *Step) withdraw(kb *keyed.Batch) {
 	s.store.Withdraw(kb)
 	kb.Verdict = keys.Verdict{} // otherwise an attempt with acks=0 would treat the repeats as done
-}
-
-// finishWaitingBatches waits for the letters of the request's batches, and then finishes their last turns.
-func (s *Step) finishWaitingBatches(p *step.Request, shortened *step.Replacements) error {
-	if len(s.waiting) == 0 {
-		return nil
-	}
-	since := time.Now()
-	for _, h := range s.waiting {
-		var rest []byte
-		err := s.awaitLetters(p, h.kb, h.delivery, since)
-		if err == nil {
-			rest, err = s.finishLastTurn(p, h.kb, h.writtenCount)
-		}
-		if err := s.finishBatch(p, h.kb, err); err != nil {
-			return err
-		}
-		shortened.Add(h.kb.Index, rest)
-	}
-	s.waiting = nil
-	return nil
 }

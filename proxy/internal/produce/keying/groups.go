@@ -24,37 +24,25 @@ func (s *Step) JoinConditions(part *wire.ProducePartition) (enforced, keptApart 
 	return true, s.login.KeepsApart(part)
 }
 
-// EndsTombstones reports whether the last request with ids had new values for deleted record keys. The next request
-// may have to wait for its response; see awaitOrder.
-func (s *Step) EndsTombstones() bool { return s.endsTombstones }
-
-// AwaitEarlierBatches waits for the earlier batches that Decide may have to wait for: those of the same idempotent
-// producer, and those with new values for deleted record keys. It reports whether there were any.
-func (s *Step) AwaitEarlierBatches() (waited bool, err error) {
+// AwaitEarlierBatches waits until no batch with ids is in flight in the request's partitions. Unless all is set, it waits
+// only where Decide may have to: for the batches of the same idempotent producer, and for those with new values for
+// deleted record keys. It reports whether there were any.
+func (s *Step) AwaitEarlierBatches(all bool) (waited bool, err error) {
 	if s.cfg.Keys == nil {
 		return false, nil
 	}
-	if s.endsTombstones && s.hasInFlight((*keyed.Batch).HasValuesAfterTombstone) {
-		waited = true
-		if err := s.awaitKeyed((*keyed.Batch).HasValuesAfterTombstone); err != nil {
-			return waited, err
-		}
-	}
-	for i := range s.view.Partitions {
+	for i := 0; i < len(s.view.Partitions) && err == nil; i++ {
 		part := &s.view.Partitions[i]
-		if part.Batch.ProducerID < 0 {
-			continue
-		}
 		by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
-		same := func(other *keyed.Batch) bool { return other.Producer == by }
-		if s.hasInFlight(same) {
+		isEarlier := func(other *keyed.Batch) bool {
+			return other.HasValuesAfterTombstone() || other.Producer == by && (all || by.ID >= 0)
+		}
+		if s.hasInFlight(isEarlier) {
 			waited = true
-			if err := s.awaitKeyed(same); err != nil {
-				return waited, err
-			}
+			err = s.awaitKeyed(isEarlier)
 		}
 	}
-	return waited, nil
+	return waited, err
 }
 
 // prepareJoined sets the Parts of a joined batch, and finds out whether it can be decided as a whole. If nothing
@@ -81,8 +69,6 @@ func (s *Step) prepareJoined(p *step.Request, kb *keyed.Batch, got *keyed.Readin
 		if got.Declared == 0 {
 			return false
 		}
-	case hasValueWithoutID && !p.Group.Backlog:
-		return false
 	}
 	return s.recordOrder(kb.Index, kb) == keys.InOrder
 }

@@ -2,10 +2,9 @@
 // writes the others into slots. The core that decides is dedup/keys.
 //
 // Start with Step.Decide, which reads the ids of each batch, and Step.storeBatch, which decides on one batch.
-// Step.Settle handles the broker's response. Four jobs have types of their own:
+// Step.Settle handles the broker's response. Three jobs have types of their own:
 //
 //   - ruleChooser chooses a batch's rule, also while the rules change (rules.go).
-//   - producerReader reads what an idempotent producer has stored before Oncegate started (producer_state.go).
 //   - acks0Writer retries for clients with acks=0 (acks0.go).
 //   - reporter counts records, and gives notices (notices.go).
 //
@@ -23,6 +22,8 @@ import (
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/lockstep"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -69,21 +70,19 @@ type Step struct {
 	pids   *producerids.Producers
 	login  passthrough.Login
 
-	rules     ruleChooser
-	report    reporter
-	producers producerReader
-	acks0     acks0Writer
+	rules  ruleChooser
+	report reporter
+	acks0  acks0Writer
 
 	flush         func()      // sends the requests that are buffered for the broker
 	replaceValues func(i int) // see Init
 
-	endRefused     set[topics.Partition] // the partitions whose end offsets the broker has refused to return
-	claimFailed    bool                  // the last lookup has failed; see waitsForStore
-	endsTombstones bool                  // see EndsTombstones
+	endRefused  set[topics.Partition] // the partitions whose end offsets the broker has refused to return
+	claimFailed bool                  // the last lookup has failed; see waitsForStore
 
-	// The state of the current request.
-	verifiedTopics []string       // see verifyTopic
-	waiting        []waitingBatch // the batches that wait for their dead letters
+	// The batches of a request share their round trips to the store.
+	lookups    lockstep.Shared[*keyed.Batch, struct{}]
+	newWriters lockstep.Shared[*keyed.Batch, bool]
 }
 
 // Init prepares s for a client. replaceValues is called for each batch that may replace older values of
@@ -105,7 +104,6 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 	s.login.Init(cfg.Keys, &cfg.sent, client, view, broker)
 	s.rules = ruleChooser{cfg: cfg, client: client, view: view}
 	s.report = reporter{cfg: cfg, client: client, view: view}
-	s.producers = producerReader{cfg: cfg, client: client, ask: broker, report: &s.report, flush: s.flush}
 	s.acks0 = acks0Writer{
 		cfg: cfg, client: client, view: view, ask: broker, login: &s.login,
 		leaderChange: &s.LeaderChange, rules: &s.rules, report: &s.report, decider: s,
@@ -117,8 +115,6 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 // into the same slot later, whoever sends it. See reuse.go for the exception.
 func (s *Step) Decide(p *step.Request) error {
 	var batches []*keyed.Batch
-	s.verifiedTopics = s.verifiedTopics[:0]
-	s.waiting = nil
 	for i := range s.view.Partitions {
 		kb, err := s.takeBatch(p, i)
 		if err != nil {
@@ -142,24 +138,23 @@ func (s *Step) Decide(p *step.Request) error {
 	if err := s.lookUp(p, toLookUp...); err != nil {
 		s.client.Log().Debug("can't look up the ids of a request; its batches are looked up one by one", zap.Error(err))
 	}
-	s.producers.beginRequest(batches)
-	defer s.producers.endRequest()
-	var shortened step.Replacements
-	for _, kb := range batches {
-		rest, err := s.storeBatch(p, kb)
-		if err == errWaitsForLetters {
-			continue
-		}
-		if err := s.finishBatch(p, kb, err); err != nil {
-			return err
-		}
-		shortened.Add(kb.Index, rest)
-	}
-	if err := s.finishWaitingBatches(p, &shortened); err != nil {
+	shortened, err := s.storeBatches(p, batches)
+	if err != nil {
 		return err
 	}
-	s.endsTombstones = slices.ContainsFunc(batches, (*keyed.Batch).HasValuesAfterTombstone)
 	return s.view.Replace(p, shortened)
+}
+
+// storeBatches decides on some batches side by side. It returns those that were shortened. It fails only if the
+// connection has ended.
+func (s *Step) storeBatches(p *step.Request, batches []*keyed.Batch) (shortened step.Replacements, failure error) {
+	s.ask.Tasks.Run(len(batches), func(n int) {
+		kb := batches[n]
+		rest, err := s.storeBatch(p, kb)
+		failure = cmp.Or(s.finishBatch(p, kb, err), failure)
+		shortened.Add(kb.Index, rest)
+	})
+	return shortened, failure
 }
 
 // finishBatch ends the decision on a batch. err is set if the decision has failed. It returns an error only if the
@@ -167,6 +162,10 @@ func (s *Step) Decide(p *step.Request) error {
 func (s *Step) finishBatch(p *step.Request, kb *keyed.Batch, err error) error {
 	if err != nil || p.Batches[kb.Index].Response.ErrorCode != wire.None {
 		s.cfg.Keys.GiveUp(kb)
+	}
+	isAboutOwnPartition := kb.Verdict.Claim == nil || kb.Verdict.Claim.Slot.Partition == kb.Producer.Partition
+	if err != nil && kafkalog.IsElsewhere(err) && isAboutOwnPartition && !p.Acks0 { // the client has to find the leader
+		err = ask.Refusal(wire.NotLeaderOrFollower)
 	}
 	if err := s.finishStage(p, kb.Index, kb.Rule, err); err != nil {
 		return err

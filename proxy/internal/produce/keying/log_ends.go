@@ -3,6 +3,7 @@ package keying
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,7 +53,7 @@ func (s *Step) logEndOf(topic string, at topics.Partition) (from int64, err erro
 // topic's other partitions on that broker, since some clients send only one partition in each request.
 func (s *Step) listEndOffsets(topic string, at topics.Partition) (end int64, err error) {
 	indexes := append(s.otherUnknownEnds(topic, at), at.Index)
-	resp, err := s.ask.SendIfOffered(s.client.Ctx, kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, kafkalog.Newest, indexes...))
+	resp, err := s.ask.SendIfOffered(kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, kafkalog.Newest, indexes...))
 	if err != nil {
 		return 0, err
 	}
@@ -83,17 +84,9 @@ func (s *Step) otherUnknownEnds(topic string, at topics.Partition) (indexes []in
 	if !ok || s.endRefused[at] {
 		return nil
 	}
-	for index := int32(0); ; index++ {
-		leader, ok := s.cfg.Cluster.Leader(topic, index)
-		if !ok {
-			return indexes
-		}
+	return slices.DeleteFunc(s.ask.LedBy(ownLeader, topic), func(index int32) bool {
 		partition := topics.Partition{Topic: at.Topic, Index: index}
-		if leader != ownLeader || partition == at || s.endRefused[partition] {
-			continue
-		}
-		if _, known := s.cfg.Keys.LogEnd(partition); !known {
-			indexes = append(indexes, index)
-		}
-	}
+		_, known := s.cfg.Keys.LogEnd(partition)
+		return known || partition == at || s.endRefused[partition]
+	})
 }

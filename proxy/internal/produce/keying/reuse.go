@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
@@ -40,8 +42,9 @@ func (c *Config) reusesProducerID(h *wire.BatchHeader) bool {
 }
 
 // clientSlot returns the slot that the client's producer id, epoch and sequence number name.
-func (s *Step) clientSlot(kb *keyed.Batch) (keys.Slot, error) {
+func (s *Step) clientSlot(kb *keyed.Batch, st *step.Stamp) (keys.Slot, error) {
 	producer := kb.Producer
+	st.Place.Topic, st.Place.Partition = producer.Topic, producer.Partition
 	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: producer.Topic, Index: producer.Partition})
 	return keys.Slot{Topic: kb.TopicID, Partition: producer.Partition, ProducerID: producer.ID, Epoch: kb.Epoch, First: kb.BaseSequence, From: from}, err
 }
@@ -49,10 +52,11 @@ func (s *Step) clientSlot(kb *keyed.Batch) (keys.Slot, error) {
 // noticeSequenceLag gives notices if a batch's verdict makes the broker's sequence numbers lag behind the producer's.
 func (rep *reporter) noticeSequenceLag(kb *keyed.Batch) {
 	v := &kb.Verdict
-	if v.Claim == nil || !rep.cfg.reusesProducerID(&rep.view.Partitions[kb.Index].Batch) {
+	if v.Claim == nil || v.Claim != kb.NewClaim || !rep.cfg.reusesProducerID(&rep.view.Partitions[kb.Index].Batch) {
 		return
 	}
-	if v.Claim.Slot.ProducerID == kb.Producer.ID && v.Claim.Slot.First == kb.BaseSequence && len(v.Write) == len(kb.Records) {
+	slot := v.Claim.Slot
+	if slot.ProducerID == kb.Producer.ID && sequence.Add(slot.First, int32(len(v.Write))) == sequence.Next(kb.LastSequence) {
 		return
 	}
 	rep.noticeBatch(kb, producerNeedsRule)

@@ -36,6 +36,9 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	if m.Outcome != produceerr.Stored {
 		k.NoteFailed(kb)
 	}
+	if m.Outcome == produceerr.Unknown {
+		k.NoteInDoubt(kb)
+	}
 	if m.Outcome == produceerr.Refused {
 		s.store.Refused(kb)
 		if len(kb.Parts) > 1 && m.Cause == produceerr.Records {
@@ -74,4 +77,5 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 func (s *Step) Lost(st *step.Stamp) {
 	st.Reservation.RetireProducerID()
 	s.cfg.Keys.NoteFailed(st.Keyed)
+	s.cfg.Keys.NoteInDoubt(st.Keyed)
 }

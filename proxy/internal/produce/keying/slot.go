@@ -25,7 +25,7 @@ func (s *Step) lookUp(p *step.Request, batches ...*keyed.Batch) (err error) {
 		st := &p.Stamps[kb.Index]
 		st.ReleaseSlot()
 		if kb.ReusesProducerID {
-			kb.NewSlot, err = s.clientSlot(kb)
+			kb.NewSlot, err = s.clientSlot(kb, st)
 		} else {
 			kb.NewSlot, err = s.reserveSlot(kb, st)
 		}
@@ -48,6 +48,19 @@ func (s *Step) lookUp(p *step.Request, batches ...*keyed.Batch) (err error) {
 	return err
 }
 
+// lookUpAgain calls lookUp for a batch, together with the request's other batches that need it now.
+func (s *Step) lookUpAgain(p *step.Request, kb *keyed.Batch) error {
+	isAlone := false
+	_, err := s.lookups.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]struct{}, error) {
+		isAlone = len(all) == 1
+		return make([]struct{}, len(all)), s.lookUp(p, all...)
+	})
+	if err != nil && !isAlone { // the error may be about another batch
+		return s.lookUp(p, kb)
+	}
+	return err
+}
+
 // fillSlot writes records into the slot in which their ids are pending, and finds out what the slot holds.
 // Afterwards the batch needs a new verdict. The slot may be in another partition than the client's batch. If the
 // leader of that partition responds with an error, fillSlot returns that response.
@@ -55,25 +68,17 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
 	defer cancel()
 	k, v := s.cfg.Keys, &kb.Verdict
-	s.producers.forget(kb) // the write may change the producer's prefetched state
 	fallback.NeedsLookup = false
 	s.conn.Flush()
 	closed, err := s.login.CloseUnused(ctx, kb)
 	if closed || err != nil {
 		return nil, err
 	}
-	// These records may take another connection. They must not overtake the client's earlier batches.
-	err = s.awaitEarlierInSlotPartition(kb)
-	if err != nil {
-		return nil, err
-	}
-	if !s.acks0.isAttempting() {
-		hasLost := s.askHasLostLeadership(kb)
-		if hasLost {
-			s.store.Withdraw(kb)
-			notLeader := step.Failure(wire.NotLeaderOrFollower)
-			return &notLeader, nil
-		}
+	// The batch must not overtake the earlier ones that the broker has refused.
+	if !s.acks0.isAttempting() && s.ask.HasMoved(&s.view.Partitions[kb.Index]) {
+		s.store.Withdraw(kb)
+		notLeader := step.Failure(wire.NotLeaderOrFollower)
+		return &notLeader, nil
 	}
 	job, err := s.fillJob(kb)
 	if err != nil {
@@ -120,30 +125,6 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 	return nil, nil
 }
 
-// awaitEarlierInSlotPartition waits until the connection has no batch with ids in flight in the partition of a
-// batch's verdict.
-func (s *Step) awaitEarlierInSlotPartition(kb *keyed.Batch) error {
-	return s.awaitKeyed(func(earlier *keyed.Batch) bool {
-		return earlier.TopicID == kb.TopicID && earlier.Producer.Partition == kb.Verdict.Claim.Slot.Partition
-	})
-}
-
-// askHasLostLeadership finds out whether the connection's broker no longer leads a batch's partition. The client
-// must then get an error for the batch. Oncegate's own connections would follow the leader, and the batch would
-// overtake the earlier ones that the broker has refused.
-func (s *Step) askHasLostLeadership(kb *keyed.Batch) bool {
-	part := &s.view.Partitions[kb.Index]
-	if s.ask.HasMoved(part) {
-		return true
-	}
-	leader, known := s.cfg.Cluster.Leader(kb.Topic, part.Index)
-	if !known || s.client.Endpoint.Node < 0 || leader == s.client.Endpoint.Node {
-		return false
-	}
-	at := topics.Partition{Topic: kb.Producer.Topic, Index: part.Index}
-	return s.ask.LogStarts([]topics.Partition{at})[at].ErrorCode == wire.NotLeaderOrFollower
-}
-
 // fillJob returns the job that writes the records of a batch's verdict.
 func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
@@ -168,15 +149,22 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 		s.login.NoteSending(kb)
 		job.HasAllRecords = s.login.WritesAllClaimed(kb)
 	}
-	job.AddWriter = func(ctx context.Context) (bool, error) { return s.store.AddWriter(ctx, kb) }
+	job.AddWriter = func(ctx context.Context) (bool, error) {
+		return s.newWriters.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]bool, error) { return s.store.AddWriters(ctx, all) })
+	}
 	job.Wrote = func(a kafkalog.Appended, m produceerr.Meaning, err error) {
 		earlierAttempts.noteWrite(slot, a, m, err)
 		s.login.NoteResponse(kb, m)
+		if err == nil {
+			s.client.NoteLogStart(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, a.Partition().LogStartOffset)
+		}
 		switch {
 		case m.Taken:
 			k.NoteSlotTaken(kb)
 		case m.Outcome == produceerr.Refused && !isCounted:
 			s.store.Refused(kb)
+		case m.Outcome == produceerr.Unknown:
+			k.NoteInDoubt(kb)
 		}
 	}
 	return job, nil
@@ -188,10 +176,19 @@ func (s *Step) jobFor(kb *keyed.Batch, slot keys.Slot, goal resolver.Goal) resol
 	if slot.Partition == kb.Producer.Partition {
 		log = s.ask.LogOf(kb.Index)
 	}
+	if goal == resolver.Fill && !kb.Verdict.Sure {
+		log = log.ReadingAhead(slot.From)
+	}
+	mayRead := func(ctx context.Context, offset int64) (bool, error) {
+		if isListed, _ := s.ask.ListsRead(kb.Index); isListed {
+			return true, nil
+		}
+		return log.MayRead(ctx, offset)
+	}
 	return resolve.Job{
 		Task:    resolver.Task{Goal: goal, From: slot.From, Slot: produceerr.Mixed, UsesClientLogin: s.login.IsPassthrough()},
 		Log:     log,
-		MayRead: log.MayRead,
+		MayRead: mayRead,
 		Search:  kafkalog.Search{ProducerID: slot.ProducerID, Epoch: slot.Epoch, BaseSequence: slot.First, Since: time.UnixMilli(kb.OldestTimestamp)},
 	}
 }
@@ -213,11 +210,12 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	if err != nil {
 		return err
 	}
-	offset := res.Offset
-	if !got.Whole {
-		offset = step.UnknownOffset
+	if got.Whole {
+		k.NoteSlotRecords(kb, got.Records, res.Offset)
+	} else {
+		h, _ := wire.PeekBatch(res.Held)
+		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)
 	}
-	k.NoteSlotRecords(kb, got.Records, offset)
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package keying
 
 import (
-	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -42,7 +41,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 	for {
 		// Reserve a new slot, and look up the ids.
 		if !kb.LookedUp {
-			err := s.lookUp(p, kb)
+			err := s.lookUpAgain(p, kb)
 			if err == ask.ErrUnstampable {
 				s.report.skipRule(part, ruleNeedsProducerIDs)
 				k.ForgetProducer(kb.Producer) // the broker checks the client's sequence numbers
@@ -53,14 +52,18 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 			}
 		}
 
-		// Get a verdict. If some ids are stored, the topic must be verified first.
+		// Get a verdict. The topic must be verified, unless the client's request writes all records.
 		s.beginTurn(kb)
-		noneStored := false
+		hasVerdict := false
 		if !isVerified {
-			noneStored = k.SubmitIfNoneStored(kb, s.mayBeForgotten)
+			hasVerdict = k.SubmitIfNoneStored(kb, s.mayBeForgotten)
 		}
-		if !noneStored && !isVerified {
+		if !isVerified && (!hasVerdict || !isLastTurn(kb, part.Index, p.Acks0)) {
 			isVerified, err = s.verifyTopic(kb)
+			if !isVerified && hasVerdict {
+				releaseUnusedSlot(kb, &p.Stamps[kb.Index])
+				s.store.Withdraw(kb)
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -72,7 +75,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 				continue
 			}
 		}
-		if !noneStored {
+		if !hasVerdict {
 			kb.Verdict = k.Submit(kb, s.mayBeForgotten)
 		}
 		wasSplit := s.splitIfNeeded(p, kb)
@@ -83,7 +86,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		// Get the information that the core needs for its verdict.
 		switch kb.Missing {
 		case keys.LacksState:
-			if err := s.producers.readState(kb, deadline); err != nil {
+			if err := s.readState(kb, deadline); err != nil {
 				return nil, err
 			}
 			continue
@@ -111,26 +114,10 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 
 		// In the last turn, answer the batch or send it with the client's request.
 		if isLastTurn(kb, part.Index, p.Acks0) {
-			if err := s.beginLastLetters(p, kb, &deadLetters, writtenCount); err != nil {
+			if err := s.writeLetters(p, kb, &deadLetters); err != nil {
 				return nil, err
 			}
 			return s.finishLastTurn(p, kb, writtenCount)
-		}
-
-		// The next turn would verify the topic. Do it before the write: if the topic was created again, the records
-		// would go into the new topic now, and once more as new records.
-		if !isVerified {
-			isVerified, err = s.verifyBeforeFill(kb)
-			if err != nil {
-				return nil, err
-			}
-			if !isVerified {
-				kb, err = s.reopenBatch(p, kb)
-				if kb == nil || err != nil {
-					return nil, err
-				}
-				continue
-			}
 		}
 
 		// In an earlier turn, fill the verdict's slot with a separate request.
@@ -172,29 +159,15 @@ func (s *Step) beginTurn(kb *keyed.Batch) {
 // It asks the broker once for each request and topic.
 //
 // A batch that has only repeats never reaches a broker. So nobody else would notice that the topic was deleted and
-// created again, or that the user may not write.
+// created again, or that the user may not write. And records for an old slot would go into the new topic twice: first
+// into that slot, and then as new records.
+//
+// The response comes after those to the connection's earlier batches. So no separate write can overtake them.
 func (s *Step) verifyTopic(kb *keyed.Batch) (isSame bool, err error) {
-	if !slices.Contains(s.verifiedTopics, kb.Topic) {
-		if err := s.ask.Verify(kb.Index); err != nil {
-			return false, err
-		}
-		s.verifiedTopics = append(s.verifiedTopics, kb.Topic)
+	if err := s.ask.Verify(kb.Index); err != nil {
+		return false, err
 	}
 	return s.client.Topics.ID([]byte(kb.Topic), [16]byte{}) == kb.TopicID, nil
-}
-
-// verifyBeforeFill is verifyTopic for a batch that has its verdict. It asks when nothing else delays the write.
-// Unless the topic is the same, it cancels the verdict.
-func (s *Step) verifyBeforeFill(kb *keyed.Batch) (isSame bool, err error) {
-	s.conn.Flush()
-	err = s.awaitEarlierInSlotPartition(kb)
-	if err == nil {
-		isSame, err = s.verifyTopic(kb)
-	}
-	if !isSame {
-		s.store.Withdraw(kb)
-	}
-	return isSame, err
 }
 
 // reopenBatch reads a batch again after its topic was created again. It returns nil if the batch needs no slot now.

@@ -42,7 +42,7 @@ type Producers struct {
 	all         []*pidpool.Producer // changed under conn's lock
 	next        int                 // the index of the producer that ReserveSlot tries first
 	raisedLimit int                 // see Widen
-	count       atomic.Int32        // len(all) after the last Add
+	count       atomic.Int32        // len(all) after the last add
 	leasing     atomic.Bool         // see leaseAhead
 	awaiting    atomic.Bool         // a batch waits for the response to another one
 }
@@ -85,6 +85,14 @@ func (s *Producers) release(p *pidpool.Producer) {
 // Ensure makes sure that the session has a producer that can stamp the current request. It releases the
 // producers that can't.
 func (s *Producers) Ensure() error {
+	s.releaseUnsuited()
+	if len(s.all) > 0 {
+		return nil
+	}
+	return s.add()
+}
+
+func (s *Producers) releaseUnsuited() {
 	need := s.need()
 	for i := len(s.all) - 1; i >= 0; i-- {
 		if p := s.all[i]; !p.Suits(&need) {
@@ -94,14 +102,10 @@ func (s *Producers) Ensure() error {
 			s.conn.Unlock()
 		}
 	}
-	if len(s.all) > 0 {
-		return nil
-	}
-	return s.Add()
 }
 
-// Add gives the session one more producer. It takes one from the pool, or gets a new producer id.
-func (s *Producers) Add() (err error) {
+// add gives the session one more producer. It takes one from the pool, or gets a new producer id.
+func (s *Producers) add() (err error) {
 	need := s.need()
 	p := s.cfg.Pool.Take(&need)
 	if p == nil {
@@ -155,7 +159,7 @@ func (s *Producers) NoteLocalResponse(p *step.Request, i int) {
 // They are meant for the connection to the next leader, or for Widen.
 func (s *Producers) leaseAhead(version int16) {
 	cfg, known := s.cfg, s.client.Topics
-	if s.client.SASLPassthrough.Load() || cfg.Dialer.Emulates() {
+	if !s.HadAny() || s.client.SASLPassthrough.Load() || cfg.Dialer.Emulates() {
 		return
 	}
 	wasLeasing := s.leasing.Swap(true)
@@ -164,7 +168,7 @@ func (s *Producers) leaseAhead(version int16) {
 	}
 	need := pidpool.Need{Topics: known, Version: known.Version(), ConnGeneration: cfg.ConnGeneration.Load(), ByID: version >= NamesByID}
 	var leases sync.WaitGroup
-	for range max(1, s.count.Load()) {
+	for range max(2, s.count.Load()) { // a retry with ids may need new slots both before and after its old one
 		p := cfg.Pool.Take(&need)
 		if p != nil {
 			defer cfg.Pool.Put(p) // only after the loop, so that it is not counted twice

@@ -24,7 +24,7 @@ func reserve(t *testing.T, c *Conn, partition int32) *step.Stamp {
 	st := new(step.Stamp)
 	st.Place.Topic = c.Client.Topics.Known([]byte(Topic), [16]byte{})
 	st.Place.Partition = partition
-	Expect(t, "error", c.IDs.ReserveSlot(st, false), nil)
+	Expect(t, "error", c.IDs.ReserveSlot(st, nil), nil)
 	st.Reservation.Records = 1
 	return st
 }

@@ -25,37 +25,62 @@ func (s *Producers) Widen() {
 	}
 }
 
-// ReserveSlot reserves a slot for a batch, under one of the connection's producer ids. It waits while too many
-// batches of that partition are in flight. hasIDs is only for the status page.
-func (s *Producers) ReserveSlot(st *step.Stamp, hasIDs bool) error {
-	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
+// ReserveSlot reserves a slot for a batch, under one of the connection's producer ids. It prefers a free sequence
+// counter, then a parked one whose slot is found to be filled, then a new producer. Otherwise it waits.
+//
+// unpark reads the slot of one parked counter, and returns false if it can't. It is nil for a batch without ids. Such a
+// batch retires the producers of parked counters.
+func (s *Producers) ReserveSlot(st *step.Stamp, unpark func() (hasRead bool)) error {
+	hasIDs := unpark != nil
 	for {
-		for range s.all {
-			s.next %= len(s.all)
-			reservation, slot, ok := s.all[s.next].Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), hasIDs)
-			if ok {
-				st.Reservation, st.Slot = reservation, slot
-				return nil
-			}
-			s.next++
+		isReserved, parked := s.reserveFree(st, hasIDs, unpark != nil)
+		if isReserved {
+			return nil
 		}
-		if err := s.Ensure(); err != nil {
-			return err
+		hasRead := parked > 0 && unpark()
+		s.releaseUnsuited()
+		if hasRead {
+			continue
 		}
-		if len(s.all) < s.Limit() && !s.ask.Unstampable() {
-			err := s.Add()
+		if len(s.all) == 0 || len(s.all) < s.Limit() && !s.ask.Unstampable() {
+			err := s.add()
 			if err == nil {
 				continue
 			}
-			if err != ask.ErrUnstampable {
+			if err != ask.ErrUnstampable || len(s.all) == 0 {
 				return err
 			}
-			// There are no more producer ids, so the batch waits for one of the session's.
+			// There are no more producer ids, so the session's have to be enough.
+		}
+		if parked >= len(s.all) { // no response would free a counter
+			unpark = nil
+			continue
 		}
 		if err := s.AwaitResponse(); err != nil {
 			return err
 		}
 	}
+}
+
+// reserveFree reserves a slot if a producer has a free counter for the batch's partition. If sparesParked is set, it
+// counts the parked counters instead of retiring their producers.
+func (s *Producers) reserveFree(st *step.Stamp, hasIDs, sparesParked bool) (isReserved bool, parked int) {
+	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
+	for n := range s.all {
+		index := (s.next + n) % len(s.all)
+		if sparesParked {
+			if _, _, isParked := s.all[index].Parked(at); isParked {
+				parked++
+				continue
+			}
+		}
+		reservation, slot, ok := s.all[index].Reserve(at, s.client.Link, s.cfg.Clock.Seconds(), hasIDs)
+		if ok {
+			st.Reservation, st.Slot, s.next = reservation, slot, index
+			return true, 0
+		}
+	}
+	return false, parked
 }
 
 // AwaitResponse waits until the broker has answered a batch. It may return earlier, so the caller must check

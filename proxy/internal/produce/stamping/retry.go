@@ -21,8 +21,8 @@ type retry struct {
 	index     int // its index in the request
 	digests   []stamp.Record
 	tail      stamp.Tail
-	confirmed bool // the broker has confirmed that its topic is still the same
-	waits     bool // it waits until the request's writes into old slots have their responses
+	confirmed bool        // the broker has confirmed that its topic is still the same
+	fills     []slotWrite // its writes into old slots that have no response yet
 	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
 	// created again looks like the old one. So each other copy must first be searched for in the log.
 	found    []*stamp.Copy
@@ -32,30 +32,24 @@ type retry struct {
 	rest     []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
-// decideRetries decides on the batches of p whose client has open copies. All their writes into old slots
-// are in flight together.
-func (s *Step) decideRetries(p *step.Request) (all []*retry, err error) {
-	s.confirmedTopic, s.askedAhead = -1, false
-	if first := &s.view.Partitions[0]; s.ask.JustConfirmed(first) && s.hasTopicID(0) {
-		s.confirmedTopic = first.TopicIndex
-	}
-	for i := 0; i < len(s.view.Partitions) && err == nil; i++ {
-		var r *retry
-		r, err = s.newRetry(p, i)
+// decideRetries decides on the batches of p whose client has open copies, side by side. It returns those that were
+// shortened. It fails only if the connection has ended.
+func (s *Step) decideRetries(p *step.Request) (shortened step.Replacements, failure error) {
+	s.askedAhead = false
+	s.ask.Tasks.Run(len(p.Batches), func(i int) {
+		r, err := s.newRetry(p, i)
 		if r != nil {
-			all = append(all, r)
 			err = s.decideRetry(p, r)
+			shortened.Add(i, r.rest)
 		}
-	}
-	for len(s.fills) > 0 {
-		err = cmp.Or(err, s.awaitFills(p))
-		for _, r := range all {
-			if err == nil && r.waits && p.Batches[r.index].Disposition != step.Local {
-				err = s.decideRetry(p, r)
-			}
+		if err != nil {
+			failure = cmp.Or(failure, s.failBatch(p, i, err))
 		}
-	}
-	return all, err
+		if r != nil {
+			s.pids.NoteLocalResponse(p, i)
+		}
+	})
+	return shortened, failure
 }
 
 // newRetry prepares the decision on batch i. It returns nil if the batch can't be a retry, or if it has given
@@ -65,10 +59,6 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		return nil, nil
 	}
 	st, part := &p.Stamps[i], &s.view.Partitions[i]
-	isConfirmed := s.confirmedTopic == part.TopicIndex
-	if isConfirmed {
-		st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
-	}
 	if !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return nil, nil
 	}
@@ -90,15 +80,13 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // the batch is too large to decode
 	}
-	return &retry{index: i, digests: digests, confirmed: isConfirmed, logStart: step.UnknownOffset}, nil
+	return &retry{index: i, digests: digests, logStart: step.UnknownOffset}, nil
 }
 
 // decideRetry looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
-// If it sets r.waits, it has to be called again after awaitFills.
 func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	i := r.index
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
-	r.waits = false
 	for err == nil && b.Disposition == step.Untracked {
 		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Disconnected.Load(), Sure: r.confirmed, Tail: &r.tail}
 		v, changed := receipts.Submit(question)
@@ -117,12 +105,14 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 				b.RespondLocally(step.Failure(wire.RequestTimedOut))
 			}
 		case stamp.Wait:
-			if len(s.fills) > 0 { // finish these writes first, since other connections may wait for them
-				r.waits = true
-				return nil
+			if len(r.fills) > 0 {
+				err = s.awaitFills(p, r)
+				continue
 			}
-			r.confirmed, s.confirmedTopic = false, -1
+			s.ask.Tasks.YieldToAll() // other connections may wait for the writes of this request's other batches
 			err = s.conn.Wait(changed, nil)
+			r.confirmed = false
+			s.ask.DoubtTopics()
 		case stamp.Confirm:
 			err = s.confirm(p, r)
 		case stamp.Ask:
@@ -165,7 +155,7 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 	err := s.confirmTopic(p, r.index)
 	switch err {
 	case nil:
-		r.confirmed, s.confirmedTopic = true, part.TopicIndex
+		r.confirmed = true
 	case ask.ErrNoTopic: // a broker that has just started may not know its topics yet
 		p.Batches[r.index].RespondLocally(unknownTopic(part))
 	case sarama.ErrTopicAuthorizationFailed: // the client's own login has lost its rights
@@ -183,12 +173,13 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 // newer value of a record key is acknowledged.
 func (s *Step) confirmTopic(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
-	s.conn.Flush()
-	if err := s.ask.Topics(s.client.Topics.Name(part.Topic, part.TopicID)); err != nil {
+	if err := s.ask.Reconfirm(part); err != nil {
 		return err
 	}
-	if !s.hasTopicID(i) { // Topics may have sent no request, so wait for a round trip here
-		if _, err := s.conn.RoundTrip(kmsg.NewPtrApiVersionsRequest())(); err != nil {
+	if !s.hasTopicID(i) { // Reconfirm may have sent no request, so wait for a round trip here
+		await := s.conn.RoundTrip(kmsg.NewPtrApiVersionsRequest())
+		s.ask.Tasks.Yield()
+		if _, err := await(); err != nil {
 			return err
 		}
 	}

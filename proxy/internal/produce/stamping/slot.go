@@ -17,7 +17,6 @@ import (
 
 // slotWrite is a write of some records into an old slot. It has no response yet.
 type slotWrite struct {
-	retry   *retry
 	verdict stamp.Verdict
 	await   func() (*kmsg.ProduceResponse, error)
 }
@@ -41,15 +40,14 @@ func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 	if err == nil {
 		await = s.ask.Produce(r.index, some)
 	}
-	s.fills = append(s.fills, slotWrite{r, v, await})
+	r.fills = append(r.fills, slotWrite{v, await})
 }
 
-// awaitFills waits for the responses to all writes into old slots, and passes them to the core. If the broker
-// refuses a write, its batch gets that error.
-func (s *Step) awaitFills(p *step.Request) (failure error) {
-	for _, f := range s.fills {
-		r := f.retry
-		b, at := &p.Batches[r.index], p.Stamps[r.index].Place
+// awaitFills waits for the responses to a batch's writes into old slots, and passes them to the core. If the broker
+// refuses a write, the batch gets that error.
+func (s *Step) awaitFills(p *step.Request, r *retry) (failure error) {
+	b, at := &p.Batches[r.index], p.Stamps[r.index].Place
+	for _, f := range r.fills {
 		var resp *kmsg.ProduceResponse
 		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
 			resp, err = f.await()
@@ -77,15 +75,13 @@ func (s *Step) awaitFills(p *step.Request) (failure error) {
 		}
 		r.throttle = max(r.throttle, resp.ThrottleMillis)
 	}
-	s.fills, s.confirmedTopic = nil, -1
+	r.fills = nil
 	return failure
 }
 
 // search reads from the log what the slot of copy c holds. The copy is in the topic of batch i.
 func (s *Step) search(i int, c *stamp.Copy) error {
 	part := &s.view.Partitions[i]
-	s.confirmedTopic = -1 // the search takes a while, so the topic must be confirmed again
-	s.conn.Flush()
 	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
 		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}
 		// from is known only after a broker's response. Then no write is in flight, so don't wait for one.

@@ -47,12 +47,10 @@ type Step struct {
 	ask    *ask.Broker
 	pids   *producerids.Producers
 
-	writer         *writers.Writer // the client that the connection belongs to; nil before its first request
-	lastCheck      disconnectCheck // see checkNotOvertaken
-	soleWriter     soleWriter      // the last partition for which registerWrite has found no other connection
-	confirmedTopic int             // the index in this request of the topic that was just confirmed, or −1
-	fills          []slotWrite     // this request's writes into old slots that have no response yet
-	askedAhead     bool            // AskAhead was called for all batches of this request
+	writer     *writers.Writer // the client that the connection belongs to; nil before its first request
+	lastCheck  disconnectCheck // see checkNotOvertaken
+	soleWriter soleWriter      // the last partition for which registerWrite has found no other connection
+	askedAhead bool            // AskAhead was called for all batches of this request
 
 	handlesVersion uint64 // topics.Table.Version at the time of the last findPlaces
 
@@ -124,16 +122,11 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	case err != nil:
 		return s.failRetriably(p, err)
 	}
-	all, err := s.decideRetries(p)
-	var shorter step.Replacements
-	for _, r := range all {
-		s.pids.NoteLocalResponse(p, r.index)
-		shorter.Add(r.index, r.rest)
-	}
+	shortened, err := s.decideRetries(p)
 	if err != nil {
-		return s.failRetriably(p, err)
+		return err
 	}
-	return s.view.Replace(p, shorter)
+	return s.view.Replace(p, shortened)
 }
 
 // mayHaveRetries reports whether the client has open copies in one of p's partitions.
@@ -224,9 +217,18 @@ func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	return refused
 }
 
-// failRetriably gives a retriable error to the batches that can't be stamped now. It returns err only if the
-// connection has ended.
-func (s *Step) failRetriably(p *step.Request, err error) error {
+// failRetriably calls failBatch for each batch of p.
+func (s *Step) failRetriably(p *step.Request, cause error) error {
+	for i := range p.Stamps {
+		if err := s.failBatch(p, i, cause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failBatch gives a retriable error to batch i, if it needs a stamp. It returns err only if the connection has ended.
+func (s *Step) failBatch(p *step.Request, i int, err error) error {
 	if s.client.Ctx.Err() != nil {
 		return err
 	}
@@ -236,13 +238,11 @@ func (s *Step) failRetriably(p *step.Request, err error) error {
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	s.client.Log().Debug("can't stamp batches now; the client gets a retriable error", zap.Error(err))
-	for i := range p.Stamps {
-		disposition := p.Batches[i].Disposition
-		if p.Stamps[i].IsStampable() && (disposition == step.Untracked || disposition == step.Stamped) {
-			s.unstamp(&p.Stamps[i])
-			p.Batches[i].RespondLocally(step.Failure(code))
-		}
+	disposition := p.Batches[i].Disposition
+	if p.Stamps[i].IsStampable() && (disposition == step.Untracked || disposition == step.Stamped) {
+		s.client.Log().Debug("can't stamp a batch now; the client gets a retriable error", zap.Error(err))
+		s.unstamp(&p.Stamps[i])
+		p.Batches[i].RespondLocally(step.Failure(code))
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func (s *Step) findPlaces(p *step.Request) {
 // stamp reserves a slot for batch i, and writes the stamp into the batch's header.
 func (s *Step) stamp(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
-	if err := s.pids.ReserveSlot(st, false); err != nil {
+	if err := s.pids.ReserveSlot(st, nil); err != nil {
 		return err
 	}
 	s.noticeRetries(st, i)

@@ -177,6 +177,13 @@ func (c *Client) CountLocalResponse(b *Batch, part *wire.ProducePartition) {
 	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Response.BaseOffset)
 }
 
+// NoteLogStart records a log start offset that a broker has just returned. It ignores UnknownOffset.
+func (c *Client) NoteLogStart(at topics.Partition, start int64) {
+	if start >= 0 {
+		c.Topics.WithLog(at, func(l *topics.Log) { l.Start, l.StartAt = start, c.Common.Clock.Seconds() })
+	}
+}
+
 // LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
 // connections. Any goroutine may call it.
 func (c *Client) LeaderLog(topic string, index int32) kafkalog.Log {

@@ -180,7 +180,10 @@ func (c *Conn) RoundTrip(req kmsg.Request) func() ([]byte, error) {
 func (w *World) defaultResponse(req kmsg.Request) kmsg.Response {
 	switch resp := req.ResponseKind().(type) {
 	case *kmsg.ApiVersionsResponse:
-		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)}, {ApiKey: int16(kmsg.InitProducerID)}, {ApiKey: int16(kmsg.DescribeConfigs), MaxVersion: 4}}
+		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{
+			{ApiKey: int16(kmsg.Produce), MaxVersion: 13}, {ApiKey: int16(kmsg.Metadata), MaxVersion: 12}, {ApiKey: int16(kmsg.DescribeProducers)},
+			{ApiKey: int16(kmsg.InitProducerID)}, {ApiKey: int16(kmsg.DescribeConfigs), MaxVersion: 4},
+		}
 		return resp
 	case *kmsg.MetadataResponse:
 		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(Topic), TopicID: w.TopicID}}

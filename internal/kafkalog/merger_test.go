@@ -1,0 +1,134 @@
+package kafkalog
+
+import (
+	"context"
+	"io"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/lockstep"
+	"github.com/oncegate/oncegate/internal/resolver"
+)
+
+// merging is a client's connection whose requests are merged.
+type merging struct {
+	ClientConn
+	tasks   lockstep.Tasks
+	events  []string // the names of the requests, and "wait" for each round trip
+	uplinks uint32
+}
+
+func newMerging(ask Ask) *merging {
+	m := &merging{ClientConn: ClientConn{versions: Versions{fetch: 10, produce: 8}}}
+	arrived := 0 // the responses to so many events are there
+	send := func(req kmsg.Request) Await {
+		m.events = append(m.events, kmsg.NameForKey(req.Key()))
+		position := len(m.events)
+		resp, err := ask(context.Background(), req)
+		return func() (kmsg.Response, error) {
+			if position > arrived {
+				m.events = append(m.events, "wait")
+				arrived = len(m.events)
+			}
+			return resp, err
+		}
+	}
+	m.Merger = &Merger{Send: send, Yield: m.tasks.Yield, Uplinks: func() uint32 { return m.uplinks }}
+	return m
+}
+
+func (m *merging) expect(t *testing.T, events ...string) {
+	t.Helper()
+	if !slices.Equal(m.events, events) {
+		t.Errorf("got %v, want %v", m.events, events)
+	}
+}
+
+// A merged response has room for only some partitions. The others are asked for again, together.
+func TestMergedFetchIsFull(t *testing.T) {
+	t.Parallel()
+	m := newMerging((&broker{batch: stamped(7, 0, 3), room: 2}).ask)
+	indexes := []int32{4, 2, 9, 0, 5, 1}
+	m.tasks.Run(len(indexes), func(n int) {
+		found, err := m.Log("orders", indexes[n]).Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3, Reach: resolver.Written})
+		if found.Batch == nil {
+			t.Errorf("not found in %d; %v", indexes[n], err)
+		}
+	})
+	m.expect(t, "ListOffsets", "Fetch", "wait", "Fetch", "wait", "Fetch", "wait")
+}
+
+// A reader that is over its quota gets a response without topics. Each task must ask again.
+func TestMergedFetchIsThrottled(t *testing.T) {
+	t.Parallel()
+	b, isThrottled := &broker{batch: stamped(7, 0, 3), room: 2}, true
+	m := newMerging(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		if isThrottled {
+			isThrottled = false
+			return &kmsg.FetchResponse{ThrottleMillis: 1}, nil
+		}
+		return b.ask(ctx, req)
+	})
+	m.tasks.Run(2, func(n int) {
+		found, err := m.Log("orders", int32(n)).Find(t.Context(), Search{ProducerID: 7, BaseSequence: 3})
+		if found.Batch == nil {
+			t.Errorf("not found in %d; %v", n, err)
+		}
+	})
+	m.expect(t, "Fetch", "wait", "Fetch", "wait")
+}
+
+func TestEveryTaskLearnsOfAFailure(t *testing.T) {
+	t.Parallel()
+	m := newMerging(func(context.Context, kmsg.Request) (kmsg.Response, error) { return nil, io.EOF })
+	m.tasks.Run(3, func(n int) {
+		if _, err := m.Log("orders", int32(n)).End(t.Context()); err != io.EOF {
+			t.Errorf("task %d got %v", n, err)
+		}
+	})
+	m.expect(t, "ListOffsets", "wait")
+}
+
+// Slots in several partitions are written and read back in one round trip, and each gets its own response.
+func TestWritesAndReadsShareARoundTrip(t *testing.T) {
+	t.Parallel()
+	batch := stamped(7, 0, 3)
+	m := newMerging((&broker{batch: batch, room: 3}).ask)
+	m.tasks.Run(3, func(n int) {
+		a, err := m.Log("orders", int32(n)).ReadingAhead(0).Append(t.Context(), batch)
+		slot := Search{ProducerID: 7, BaseSequence: 3}
+		if err != nil || a.Resent || a.Partition().Partition != int32(n) || slot.In(a.ReadAhead).Batch == nil {
+			t.Errorf("partition %d: %+v, %v", n, a, err)
+		}
+	})
+	m.expect(t, "Produce", "Fetch", "wait")
+}
+
+// A request has room for only one batch of a partition, and no request may overtake another one about that partition.
+func TestRequestsAboutAPartitionKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	m := newMerging((&broker{}).ask)
+	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 1))
+	m.Merger.Post(m.Reader("orders", 0).produceRequest(8, nil))
+	m.Merger.Post(m.Reader("orders", 0).produceRequest(8, nil))
+	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 0))
+	m.Merger.Post(m.Reader("orders", 1).produceRequest(8, nil))
+	m.Merger.Post(m.Reader("refunds", 2).produceRequest(8, nil))()
+	m.expect(t, "ListOffsets", "Produce", "Produce", "ListOffsets", "Produce", "wait")
+}
+
+// The relay repairs a broken connection by itself. A refusal of the second copy then says nothing about the first.
+func TestWriteOverARepairedConnection(t *testing.T) {
+	t.Parallel()
+	var m *merging
+	m = newMerging(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		m.uplinks++
+		return (&broker{}).ask(ctx, req)
+	})
+	a, err := m.Log("orders", 0).Append(t.Context(), stamped(7, 0, 3))
+	if err != nil || !a.Resent {
+		t.Errorf("%+v, %v", a, err)
+	}
+}
