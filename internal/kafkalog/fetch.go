@@ -117,7 +117,7 @@ const quotaWindow = 12 * time.Second
 // withinQuota sends a Fetch request. A reader that is over its quota gets a response without topics
 // (KIP-219), so it asks again. The broker itself delays that request.
 func (r *Reader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	for began := time.Now(); ; time.Sleep(searchPause) {
+	for began := time.Now(); ; {
 		resp, err := r.Ask(ctx, req)
 		if err != nil {
 			return nil, err
@@ -125,6 +125,9 @@ func (r *Reader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg
 		fetched := resp.(*kmsg.FetchResponse)
 		if len(fetched.Topics) > 0 || fetched.ThrottleMillis <= 0 || time.Since(began) > quotaWindow {
 			return fetched, nil
+		}
+		if err := r.sleep(ctx, searchPause); err != nil {
+			return nil, err
 		}
 	}
 }

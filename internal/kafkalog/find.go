@@ -124,7 +124,7 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*searchPause {
 			break
 		}
-		if err := sleep(ctx, searchPause); err != nil {
+		if err := r.sleep(ctx, searchPause); err != nil {
 			return Found{}, err
 		}
 	}

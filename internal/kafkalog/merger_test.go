@@ -5,6 +5,8 @@ import (
 	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -131,4 +133,22 @@ func TestWriteOverARepairedConnection(t *testing.T) {
 	if err != nil || !a.Resent {
 		t.Errorf("%+v, %v", a, err)
 	}
+}
+
+// A search waits for a batch that may be on its way. Those of many partitions must not wait one after the other.
+func TestSearchesPauseTogether(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMerging((&broker{batch: stamped(7, 0, 3), room: 100}).ask)
+		began := time.Now()
+		m.tasks.Run(100, func(n int) {
+			found, err := m.Log("orders", int32(n)).Find(t.Context(), Search{ProducerID: 8})
+			if found.Batch != nil || err != nil {
+				t.Errorf("partition %d: %v, %v", n, found, err)
+			}
+		})
+		if took := time.Since(began); took != searchAttempts*searchPause {
+			t.Errorf("the searches took %v", took)
+		}
+	})
 }

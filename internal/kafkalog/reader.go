@@ -146,7 +146,7 @@ func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, 
 			return from, ErrNotCommitted
 		default:
 			lagging = cmp.Or(lagging, time.Now())
-			if err := sleep(ctx, Pause); err != nil {
+			if err := r.sleep(ctx, Pause); err != nil {
 				return from, err
 			}
 		}
@@ -225,11 +225,16 @@ func (r *Reader) mayBeCompactedAway(ctx context.Context, from int64) (bool, erro
 	return err == nil && (compacts || !known), err
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
+// sleep pauses. The tasks that share a connection pause at the same time.
+func (r *Reader) sleep(ctx context.Context, d time.Duration) error {
+	over := time.After(d)
+	if r.merger != nil {
+		r.merger.Yield()
+	}
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(d):
+	case <-over:
 		return nil
 	}
 }

@@ -31,15 +31,20 @@ func (s *Step) AwaitEarlierBatches(all bool) (waited bool, err error) {
 	if s.cfg.Keys == nil {
 		return false, nil
 	}
+	if s.hasInFlight((*keyed.Batch).HasValuesAfterTombstone) {
+		waited = true
+		err = s.awaitKeyed((*keyed.Batch).HasValuesAfterTombstone)
+	}
 	for i := 0; i < len(s.view.Partitions) && err == nil; i++ {
 		part := &s.view.Partitions[i]
-		by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
-		isEarlier := func(other *keyed.Batch) bool {
-			return other.HasValuesAfterTombstone() || other.Producer == by && (all || by.ID >= 0)
+		if !all && part.Batch.ProducerID < 0 {
+			continue
 		}
-		if s.hasInFlight(isEarlier) {
+		by := keys.Producer{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index, ID: part.Batch.ProducerID}
+		same := func(other *keyed.Batch) bool { return other.Producer == by }
+		if s.hasInFlight(same) {
 			waited = true
-			err = s.awaitKeyed(isEarlier)
+			err = s.awaitKeyed(same)
 		}
 	}
 	return waited, err
