@@ -36,18 +36,19 @@ func (w *acks0Writer) attemptsOn(i int) *attempts {
 	return &w.current[i].attempts
 }
 
-// resume returns the batch on which the next attempt decides. With a shared store, that is the last attempt's batch,
-// since only its table knows which records are stored. Otherwise it is kb, which was just read.
+// resume returns the batch on which the next attempt decides. That is the last attempt's batch, since only it knows
+// which of its records are stored. For the first attempt, it is kb, which was just read.
 func (a *attempts) resume(store keyed.KeyStore, kb *keyed.Batch) *keyed.Batch {
 	if a == nil {
 		return kb
 	}
 	last := a.last
-	if !store.IsShared() || last == nil || last.Table == nil || last.TopicID != kb.TopicID || last.Rule != kb.Rule {
+	if last == nil || last.Table == nil || last.TopicID != kb.TopicID || last.Rule != kb.Rule {
 		a.last = kb
 		return kb
 	}
-	last.Restart(kb.Index, a.hasClaim() && a.mayHaveFilled(last.Verdict.Claim.Slot))
+	// In memory, a lookup costs nothing, and other batches may have changed the table.
+	last.Restart(kb.Index, store.IsShared() && a.hasClaim() && a.mayHaveFilled(last.Verdict.Claim.Slot))
 	return last
 }
 

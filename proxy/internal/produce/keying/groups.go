@@ -74,6 +74,8 @@ func (s *Step) prepareJoined(p *step.Request, kb *keyed.Batch, got *keyed.Readin
 		if got.Declared == 0 {
 			return false
 		}
+	case hasValueWithoutID && !p.Group.Backlog:
+		return false
 	}
 	return s.recordOrder(kb.Index, kb) == keys.InOrder
 }
@@ -165,6 +167,10 @@ func (s *Step) setPartOutcomes(p *step.Request, kb *keyed.Batch, baseOffset, wri
 	j.Offsets = kb.Offsets(s.cfg.Keys, baseOffset)
 	j.Known, _ = knownParts(kb)
 	if baseOffset >= 0 || writtenAt < 0 || kb.Verdict.Claim != kb.NewClaim {
+		return
+	}
+	// If all records have ids, another batch may have filled the slot with them in another order.
+	if len(kb.Verdict.Write) == len(kb.NewClaim.Records()) {
 		return
 	}
 	// No table knows the offsets of records without an id, so they are computed here.

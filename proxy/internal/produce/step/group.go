@@ -9,7 +9,7 @@ import (
 type Group struct {
 	Joined []*Joined // one for each batch
 	Parts  int       // the number of parts in all batches
-	// Backlog is set if the requests could not all be in flight one by one. Only then are batches without any
+	// Backlog is set if more requests wait than could be in flight one by one. Only then are records without an
 	// id joined, since resolving the retry of a part needs the right to read the topic.
 	Backlog bool
 	// Last is the number of the group's last request. Delivered is set when the connection has ended: the client has
