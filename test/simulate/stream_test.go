@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -27,6 +28,7 @@ type stream struct {
 	asking  bool          // a request for metadata or a producer id is unanswered
 	stale   bool          // a partition has no leader
 	refresh time.Duration // it asks for no metadata before
+	busy    time.Duration // it sends no batch before
 	next    int32         // the latest correlation id
 	left    int           // messages without a success; with acks=0, that are not sent
 	deepest int           // most requests in flight on a connection
@@ -139,7 +141,7 @@ func (s *stream) canSend(p *streamPart) bool {
 
 // produce sends the next batch of a partition, and reports whether it could.
 func (s *stream) produce(p *streamPart) bool {
-	if !s.canSend(p) {
+	if !s.canSend(p) || s.w.now() < s.busy {
 		return false
 	}
 	l := s.linkTo(p.leader)
@@ -169,12 +171,16 @@ func (s *stream) produce(p *streamPart) bool {
 		req.Acks = 0
 	}
 	l.send(req, min(s.plan.version, l.produce), batches)
+	if s.plan.sending > 0 {
+		s.busy = s.w.now() + s.plan.sending
+		s.w.at(s.busy, s.pump)
+	}
 	return true
 }
 
 // takeBatch takes the next batch from a partition's queue.
 func (s *stream) takeBatch(p *streamPart) []*message {
-	n, fit := 1, maxBatchBytes/(s.plan.padding+200)
+	n, fit := 1, cmp.Or(s.plan.batchSize, maxBatchBytes)/(s.plan.padding+200)
 	for n < min(len(p.queue), maxBatchRecords, fit) && !p.queue[n-1].endsBatch {
 		if m := p.queue[n]; len(m.tries) > 0 && s.w.now() < m.due {
 			break

@@ -44,6 +44,8 @@ type streamPlan struct {
 	linger     time.Duration // how long a message waits for others
 	wide       bool          // a request contains a batch for each partition
 	compressed int           // percentage of the batches; librdkafka compresses only those that get smaller
+	batchSize  int           // in bytes; 0: maxBatchBytes
+	sending    time.Duration // how long it is busy with each request
 }
 
 // The producers, with their defaults.
@@ -93,7 +95,7 @@ func drawStreams(r *rand.Rand, seed uint64, lasts time.Duration) plan {
 		c.id, c.rate, c.lasts = id, pick(r, 50, 50, 200, 200, 200, 400, 400, 1000), p.warmUp()+lasts
 		c.keys, c.compressed = pick(r, 0, 0, 5, 200), pick(r, 0, 0, 70, 100)
 		c.tombstones, c.tombstoneIDs, c.withoutID = pick(r, 0, 20, 50), r.IntN(4) == 0, pick(r, 0, 0, 0, 30)
-		if c.rate == 50 { // less than 256 KiB in a round trip, which is the limit with acks=0
+		if c.rate == 50 { // with acks=0, one joined batch must hold what comes in a round trip
 			c.padding = pick(r, 0, 5000)
 		}
 		p.streams = append(p.streams, c)
@@ -252,6 +254,8 @@ func (c streamPlan) String() string {
 		clause{c.inFlight > 0, fmt.Sprintf("%d in flight", c.inFlight)},
 		clause{c.wide, "one request for all partitions"},
 		clause{c.compressed > 0, fmt.Sprintf("%d%% of the batches with lz4", c.compressed)},
+		clause{c.batchSize > 0, fmt.Sprintf("batches of up to %d bytes", c.batchSize)},
+		clause{c.sending > 0, fmt.Sprintf("%v for each request", c.sending)},
 		clause{c.cold, "one message for each partition"},
 		clause{c.rate > 0, fmt.Sprintf("%d messages a second for %v", c.rate, c.lasts)},
 		clause{c.replaysAt > 0, fmt.Sprintf("it sends those of stream 0 again from %v on", c.replaysAt)},

@@ -159,6 +159,12 @@ func namedStreams() []regression {
 	farWithStore := setting{kafka: 70 * ms, store: 5 * ms, listsRights: true}
 	busyJava, busySarama := java, sarama
 	busyJava.rate, busySarama.rate, busySarama.keys = 1000, 1000, 200
+	fullJava := java
+	fullJava.rate, fullJava.padding, fullJava.batchSize, fullJava.sending = 500, 1000, 16<<10, 3*ms
+	bulk := librdkafka
+	bulk.rate, bulk.padding = 200, 10_000
+	fullPlainJava := fullJava
+	fullPlainJava.idempotent = false
 	farStore := setting{kafka: 2 * ms, store: 20 * ms}
 	return []regression{
 		{"rows outlive an election", with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms}), rows, 3)},
@@ -166,6 +172,9 @@ func namedStreams() []regression {
 		{"librdkafka far away", with(streamsOver(noKeys, 1, setting{kafka: 70 * ms}), plain, 0)},
 		{"kafkajs with two hundred in flight", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), single, 0)},
 		{"batches that are too large to be joined", with(streamsOver(noKeys, 1, setting{kafka: 70 * ms}), large, 0)},
+		{"two megabytes a second far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), bulk, 0)},
+		{"five full batches in flight", with(streamsOver(inMemory, 1, far), fullJava, 0)},
+		{"five full batches in flight without idempotence", with(streamsOver(inMemory, 1, far), fullPlainJava, 0)},
 		{"a far store and tombstones", with(streamsOver(inStore, 1, farStore), someTombstones, 0)},
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},

@@ -61,6 +61,10 @@ func (s *Pipeline) JoiningOf(part *wire.ProducePartition) Joining {
 // MayBeRetry reports whether a batch without a producer id may be a retry. Each such batch costs extra requests.
 func (s *Pipeline) MayBeRetry(part *wire.ProducePartition) bool { return s.stamping.MayBeRetry(part) }
 
+// LacksRead reports whether the user is known to lack READ on a batch's topic. The retry of a part of a joined batch
+// is then stored again.
+func (s *Pipeline) LacksRead(part *wire.ProducePartition) bool { return s.ask.LacksRead(part) }
+
 // Waited says how a request has waited for the responses to earlier ones.
 type Waited struct {
 	Trip   time.Duration // how long the broker took for them; 0 if the request has not waited

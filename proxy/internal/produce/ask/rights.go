@@ -59,6 +59,11 @@ func (b *Broker) ListsRead(i int) (listed, hasList bool) {
 	return r == granted, r != unknown
 }
 
+// LacksRead reports whether the broker has listed the user's rights for a batch's topic, and READ is not among them.
+func (b *Broker) LacksRead(part *wire.ProducePartition) bool {
+	return b.rights[b.client.Topics.Known(part.Topic, part.TopicID)].read == unlisted
+}
+
 // Refusal is the error with which the broker answers every batch of this connection for a partition.
 type Refusal int16
 

@@ -40,10 +40,15 @@ type Request struct {
 const (
 	maxRequests = 8192
 	maxRecords  = 8192      // records with ids; a store has two seconds to answer for them
-	maxBytes    = 256 << 10 // of a joined batch; Kafka's default limit is four times as much
+	maxBytes    = 256 << 10 // of a joined batch
+	maxBytesFar = 960 << 10 // the same if round trips are slow; Kafka's default limit is 1 MiB
 	// Requests above maxSmall bytes are quicker in flight one by one than joined in small groups.
 	maxSmall    = maxBytes / produce.MaxInFlight
 	maxGathered = 4 << 20 // bytes of all requests
+	// A client with a backlog fills its batches, by default to 16 KiB or more. One whose batches have at most maxTiny
+	// bytes has none, and can make up for a wait with larger ones.
+	maxTiny = 4 << 10
+
 	// Compressing again must take less time than it saves. So a joined batch may have minCompressed bytes,
 	// or as many as the slowest codec makes within a round trip.
 	minCompressed  = 4 << 10
@@ -93,7 +98,7 @@ func (c *Writer) Write(first Request) error {
 	}
 	// After a fault, each slot with ids that was in flight takes round trips of its own. So if joining can keep
 	// up with the client, a partition has only one.
-	oneSlot := joining == produce.ByIDs && c.areSmall(view)
+	oneSlot := joining == produce.ByIDs && c.suitsOneSlot(view)
 	waited, err := c.Pipe.AwaitEarlierResponses(oneSlot)
 	if err != nil {
 		c.Memory.Release(first.Cost)
@@ -113,25 +118,42 @@ func (c *Writer) Write(first Request) error {
 	serial := joining == produce.ByIDs && (oneSlot || idempotent || !first.WantsResponse || waited.ForIDs || c.decisionTime >= c.tripLeft/8)
 	switch {
 	case serial, hasWaited && len(first.Frame) <= maxSmall:
-		return c.gather(first, idempotent, serial, waited.Full)
+		return c.gather(first, idempotent || oneSlot && first.WantsResponse, serial, waited.Full)
 	case joining == produce.ByIDs:
 		return c.routeAlone(first)
 	}
 	return c.Route(first)
 }
 
-// areSmall reports whether one joined batch has room for as many batches like those of a request as could be in
-// flight one by one.
-func (c *Writer) areSmall(view *wire.Produce) bool {
+// suitsOneSlot reports whether batches like those of a request can always be joined, without making their client fall
+// behind.
+func (c *Writer) suitsOneSlot(view *wire.Produce) bool {
 	size := 0
 	for i := range view.Partitions {
 		part := &view.Partitions[i]
-		size += part.End - part.Start
-		if part.Batch.Attributes&codecBits != 0 && (part.End-part.Start)*produce.MaxInFlight > c.limits().Compressed {
+		bytes := part.End - part.Start
+		size += bytes
+		isSlowToJoin := part.Batch.Attributes&codecBits != 0 && bytes*produce.MaxInFlight > c.limits().Compressed
+		if bytes > maxTiny || isSlowToJoin || c.Pipe.LacksRead(part) {
 			return false
 		}
 	}
-	return size <= maxSmall
+	return size <= maxSmall && len(c.tooLarge) == 0
+}
+
+// nextExpectedBy returns until when to wait for a further request, for a client that has one group in flight at a time.
+// last is the newest of the count requests that have arrived.
+//
+// Such a client may be at its limit of requests in flight, and send the next as soon as it has a response. If these
+// miss the group, two groups take turns, and each has only half of the requests.
+func (c *Writer) nextExpectedBy(last *Request, count int) time.Time {
+	switch {
+	case c.trip <= 4*time.Millisecond, count >= produce.MaxInFlight:
+		return time.Time{}
+	case len(last.Frame) > 3*maxTiny: // the client probably has a backlog
+		return c.answered.Add(min(c.trip/4, 50*time.Millisecond))
+	}
+	return c.answered.Add(min(c.trip/16, 2*time.Millisecond))
 }
 
 // widen allows more batches in flight, for a client whose large batches wait for round trips.
@@ -142,13 +164,11 @@ func (c *Writer) widen() {
 }
 
 // gather routes a request and those that have arrived after it. full says that the first has waited since too
-// many batches of its partition were in flight.
-func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
+// many batches of its partition were in flight. For expectsMore, see nextExpectedBy.
+func (c *Writer) gather(first Request, expectsMore, serial, full bool) error {
 	var until time.Time
-	patience := min(c.trip/16, 2*time.Millisecond)
-	if idempotent && patience > 250*time.Microsecond {
-		// Such a client has few requests in flight. It sends the next as soon as it has a response.
-		until = c.answered.Add(patience)
+	if expectsMore {
+		until = c.nextExpectedBy(&first, 1)
 	}
 	if first.Chunk != nil {
 		first.Chunk.Retain()
@@ -164,18 +184,17 @@ func (c *Writer) gather(first Request, idempotent, serial, full bool) error {
 	w.add(first)
 	size := len(first.Frame)
 	for len(w.requests) < maxRequests && size < maxGathered {
-		reads := c.In.Reads()
 		next, ok := w.take(until)
 		if !ok {
 			break
 		}
 		size += len(next.Frame)
-		if c.In.Reads() != reads && len(w.requests) > 2 {
-			until = time.Time{}
-		}
 		w.add(next)
+		if expectsMore {
+			until = c.nextExpectedBy(&next, len(w.requests))
+		}
 	}
-	if size <= maxBytes && !c.In.HasMore() { // one round trip catches up
+	if size <= c.maxJoined() && !c.In.HasMore() { // one round trip catches up
 		c.lag = lag{since: c.Client.Common.Clock.Now()}
 	}
 	w.chooseBatches(full)
@@ -207,7 +226,7 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 		return next, false
 	}
 	w.reserved = int64(size) // the reader keeps a partly read frame in memory
-	request := w.In.Ahead(frame.LengthPrefix+size, time.Time{})
+	request := w.In.Ahead(frame.LengthPrefix+size, until)
 	if request == nil {
 		return next, false
 	}
@@ -228,6 +247,14 @@ func (w *waiting) take(until time.Time) (next Request, ok bool) {
 // isAlike reports whether two requests differ only in their batches.
 func isAlike(a, b *wire.Produce) bool {
 	return a.Acks == b.Acks && a.TimeoutMillis == b.TimeoutMillis && string(a.Header.ClientID) == string(b.Header.ClientID)
+}
+
+// maxJoined returns the size limit of a joined batch. A partition takes one in each round trip.
+func (c *Writer) maxJoined() int {
+	if c.trip >= minSlowTrip {
+		return maxBytesFar
+	}
+	return maxBytes
 }
 
 func (c *Writer) limits() joinplan.Limits {

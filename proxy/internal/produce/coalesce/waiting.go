@@ -78,9 +78,9 @@ func (w *waiting) add(r Request) {
 			Request: len(w.requests), Place: w.places[at], BaseSequence: h.BaseSequence, Records: h.RecordCount, Bytes: part.End - part.Start,
 			Kind: joinplan.Kind{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch}, Compressed: h.Attributes&codecBits != 0,
 		}
-		b.MaxBytes = maxBytes
+		b.MaxBytes = w.maxJoined()
 		if size := w.tooLarge[topicOf(part)]; size > 0 {
-			b.MaxBytes = min(size/2, maxBytes)
+			b.MaxBytes = min(size/2, b.MaxBytes)
 		}
 		w.batches = append(w.batches, b)
 		w.joining = append(w.joining, w.Pipe.JoiningOf(part))
@@ -104,9 +104,9 @@ func (w *waiting) chooseBatches(full bool) {
 	}
 }
 
-// hasBacklog reports whether the requests would have to wait for each other. Retries always do, since each costs
-// round trips of its own. Other batches count only if more requests wait than a client with Kafka's usual limit has in
-// flight: they wait for a slot in their partition, or for the lookup of their ids.
+// hasBacklog reports whether the requests would have to wait for each other. Retries do, since each costs round trips
+// of its own. Other batches, and all of a user without READ, count only if more requests wait than a client with Kafka's
+// usual limit has in flight. They wait for a slot in their partition, or for the lookup of their ids.
 func (w *waiting) hasBacklog() bool {
 	areMany := len(w.requests) > produce.MaxInFlight
 	counts := make([]int, len(w.places))
@@ -117,7 +117,11 @@ func (w *waiting) hasBacklog() bool {
 		count := &counts[w.batches[i].Place]
 		*count++
 		m, at := w.of(i)
-		if areMany && joining == produce.ByIDs || *count > produce.MaxInFlight || *count == 1 && w.Pipe.MayBeRetry(&m.view.Partitions[at]) {
+		part := &m.view.Partitions[at]
+		if areMany && joining == produce.ByIDs || *count > produce.MaxInFlight {
+			return true
+		}
+		if *count == 1 && w.Pipe.MayBeRetry(part) && (areMany || !w.Pipe.LacksRead(part)) {
 			return true
 		}
 	}

@@ -28,13 +28,14 @@ func (l *Login) joinClassOf(part *wire.ProducePartition) joinClass {
 // give a notice. CheckRights must be called first. waiting is the number of all parts in its group. reusesProducerID
 // says whether the batch is written under the client's producer id.
 //
-// Only the log shows whether a part of a joined batch is stored. So if Oncegate uses the client's producer id or
-// login, and the user may not read, each batch gets its own slot. There are two exceptions. A client with acks=0
+// Only the log shows whether a part of a joined batch is stored. So if the user may not read, each batch gets its
+// own slot. There are two exceptions. A client with acks=0
 // never retries. And a client without a producer id could fall further and further behind. So its backlog is joined,
 // and a lost response then causes duplicates, as with Kafka alone.
 func (l *Login) CheckJoin(i, waiting int, reusesProducerID bool) (may bool, err error) {
 	part := &l.view.Partitions[i]
-	needsRead := l.IsPassthrough() || reusesProducerID
+	// With a shared store, Oncegate's own user needs READ for the retry of a whole batch, too.
+	needsRead := l.IsPassthrough() || reusesProducerID || l.ask.LacksRead(part) && !l.store.IsShared()
 	isBacklog := part.Batch.ProducerID < 0 && waiting >= minBacklog
 	if !needsRead || l.view.Acks == 0 || isBacklog {
 		return true, nil

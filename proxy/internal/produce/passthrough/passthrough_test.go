@@ -3,6 +3,9 @@ package passthrough
 import (
 	"io"
 	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -66,4 +69,18 @@ func TestClientGetsTheBrokersErrorCode(t *testing.T) {
 	Expect(t, "a broken connection", l.CodeOf(io.EOF), wire.None)
 	l.client.SASLPassthrough.Store(false)
 	Expect(t, "another leader, which Oncegate can reach", l.CodeOf(sarama.ErrNotLeaderForPartition), wire.None)
+}
+
+// The same holds if Oncegate's own user lacks that right.
+func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
+	k, err := keyed.New(keyed.Config{Window: time.Hour, Bytes: 1 << 20})
+	Expect(t, "error", err, nil)
+	for rights, want := range map[int32]bool{readWrite: true, writeOnly: false} {
+		l := logIn(t, rights, Sequenced(7, 0, "a"))
+		l.client.SASLPassthrough.Store(false)
+		l.store = k.KeyStore()
+		joins, err := l.CheckJoin(0, 2, false)
+		Expect(t, "error", err, nil)
+		Expect(t, "joined", joins, want)
+	}
 }
