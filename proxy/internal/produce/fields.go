@@ -103,7 +103,7 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.
 	// If Kafka has no idempotence, a success without a log start offset comes from Oncegate's emulator.
 	appended := sent.once && stored && (!hasStart || resp.LogStartOffset >= 0)
 	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {
-		l.Moving = false
+		topics.SetMoving(l, false)
 		if resp.LogStartOffset >= 0 && stored {
 			l.Start, l.StartAt = resp.LogStartOffset, s.cfg.Clock.Seconds()
 		} else if hasStart && resp.LogStartOffset < 0 {

@@ -18,10 +18,17 @@ type Log struct {
 	StartAt uint32 // when Start was reported, on the caller's clock
 	Clock   Clock
 	Hidden  bool // the user is not allowed to read the log
-	Moving  bool // a former leader has refused a batch, and none was stored since
 
 	appends *appends // nil until a broker reports an append time
+	moving  bool
 }
+
+// IsMoving reports whether a former leader has refused a batch for the log, and none was stored since. It is no
+// method, since Log is a released type.
+func IsMoving(l *Log) bool { return l.moving }
+
+// SetMoving sets the result of IsMoving.
+func SetMoving(l *Log, moving bool) { l.moving = moving }
 
 // appends holds the append times of the last batches. Older times have to be read from the log.
 type appends struct {

@@ -190,3 +190,16 @@ func TestLittleIsReadForOldTimestamps(t *testing.T) {
 	Expect(t, "log end", direct.End(0), 20_002)
 	Expect(t, "the beginning was read", early.Load(), false)
 }
+
+// A retry is joined with the producer's next batch. No repeat is skipped, so there is nothing to warn of.
+func TestRetryWithNewRecordsStaysInStep(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, ByHeader)
+	c := r.Dial(t)
+	p := Idempotent{PID: c.ProducerID()}
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
+	Expect(t, "first attempt", c.Produce(ProduceRequest(9, -1, p.Batch(0, "ab")))[0].Code, 7)
+	Expect(t, "retry", c.Produce(ProduceRequest(9, -1, p.Batch(0, "abcd"))), []Answer{{0, 0, 0}})
+	Expect(t, "log", r.Values(t), "abcd")
+	Expect(t, "notices", len(r.Notices()), 0)
+}

@@ -46,7 +46,7 @@ func (b *Broker) DoubtLeader(at topics.Partition) {
 	if b.conn.HasUnread() {
 		round++
 	}
-	b.client.Topics.WithLog(at, func(l *topics.Log) { l.Moving = true })
+	b.client.Topics.WithLog(at, func(l *topics.Log) { topics.SetMoving(l, true) })
 	f := &b.former
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,7 +72,7 @@ func (b *Broker) HasMoved(part *wire.ProducePartition) bool {
 	mustAsk := doubted && until < b.client.Round.Load()
 	if !doubted && f.mayHaveLostMore.Load() {
 		// If the partition comes from another broker, the client knows the new leaders.
-		b.client.Topics.WithLog(at, func(l *topics.Log) { mustAsk = !l.Moving })
+		b.client.Topics.WithLog(at, func(l *topics.Log) { mustAsk = !topics.IsMoving(l) })
 		f.mayHaveLostMore.Store(mustAsk)
 	}
 	if mustAsk {
