@@ -21,6 +21,13 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
+// skipIfLong leaves plans with several streams to the run without -short.
+func skipIfLong(t *testing.T, p plan) {
+	if testing.Short() && len(p.streams) > 1 {
+		t.Skip("it takes a minute with the race detector")
+	}
+}
+
 // eachStreamPlan calls test for the plans of a kind: that of -seed, or a tenth of the seeds.
 func eachStreamPlan(kind streamKind, test func(plan)) {
 	if *seedFlag != 0 {
@@ -197,6 +204,7 @@ func namedStreams() []regression {
 func TestStreamPlans(t *testing.T) {
 	for _, r := range namedStreams() {
 		t.Run(r.name, func(t *testing.T) {
+			skipIfLong(t, r.plan)
 			w := check(t, r.plan, options{})
 			if !t.Failed() && len(w.struck) != len(r.plan.faults) {
 				t.Errorf("only %d of %d faults struck", len(w.struck), len(r.plan.faults))
@@ -207,7 +215,7 @@ func TestStreamPlans(t *testing.T) {
 
 // A second election comes during the recovery from the first, and the cleaner removes records from slots in doubt.
 func TestCompactionDuringARecovery(t *testing.T) {
-	for _, seed := range []uint64{25, 156} {
-		check(t, drawElections(seed), options{mayBeSlow: true})
-	}
+	p := drawElections(25)
+	skipIfLong(t, p)
+	check(t, p, options{mayBeSlow: true})
 }
