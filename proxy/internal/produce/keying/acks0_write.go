@@ -98,6 +98,8 @@ func (w *acks0Writer) handleLocalResponse(p *step.Request, i int) {
 		w.brokerRefused(resp.ErrorCode)
 	case m.Cause == produceerr.NotLeader && w.login.IsPassthrough() && !b.attempts.hasClaim() && w.report.topicOf(part) != "":
 		w.leaderChange.NoteMoved(part) // without a claim, the error is about this partition, not about the slot of another
+	case m.Cause == produceerr.NotLeader && !w.login.IsPassthrough() && b.attempts.hasClaim():
+	// A separate write may have filled its slot. The next attempt looks for the leader, and finds out.
 	case resp.ErrorCode != wire.RequestTimedOut:
 		b.Next = acks0.GiveUp
 	}
