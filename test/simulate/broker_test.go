@@ -161,6 +161,8 @@ func (b *broker) describeProducers(req *kmsg.DescribeProducersRequest) kmsg.Resp
 			one.Partition = index
 			if p := b.w.log.partition(t.Topic, [16]byte{}, index); p == nil || p.leader != b.id {
 				one.ErrorCode = codeNotLeader
+			} else if b.w.plan.setting.writeOnly {
+				one.ErrorCode = wire.TopicAuthorizationFailed
 			} else {
 				for _, id := range p.order {
 					known := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
@@ -231,6 +233,9 @@ func (b *broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		one.TopicID = topicID
 		if req.IncludeTopicAuthorizedOperations && b.w.plan.setting.listsRights {
 			one.AuthorizedOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationWrite | 1<<kmsg.ACLOperationDescribe
+			if b.w.plan.setting.writeOnly {
+				one.AuthorizedOperations &^= 1 << kmsg.ACLOperationRead
+			}
 		}
 		for _, p := range b.w.log.partitions {
 			part := kmsg.NewMetadataResponseTopicPartition()
@@ -310,9 +315,25 @@ func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceReques
 				return
 			}
 			strike := w.moment(answered, where{conn: c, broker: b, client: client})
+			b.nameLeaders(resp)
 			b.answered(c, w.bug.answer(w, h.CorrelationID, resp), strike.delay)
 		})
 	})
+}
+
+// nameLeaders adds the next leader to each NOT_LEADER_OR_FOLLOWER, if the plan asks for that.
+func (b *broker) nameLeaders(resp *kmsg.ProduceResponse) {
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			one := &t.Partitions[i]
+			if !b.w.plan.setting.namesLeaders || one.ErrorCode != codeNotLeader {
+				continue
+			}
+			p := b.w.log.partitions[one.Partition]
+			one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = p.leader, p.leaderEpoch
+			resp.Brokers = append(resp.Brokers, kmsg.ProduceResponseBroker{NodeID: p.leader, Host: fmt.Sprintf("b%d", p.leader), Port: 9092})
+		}
+	}
 }
 
 // skip begins with the connection's next request without an answer to this one.
@@ -417,6 +438,9 @@ func (b *broker) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		for _, asked := range t.Partitions {
 			part := kmsg.NewFetchResponseTopicPartition()
 			part.Partition, part.ErrorCode = asked.Partition, b.leads(t.Topic, asked.Partition)
+			if b.w.plan.setting.writeOnly {
+				part.ErrorCode = wire.TopicAuthorizationFailed
+			}
 			if part.ErrorCode == 0 {
 				p := b.w.log.partitions[asked.Partition]
 				part.HighWatermark, part.LastStableOffset = int64(len(p.log)), int64(len(p.log))

@@ -168,6 +168,7 @@ type fault struct {
 	nth    int
 	from   time.Duration
 	broker int // for rollBroker
+	only   int // for elect: only so many partitions move; 0 for all
 	action action
 	time   time.Duration // of the delay, or until the restart
 	code   int16         // the broker's error
@@ -188,6 +189,9 @@ func (f fault) String() string {
 		s += fmt.Sprintf(" after %v", f.time)
 	case refuse, failAfter:
 		s += fmt.Sprintf(", code %d", f.code)
+	}
+	if f.only > 0 {
+		s += fmt.Sprintf(", only for %d partitions", f.only)
 	}
 	if f.forget {
 		s += ", and then knows only one batch of each producer"

@@ -16,7 +16,7 @@ import (
 //   - A message that has failed goes back to its place in the queue, and blocks the queue during its
 //     backoff. It may then be in another batch, unless the producer is idempotent.
 //   - If the leader has moved or the connection has ended, the partition also waits for new metadata.
-//     It doesn't wait for the other requests to the old leader.
+//     If an error names the next leader, it needs no metadata. It never waits for the other requests to the old leader.
 //   - It never gives up.
 type stream struct {
 	w       *world
@@ -35,12 +35,13 @@ type stream struct {
 }
 
 type streamPart struct {
-	index    int32
-	messages []*message
-	queue    []*message // those that are made, and neither in flight nor done
-	leader   int32      // or noLeader
-	inFlight int        // batches
-	retried  *message   // the newest one that has failed
+	index       int32
+	messages    []*message
+	queue       []*message // those that are made, and neither in flight nor done
+	leader      int32      // or noLeader
+	leaderEpoch int32      // of the last leader that an error has named
+	inFlight    int        // batches
+	retried     *message   // the newest one that has failed
 }
 
 const (
@@ -245,6 +246,9 @@ func (s *stream) answered(l *streamLink, batch []*message, answer kmsg.ProduceRe
 		w.book.acknowledged(batch, answer.BaseOffset)
 		return
 	case codeUnknownTopic, codeLeaderNotAvailable, codeNotLeader:
+		if next := answer.CurrentLeader; next.LeaderID >= 0 && next.LeaderEpoch > p.leaderEpoch {
+			p.leader, p.leaderEpoch = next.LeaderID, next.LeaderEpoch
+		}
 		s.lose(p, l.broker)
 	case codeTimedOut, codeNotEnoughReplicas, codeNotEnoughAfter:
 	case codeOutOfOrder:

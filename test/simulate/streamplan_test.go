@@ -19,6 +19,9 @@ type setting struct {
 	emulated  bool // the brokers check no sequences: UPSTREAM_IDEMPOTENCE=none
 	// listsRights is set if Metadata lists the user's rights. Kafka does that, but not every other service.
 	listsRights bool
+	// namesLeaders is set if NOT_LEADER_OR_FOLLOWER names the next leader, as Kafka does since 3.7 (KIP-951).
+	namesLeaders bool
+	writeOnly    bool // the user lacks READ
 }
 
 // streamPlan describes an application that makes messages at its own pace, and its producer.
@@ -241,6 +244,8 @@ func (s setting) String() string {
 		clause{s.compacted, "the topic is compacted"},
 		clause{s.logins, "clients log in to Kafka themselves"},
 		clause{s.listsRights, "brokers list the user's rights"},
+		clause{s.namesLeaders, "errors name the next leader"},
+		clause{s.writeOnly, "the user lacks READ"},
 		clause{s.emulated, "Kafka has no idempotence"},
 	)
 }

@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -91,7 +92,7 @@ func (w *world) do(f fault, at where, s *strike) {
 			}
 		}
 	case elect:
-		for _, p := range w.log.partitions {
+		for _, p := range w.log.partitions[:cmp.Or(f.only, len(w.log.partitions))] {
 			w.handOver(p)
 		}
 	case rollBroker:

@@ -6,7 +6,7 @@ import (
 )
 
 // Only stamping needs to know which responses have reached the client. So these methods call that step,
-// which explains them. For Queueing, Queued, BeforeDelivery, Miss and ReturnClaims, the connection is locked.
+// which explains them. For Queueing, Queued, Miss, ReturnClaims and before a delivery, the connection is locked.
 
 // Missed is the result of Queued and Miss. The caller must pass it to ReadMissed.
 type Missed = stamping.Missed
@@ -19,6 +19,12 @@ func (s *Pipeline) Queued(p *step.Request) Missed { return s.stamping.Queued(p) 
 
 // BeforeDelivery is called before the response to p is written, if there is a journal.
 func (s *Pipeline) BeforeDelivery(p *step.Request) { s.stamping.BeforeDelivery(p) }
+
+// BeforePartialDelivery is BeforeDelivery for a group, if only the requests with a number below answered get
+// their responses.
+func (s *Pipeline) BeforePartialDelivery(p *step.Request, answered int) {
+	s.stamping.BeforePartialDelivery(p, answered)
+}
 
 // Delivered is called when the response to p has arrived, or may have.
 func (s *Pipeline) Delivered(p *step.Request) { s.stamping.Delivered(p) }

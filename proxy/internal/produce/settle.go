@@ -63,11 +63,11 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		b := &p.Batches[i]
 		code, offset := resp.ErrorCode, resp.BaseOffset
 		sent := s.howSent(p, i, resp)
+		if code != wire.None && sent.stamped && produceerr.OfCode(code).Cause == produceerr.NotLeader {
+			s.pids.LeaderMoved(sent.to, p.Version, r.NodeEndpoints) // first, since settling wakes the next batch
+		}
 		if err := s.settleBatch(p, i, resp); err != nil {
 			return nil, err
-		}
-		if code != wire.None && sent.stamped && produceerr.OfCode(code).Cause == produceerr.NotLeader {
-			s.pids.LeaderMoved(sent.to, p.Version)
 		}
 		s.setFields(p, i, sent, resp, response)
 		if b.HasLocalResponse {

@@ -15,7 +15,7 @@ type conn struct{ s *Session }
 func (c conn) Lock()                                       { c.s.mu.Lock() }
 func (c conn) Unlock()                                     { c.s.mu.Unlock() }
 func (c conn) Wake()                                       { c.s.wakeUp() }
-func (c conn) FlushResponses()                             { c.s.out.flush() }
+func (c conn) FlushResponses()                             { c.s.out.flushAll() }
 func (c conn) CheckForDisconnect(now int64, mayProbe bool) { c.s.out.checkForDisconnect(now, mayProbe) }
 func (c conn) End()                                        { c.s.out.recordDisconnect(allBytes) }
 func (c conn) Kill()                                       { c.s.Kill() }

@@ -24,6 +24,9 @@ type outbox struct {
 	streaming atomic.Bool  // a large response is being passed on
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
 	arrived   func() int64 // lastArrived, called only once
+	pacer     *pacer       // nil unless responses may be held back
+	pastHints uint64       // the requests from before so many leader hints are answered
+
 	// unconfirmed holds the requests whose stamped batches were answered with success, until the
 	// client's machine has acknowledged the response in TCP. The session's mu guards it.
 	unconfirmed      queue
@@ -61,8 +64,12 @@ func (o *outbox) emit(response []byte) {
 // buffer appends the response to p, which has left the queue of requests. It also decides when
 // p's memory is released; mu and the session's mu are held.
 func (o *outbox) buffer(p *pending, response []byte) {
+	o.pastHints = max(o.pastHints, p.pastHints)
 	if p.isInternal() {
 		return
+	}
+	if len(p.Batches) > 0 && o.isPacing() {
+		o.noteErrors(p.Version, response)
 	}
 	if len(p.Batches) > 0 && !o.produced.Load() {
 		o.produced.Store(true)
@@ -77,10 +84,7 @@ func (o *outbox) buffer(p *pending, response []byte) {
 		}
 		o.early, response = false, response[1:]
 	}
-	if len(response) > 0 {
-		o.parts = frame.Append(o.parts, response)
-		o.size += int64(len(response))
-	}
+	o.append(response)
 	p.upTo = o.offered.Load() + o.size
 	if !o.s.client.MissesRecorded.Load() && p.ReportsStampedSuccess() {
 		if p.cost > 0 {
@@ -92,6 +96,14 @@ func (o *outbox) buffer(p *pending, response []byte) {
 		return
 	}
 	p.next, o.toRelease = o.toRelease, p
+}
+
+// append adds bytes to the buffer; mu is held.
+func (o *outbox) append(b []byte) {
+	if len(b) > 0 {
+		o.parts = frame.Append(o.parts, b)
+		o.size += int64(len(b))
+	}
 }
 
 // nextResponseAt returns how many bytes come before the next response; mu is held.
@@ -119,10 +131,11 @@ func (o *outbox) bufferReady() {
 	}
 }
 
-// flush writes the buffered responses.
+// flush writes the buffered responses, except those that the pacer holds back.
 func (o *outbox) flush() {
 	o.mu.Lock()
 	o.s.watch.Writing(o.s.cfg.Clock, &o.s.cfg.Stats.Added)
+	held := o.takeHeld()
 	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
 		now := o.s.cfg.Clock.Now()
 		if o.s.pipe.ProducerIDs().HadAny() && o.hasBacklog(now) {
@@ -140,6 +153,9 @@ func (o *outbox) flush() {
 	}
 	clear(o.parts)
 	o.parts, o.size = o.parts[:0], 0
+	if err == nil && !o.s.client.Disconnected.Load() {
+		o.append(held)
+	}
 	toRelease := o.toRelease
 	o.toRelease = nil
 	o.s.mu.Lock()
@@ -164,8 +180,18 @@ func (o *outbox) journalResponses() {
 	}
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for i := o.unconfirmed.size - 1; i >= 0 && o.unconfirmed.at(i).end() > o.offered.Load(); i-- {
-		o.s.pipe.BeforeDelivery(&o.unconfirmed.at(i).Request)
+	from := o.offered.Load()
+	to := from + o.size
+	for i := o.unconfirmed.size - 1; i >= 0; i-- {
+		switch p := o.unconfirmed.at(i); {
+		case p.end() <= from && p.Delivery == nil:
+			return
+		case p.end() <= from: // an earlier group may have parts of later requests
+		case p.end() <= to:
+			o.s.pipe.BeforeDelivery(&p.Request)
+		case p.Group != nil:
+			o.s.pipe.BeforePartialDelivery(&p.Request, p.Delivery.Within(to))
+		}
 	}
 }
 

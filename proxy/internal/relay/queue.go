@@ -32,9 +32,10 @@ type pending struct {
 
 	cost int64 // bytes taken from the memory budget
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
-	internal chan<- []byte
-	upTo     int64    // position in the client's byte stream at which its response ends
-	next     *pending // the next one in a list of requests to release
+	internal  chan<- []byte
+	upTo      int64    // position in the client's byte stream at which its response ends
+	pastHints uint64   // see outbox.endPacing
+	next      *pending // the next one in a list of requests to release
 }
 
 // allocPending returns a pending request that has room for one batch and one stamp. That takes one

@@ -182,5 +182,5 @@ func (r *responseReader) failAll(code int16) {
 		}
 		r.s.out.emit(response)
 	}
-	r.s.out.flush()
+	r.s.out.flushAll()
 }

@@ -77,7 +77,7 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
 	r.in.AfterStop, r.in.Short = r.afterStop, r.isTokenDue
 	s.memory = intake.Reader{Ctx: ctx, Frames: r.in, Budget: cfg.Budget, Share: from.Share, Flush: r.flush, Waits: &cfg.Stats.BudgetWaits}
-	r.writer = coalesce.Writer{Route: r.routeReserved, In: r.in, Memory: &s.memory, Pipe: &s.pipe, Client: &s.client}
+	r.writer = coalesce.Writer{Route: r.routeReserved, EndPacing: s.out.endPacing, In: r.in, Memory: &s.memory, Pipe: &s.pipe, Client: &s.client}
 	r.login.Init(ctx, cfg.Login, conn{s}, from.Host)
 	return s
 }

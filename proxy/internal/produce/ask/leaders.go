@@ -19,7 +19,8 @@ import (
 // For later batches, Oncegate asks the broker first. A batch that is never sent leaves nothing in doubt.
 //
 // A broker often hands over many partitions at once. So after such an error, Oncegate also asks once about the others,
-// unless the client shows that it has new metadata.
+// unless the client shows that it has new metadata. It does not ask if the error names the next leader (KIP-951). The
+// client then retries there soon, and the errors for its other batches must not wait for a further round trip.
 
 // formerLeader holds the partitions that the broker may no longer lead.
 type formerLeader struct {
@@ -41,9 +42,10 @@ const maxMoved = 10_000
 
 // DoubtLeader records that the broker has answered a batch with NOT_LEADER_OR_FOLLOWER. Any goroutine may call it.
 // It must be called before the client gets that response.
-func (b *Broker) DoubtLeader(at topics.Partition) {
+func (b *Broker) DoubtLeader(at topics.Partition, hasHint bool) {
 	round := b.client.Round.Load()
-	if b.conn.HasUnread() {
+	hasUnread := b.conn.HasUnread()
+	if hasUnread {
 		round++
 	}
 	b.client.Topics.WithLog(at, func(l *topics.Log) { topics.SetMoving(l, true) })
@@ -53,8 +55,12 @@ func (b *Broker) DoubtLeader(at topics.Partition) {
 	if f.until == nil || len(f.until) >= maxMoved {
 		f.until = make(map[topics.Partition]uint64)
 	}
-	if _, wasDoubted := f.until[at]; !wasDoubted {
+	switch _, wasDoubted := f.until[at]; {
+	case wasDoubted:
+	case !hasHint:
 		f.mayHaveLostMore.Store(true)
+	case hasUnread && b.client.HadBacklog.Load():
+		b.client.LeaderHints.Add(1)
 	}
 	f.until[at] = round
 	f.any.Store(true)
@@ -80,6 +86,16 @@ func (b *Broker) HasMoved(part *wire.ProducePartition) bool {
 		_, doubted = f.lookUp(at)
 	}
 	return doubted
+}
+
+// HasJustMoved is HasMoved without a request to the broker. It is for a batch that has passed HasMoved, since the
+// error for an earlier one may have come meanwhile.
+func (b *Broker) HasJustMoved(at topics.Partition) bool {
+	if !b.former.any.Load() || b.view.Acks == 0 {
+		return false
+	}
+	until, doubted := b.former.lookUp(at)
+	return doubted && until >= b.client.Round.Load()
 }
 
 func (f *formerLeader) lookUp(at topics.Partition) (until uint64, doubted bool) {

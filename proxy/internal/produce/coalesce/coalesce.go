@@ -55,6 +55,8 @@ const (
 	bytesPerSecond = 4 << 20
 	// If a round trip takes at least minSlowTrip, more batches in flight are worth the extra producer ids.
 	minSlowTrip = 10 * time.Millisecond
+	// maxHintPause is how long Oncegate waits at most for a client's last requests to a former leader.
+	maxHintPause = 10 * time.Millisecond
 	// pauseRequests is how many requests are not joined after an attempt in which no group has answered anything.
 	pauseRequests = 32
 	maxTopics     = 100 // topics whose size limit a connection remembers
@@ -63,22 +65,24 @@ const (
 // Writer routes the Produce requests of one connection, and joins them where that helps.
 type Writer struct {
 	// Route sends a request that the pipeline has read. It releases the request's Cost, now or later.
-	Route  func(Request) error
-	Memory *intake.Reader
-	In     *frame.Reader
-	Pipe   *produce.Pipeline
-	Client *step.Client
+	Route func(Request) error
+	// EndPacing reports that the requests are routed which the client had sent before it got so many leader hints.
+	EndPacing func(hints uint64)
+	Memory    *intake.Reader
+	In        *frame.Reader
+	Pipe      *produce.Pipeline
+	Client    *step.Client
 
 	tooLarge     map[topic]int // bytes of the last joined batch that was too large
 	decisionTime time.Duration // how long the last request with ids took until it went upstream
 	trip         time.Duration // how long the broker took for the last request that was waited for
 	// tripLeft is the round trip of the last group, minus the time of all decisions since then. It shrinks, so
 	// that one slow response does not count for ever.
-	tripLeft   time.Duration
-	answered   time.Time // when the client last got responses for which it has had to wait
-	hadBacklog bool      // the client does not limit its requests in flight
-	paused     int       // how many more requests are routed without joining; see pauseRequests
-	lag        lag
+	tripLeft time.Duration
+	answered time.Time // when the client last got responses for which it has had to wait
+	hints    uint64    // Client.LeaderHints at the last call of EndPacing
+	paused   int       // how many more requests are routed without joining; see pauseRequests
+	lag      lag
 }
 
 // Write routes the request that the pipeline has read, and perhaps those that wait after it.
@@ -109,6 +113,11 @@ func (c *Writer) Write(first Request) error {
 	}
 	if waited.Full && len(first.Frame) > maxSmall {
 		c.widen()
+	}
+	if hints := c.Client.LeaderHints.Load(); hints != c.hints {
+		c.hints = hints
+		defer c.EndPacing(hints)
+		time.Sleep(min(c.trip/16, maxHintPause)) // the client goes on sending until it has read the hint
 	}
 	hasWaited := blocked || waited.Trip > 0
 	c.watchLag(hasWaited, first.WantsResponse)

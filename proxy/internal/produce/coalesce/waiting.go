@@ -90,8 +90,10 @@ func (w *waiting) add(r Request) {
 
 // chooseBatches marks the batches that may be joined, once all requests are there. gather explains full.
 func (w *waiting) chooseBatches(full bool) {
-	w.backlog = full || w.hasBacklog() || w.serial && w.hadBacklog
-	w.hadBacklog = w.hadBacklog || w.backlog
+	w.backlog = full || w.hasBacklog() || w.serial && w.Client.HadBacklog.Load()
+	if w.backlog {
+		w.Client.HadBacklog.Store(true)
+	}
 	for i, joining := range w.joining {
 		b := &w.batches[i]
 		switch {

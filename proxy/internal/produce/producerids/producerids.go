@@ -140,9 +140,9 @@ func (s *Producers) newProducer() (*pidpool.Producer, error) {
 }
 
 // LeaderMoved records that a stamped batch has got NOT_LEADER_OR_FOLLOWER. version is the version of its
-// Produce request. Any goroutine may call it.
-func (s *Producers) LeaderMoved(at topics.Partition, version int16) {
-	s.ask.DoubtLeader(at)
+// Produce request. hasHint says whether the response names the next leader. Any goroutine may call it.
+func (s *Producers) LeaderMoved(at topics.Partition, version int16, hasHint bool) {
+	s.ask.DoubtLeader(at, hasHint)
 	s.leaseAhead(version)
 }
 
@@ -151,7 +151,8 @@ func (s *Producers) LeaderMoved(at topics.Partition, version int16) {
 func (s *Producers) NoteLocalResponse(p *step.Request, i int) {
 	b, part := &p.Batches[i], &s.view.Partitions[i]
 	if b.Disposition == step.Local && b.Response.ErrorCode == wire.NotLeaderOrFollower && !p.Acks0 {
-		s.LeaderMoved(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, p.Version)
+		hasHint := b.Response.Details != nil && len(b.Response.Details.Brokers) > 0
+		s.LeaderMoved(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, p.Version, hasHint)
 	}
 }
 

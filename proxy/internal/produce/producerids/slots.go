@@ -1,6 +1,8 @@
 package producerids
 
 import (
+	"github.com/IBM/sarama"
+
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -26,14 +28,19 @@ func (s *Producers) Widen() {
 }
 
 // ReserveSlot reserves a slot for a batch, under one of the connection's producer ids. It prefers a free sequence
-// counter, then a parked one whose slot is found to be filled, then a new producer. Otherwise it waits.
+// counter, then a parked one whose slot is found to be filled, then a new producer. Otherwise it waits. It fails
+// if the leader moves meanwhile.
 //
 // unpark reads the slot of one parked counter, and returns false if it can't. It is nil for a batch without ids. Such a
 // batch retires the producers of parked counters.
 func (s *Producers) ReserveSlot(st *step.Stamp, unpark func() (hasRead bool)) error {
 	hasIDs := unpark != nil
+	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
 	for {
-		isReserved, parked := s.reserveFree(st, hasIDs, unpark != nil)
+		if s.ask.HasJustMoved(at) {
+			return sarama.ErrNotLeaderForPartition
+		}
+		isReserved, parked := s.reserveFree(st, at, hasIDs, unpark != nil)
 		if isReserved {
 			return nil
 		}
@@ -64,8 +71,7 @@ func (s *Producers) ReserveSlot(st *step.Stamp, unpark func() (hasRead bool)) er
 
 // reserveFree reserves a slot if a producer has a free counter for the batch's partition. If sparesParked is set, it
 // counts the parked counters instead of retiring their producers.
-func (s *Producers) reserveFree(st *step.Stamp, hasIDs, sparesParked bool) (isReserved bool, parked int) {
-	at := topics.Partition{Topic: st.Place.Topic, Index: st.Place.Partition}
+func (s *Producers) reserveFree(st *step.Stamp, at topics.Partition, hasIDs, sparesParked bool) (isReserved bool, parked int) {
 	for n := range s.all {
 		index := (s.next + n) % len(s.all)
 		if sparesParked {

@@ -91,6 +91,21 @@ func countNew(claims []stamp.Claim) (n int) {
 	return n
 }
 
+// BeforePartialDelivery records in the journal that the client is about to get the responses for the first parts of
+// a group's batches. The caller holds the connection's lock.
+func (s *Step) BeforePartialDelivery(p *step.Request, answered int) {
+	for i := range p.Stamps {
+		st := &p.Stamps[i]
+		records, areAll := p.Group.Joined[i].RecordsBefore(answered)
+		switch {
+		case areAll:
+			s.cfg.Receipts.BeforeDelivery(&st.Batch)
+		case records > 0:
+			s.cfg.Receipts.BeforePartialDelivery(&st.Batch, records)
+		}
+	}
+}
+
 // dropDelivered handles a joined batch i whose first parts' successes have reached the client. It removes
 // these parts from the batch's step.Stamp, since they must not become an open copy. It returns how many of the
 // records that were sent belong to them. The caller holds the connection's lock.
@@ -99,15 +114,11 @@ func (s *Step) dropDelivered(p *step.Request, i int) (sent int) {
 	if p.Group == nil || p.Group.Delivered == 0 || !st.ReportsSuccess() {
 		return 0
 	}
-	j := p.Group.Joined[i]
-	parts, _ := slices.BinarySearch(j.Requests, p.Group.Delivered)
-	if parts == len(j.Counts) {
+	sent, areAll := p.Group.Joined[i].RecordsBefore(p.Group.Delivered)
+	if areAll {
 		s.cfg.Receipts.Delivered(&st.Batch)
 		st.Sent, st.Claims = false, nil
 		return 0
-	}
-	for _, count := range j.Counts[:parts] {
-		sent += int(count)
 	}
 	if st.Claims != nil {
 		var delivered receipts.Batch

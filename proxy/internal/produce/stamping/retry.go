@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -61,6 +62,10 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 	st, part := &p.Stamps[i], &s.view.Partitions[i]
 	if !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return nil, nil
+	}
+	// A batch that is never sent must not outdate the values in the copies that the leader's error has just opened.
+	if s.ask.HasJustMoved(topics.Partition{Topic: st.Place.Topic, Index: part.Index}) {
+		return nil, sarama.ErrNotLeaderForPartition
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
 	name, err := s.ask.NameOf(part)

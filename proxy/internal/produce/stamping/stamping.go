@@ -169,7 +169,11 @@ func (s *Step) Stamp(p *step.Request) error {
 		if !s.stampable(p, i) {
 			continue
 		}
-		if err := s.stamp(p, i); err != nil {
+		err := s.stamp(p, i)
+		if err == sarama.ErrNotLeaderForPartition { // that says nothing about the other batches
+			err = s.failBatch(p, i, err)
+		}
+		if err != nil {
 			return s.failRetriably(p, err)
 		}
 	}

@@ -86,6 +86,10 @@ type Client struct {
 	// Round counts the rounds of that goroutine. In one round it handles a Produce request, and those that are
 	// waiting after it.
 	Round atomic.Uint64
+	// HadBacklog is set once the client has sent more requests than Oncegate could have in flight one by one.
+	HadBacklog atomic.Bool
+	// LeaderHints counts the partitions whose next leader the broker has named while such requests were waiting.
+	LeaderHints atomic.Uint64
 
 	SASLPassthrough atomic.Bool // the client has logged in to the broker itself
 	Disconnected    atomic.Bool // it has closed its connection

@@ -1,6 +1,8 @@
 package step
 
 import (
+	"slices"
+
 	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/wire"
 )
@@ -38,6 +40,15 @@ type Joined struct {
 	// before. Known is nil if everything was written.
 	Offsets []int64
 	Known   []bool
+}
+
+// RecordsBefore counts the records from the requests with a number below request.
+func (j *Joined) RecordsBefore(request int) (records int, areAll bool) {
+	parts, _ := slices.BinarySearch(j.Requests, request)
+	for _, count := range j.Counts[:parts] {
+		records += int(count)
+	}
+	return records, parts == len(j.Counts)
 }
 
 // Subset returns the group of a request that has only some of the batches. It returns nil if g is nil.
