@@ -76,7 +76,7 @@ packages = $(sort $(patsubst %/,%,$(dir $(shell $(call marked,$1,-l)))))
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
-CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/joinplan ./internal/pacing ./internal/produceerr ./internal/sequencer ./internal/recent ./internal/replay ./internal/resolver
+CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/firstwrite ./internal/joinplan ./internal/pacing ./internal/produceerr ./internal/sequencer ./internal/recent ./internal/replay ./internal/resolver
 # Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
 DECODERS := ./internal/wire ./internal/records ./internal/config ./internal/certs
 # These are slow to test, and no record passes through them. They run in `make suites`.

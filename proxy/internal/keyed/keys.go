@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/firstwrite"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
-	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
@@ -61,11 +61,11 @@ type Keys struct {
 	order     *keys.Order
 	firstRule map[keys.Producer]*Rule // for each producer that the field order knows
 
-	compacted  map[[16]byte]bool // by topic id
-	logEnds    logEnds
-	paused     map[Partition]time.Time    // see Pause
-	wholeSizes recent.Map[claimName, int] // see NoteInDoubt
-	shutdownAt time.Time                  // see IsShutdownLate
+	compacted   map[[16]byte]bool // by topic id
+	logEnds     logEnds
+	paused      map[Partition]time.Time // see Pause
+	firstWrites firstwrite.Table
+	shutdownAt  time.Time // see IsShutdownLate
 }
 
 // New loads the ids that the journal holds. It returns nil if no topic ever has a rule.

@@ -34,6 +34,7 @@ func (k *Keys) NoteIDsStored(kb *Batch, offset int64) {
 	k.settle(kb, true, func() {
 		kb.Table.Acknowledged(&kb.Verdict, kb.Records, offset)
 		kb.Verdict.Claim.LiesAt(offset)
+		k.firstWrites.Forget(kb.Verdict.Claim)
 	})
 }
 

@@ -224,7 +224,6 @@ func (w *waiting) routeGroup(g joinplan.Group) error {
 			j.Counts[n], j.Requests[n] = w.batches[i].Records, w.batches[i].Request
 		}
 		r.Group.Joined = append(r.Group.Joined, j)
-		r.Group.Parts += len(parts)
 		r.Group.Last = max(r.Group.Last, j.Requests[len(parts)-1])
 	}
 	if _, err := w.Pipe.Read(&r.Header, request); err != nil {

@@ -51,7 +51,6 @@ type Config struct {
 	valuesWithoutID     markSet       // recent records that have a record key and a value, but no id
 	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
 	history             ruleHistory
-	sent                passthrough.Sent
 	leaderChanges       leaderchange.Registry
 }
 
@@ -101,7 +100,7 @@ func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, bro
 	if cfg.Keys != nil {
 		s.store = cfg.Keys.KeyStore()
 	}
-	s.login.Init(cfg.Keys, &cfg.sent, client, view, broker)
+	s.login.Init(cfg.Keys, client, view, broker)
 	s.rules = ruleChooser{cfg: cfg, client: client, view: view}
 	s.report = reporter{cfg: cfg, client: client, view: view}
 	s.acks0 = acks0Writer{
@@ -341,7 +340,7 @@ func (s *Step) checkLogin(p *step.Request, i int, rule *keyed.Rule) (mayLookUp b
 		if p.Group == nil {
 			return true, nil
 		}
-		return s.login.CheckJoin(i, p.Group.Parts, s.cfg.reusesProducerID(&s.view.Partitions[i].Batch))
+		return s.login.CheckJoin(i, p.Group.Backlog, s.cfg.reusesProducerID(&s.view.Partitions[i].Batch))
 	case passthrough.ErrNoLogin:
 		return false, nil
 	case passthrough.ErrNoTopicIDs:

@@ -29,7 +29,7 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 	b := &p.Batches[i]
 	st := &p.Stamps[i]
 	kb := st.Keyed
-	s.login.NoteResponse(kb, m)
+	s.login.NoteResponse(m)
 	if m.Outcome == produceerr.Stored && kb.Verdict.Claim.Borrowed() {
 		s.report.showOnStatusPage(kb)
 	}

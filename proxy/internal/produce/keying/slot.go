@@ -145,16 +145,14 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	job.Emulated = s.cfg.Dialer.Emulates()
 	job.ReusesProducerID = v.Claim.Borrowed()
 	job.InOtherPartition = slot.Partition != kb.NewSlot.Partition
-	if job.UsesClientLogin && !v.Sure {
-		s.login.NoteSending(kb)
-		job.HasAllRecords = s.login.WritesAllClaimed(kb)
-	}
+	k.NoteSending(kb)
+	job.HasAllRecords = job.UsesClientLogin && !v.Sure && k.WritesAllClaimed(kb)
 	job.AddWriter = func(ctx context.Context) (bool, error) {
 		return s.newWriters.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]bool, error) { return s.store.AddWriters(ctx, all) })
 	}
 	job.Wrote = func(a kafkalog.Appended, m produceerr.Meaning, err error) {
 		earlierAttempts.noteWrite(slot, a, m, err)
-		s.login.NoteResponse(kb, m)
+		s.login.NoteResponse(m)
 		if err == nil {
 			s.client.NoteLogStart(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, a.Partition().LogStartOffset)
 		}
@@ -211,7 +209,7 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 		return err
 	}
 	if got.Whole {
-		k.NoteSlotRecords(kb, got.Records, res.Offset)
+		k.NoteWholeSlot(kb, got.Records, res.Offset)
 	} else {
 		h, _ := wire.PeekBatch(res.Held)
 		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)

@@ -270,7 +270,7 @@ func (s *Step) sendKeyed(p *step.Request, kb *keyed.Batch) (rest []byte, err err
 	st.Slot = stamp.Slot{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 	st.WriteStamp(toWrite, int32(len(v.Write)))
 	kb.UseSlot(slot)
-	s.login.NoteSending(kb)
+	s.cfg.Keys.NoteSending(kb)
 	p.Batches[kb.Index].Disposition = step.Keyed
 	return rest, nil
 }

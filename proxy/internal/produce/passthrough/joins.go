@@ -11,9 +11,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
 
-// minBacklog is the number of waiting batches at which a client is falling behind.
-const minBacklog = 16
-
 // joinClass identifies the batches of a connection for which CheckJoin has the same result.
 type joinClass struct {
 	topic      uint32 // the topic's handle
@@ -25,18 +22,18 @@ func (l *Login) joinClassOf(part *wire.ProducePartition) joinClass {
 }
 
 // CheckJoin finds out whether batch i may be joined from several of the client's batches. It may ask the broker, and
-// give a notice. CheckRights must be called first. waiting is the number of all parts in its group. reusesProducerID
+// give a notice. CheckRights must be called first. For hasBacklog, see step.Group. reusesProducerID
 // says whether the batch is written under the client's producer id.
 //
 // Only the log shows whether a part of a joined batch is stored. So if the user may not read, each batch gets its
 // own slot. There are two exceptions. A client with acks=0
 // never retries. And a client without a producer id could fall further and further behind. So its backlog is joined,
 // and a lost response then causes duplicates, as with Kafka alone.
-func (l *Login) CheckJoin(i, waiting int, reusesProducerID bool) (may bool, err error) {
+func (l *Login) CheckJoin(i int, hasBacklog, reusesProducerID bool) (may bool, err error) {
 	part := &l.view.Partitions[i]
 	// With a shared store, Oncegate's own user needs READ for the retry of a whole batch, too.
 	needsRead := l.IsPassthrough() || reusesProducerID || l.ask.LacksRead(part) && !l.store.IsShared()
-	isBacklog := part.Batch.ProducerID < 0 && waiting >= minBacklog
+	isBacklog := part.Batch.ProducerID < 0 && hasBacklog
 	if !needsRead || l.view.Acks == 0 || isBacklog {
 		return true, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"errors"
 
 	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -24,7 +25,6 @@ import (
 type Login struct {
 	keys   *keyed.Keys
 	store  keyed.KeyStore
-	sent   *Sent
 	client *step.Client
 	view   *step.View
 	ask    *ask.Broker
@@ -34,10 +34,9 @@ type Login struct {
 	joins         map[joinClass]bool // see CheckJoin
 }
 
-// Init prepares l for a client, whose requests are read into view. All connections share sent.
-func (l *Login) Init(k *keyed.Keys, sent *Sent, client *step.Client, view *step.View, broker *ask.Broker) {
+// Init prepares l for a client, whose requests are read into view.
+func (l *Login) Init(k *keyed.Keys, client *step.Client, view *step.View, broker *ask.Broker) {
 	l.keys = k
-	l.sent = sent
 	l.client = client
 	l.view = view
 	l.ask = broker
@@ -123,6 +122,13 @@ func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
 		l.policyUnknown[id] = true
 	}
 	return err
+}
+
+// NoteResponse is called with the broker's response to a batch with ids. Any goroutine may call it.
+func (l *Login) NoteResponse(m produceerr.Meaning) {
+	if l.IsPassthrough() && m.Cause == produceerr.Topic { // the user may have lost its right
+		l.ask.Doubt()
+	}
 }
 
 // CodeOf returns the error code that the broker would give to a batch whose decision has failed with err, or

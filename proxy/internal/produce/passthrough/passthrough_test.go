@@ -34,7 +34,7 @@ func logIn(t *testing.T, rights int32, batch []byte) *Login {
 	}
 	c.Read(batch)
 	l := new(Login)
-	l.Init(nil, new(Sent), c.Client, &c.View, &c.Ask)
+	l.Init(nil, c.Client, &c.View, &c.Ask)
 	return l
 }
 
@@ -43,17 +43,17 @@ func TestJoiningNeedsTheRightToRead(t *testing.T) {
 	for name, c := range map[string]struct {
 		rights           int32
 		batch            []byte
-		waiting          int
+		backlog          bool
 		joins, keptApart bool
 	}{
-		"with READ":                       {readWrite, Sequenced(7, 0, "a"), 2, true, false},
-		"without READ":                    {writeOnly, Plain("a"), 2, false, false},
-		"a backlog without a producer id": {writeOnly, Plain("a"), minBacklog, true, false},
-		"a backlog with a producer id":    {writeOnly, Sequenced(7, 0, "a"), minBacklog, false, true},
+		"with READ":                       {readWrite, Sequenced(7, 0, "a"), false, true, false},
+		"without READ":                    {writeOnly, Plain("a"), false, false, false},
+		"a backlog without a producer id": {writeOnly, Plain("a"), true, true, false},
+		"a backlog with a producer id":    {writeOnly, Sequenced(7, 0, "a"), true, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := logIn(t, c.rights, c.batch)
-			joins, err := l.CheckJoin(0, c.waiting, false)
+			joins, err := l.CheckJoin(0, c.backlog, false)
 			Expect(t, "error", err, nil)
 			Expect(t, "joined", joins, c.joins)
 			Expect(t, "always kept apart", l.KeepsApart(&l.view.Partitions[0]), c.keptApart)
@@ -79,7 +79,7 @@ func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))
 		l.client.SASLPassthrough.Store(false)
 		l.store = k.KeyStore()
-		joins, err := l.CheckJoin(0, 2, false)
+		joins, err := l.CheckJoin(0, false, false)
 		Expect(t, "error", err, nil)
 		Expect(t, "joined", joins, want)
 	}

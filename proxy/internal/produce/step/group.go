@@ -10,7 +10,6 @@ import (
 // Group describes a request that was joined from several requests of the client.
 type Group struct {
 	Joined []*Joined // one for each batch
-	Parts  int       // the number of parts in all batches
 	// Backlog is set if more requests wait than could be in flight one by one. Only then are records without an
 	// id joined, since resolving the retry of a part needs the right to read the topic.
 	Backlog bool
@@ -56,7 +55,7 @@ func (g *Group) Subset(indexes []int) *Group {
 	if g == nil {
 		return nil
 	}
-	some := &Group{Parts: g.Parts, Backlog: g.Backlog}
+	some := &Group{Backlog: g.Backlog}
 	for _, i := range indexes {
 		some.Joined = append(some.Joined, g.Joined[i])
 	}

@@ -1,0 +1,107 @@
+// Package firstwrite remembers what this process has written into slots whose outcome is not known yet. It is a pure
+// core.
+//
+// A shared store tells a retry only where its own ids are pending, and compaction may remove records from a slot.
+// But the process that has claimed a slot knows all its ids. That saves reads of the log, and answers what the log
+// no longer shows. Forgetting a write is safe: the log alone decides then.
+package firstwrite
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// Table holds the writes. The zero value is empty. It is not safe for concurrent use.
+type Table struct {
+	current, older map[claimName]write // older is forgotten when current is full
+	weight         int                 // of the writes in current
+}
+
+// claimName names a claim. With a shared store, each batch has its own keys.Claim for it.
+type claimName struct {
+	slot keys.Slot
+	at   int64
+}
+
+type write struct {
+	claimed    []keys.Record // all records whose ids are pending in the slot; nil if they were not noted
+	hasOnlyIDs bool          // no record without an id was written with them
+	sureSize   int           // the number of records in a write whose success would have been proof; 0 for none
+}
+
+// maxWeight limits a Table's memory to about 10 MiB.
+const maxWeight = 100_000
+
+// weight returns the memory of a write, counted in records.
+func (w write) weight() int { return 8 + len(w.claimed) }
+
+func (t *Table) get(c *keys.Claim) write {
+	name := claimName{c.Slot, c.At}
+	if w, ok := t.current[name]; ok {
+		return w
+	}
+	return t.older[name]
+}
+
+func (t *Table) put(c *keys.Claim, w write) {
+	t.Forget(c)
+	if t.current == nil || t.weight >= maxWeight {
+		t.current, t.older, t.weight = make(map[claimName]write), t.current, 0
+	}
+	t.current[claimName{c.Slot, c.At}] = w
+	t.weight += w.weight()
+}
+
+// Forget removes the write for a claim.
+func (t *Table) Forget(c *keys.Claim) {
+	name := claimName{c.Slot, c.At}
+	if w, ok := t.current[name]; ok {
+		t.weight -= w.weight()
+	}
+	delete(t.current, name)
+	delete(t.older, name)
+}
+
+// Sending records the verdict of the batch that has claimed the slot, before it is written.
+func (t *Table) Sending(v *keys.Verdict) {
+	w := t.get(v.Claim)
+	w.claimed = v.Claim.Records()
+	w.hasOnlyIDs = len(v.Write) == len(w.claimed)
+	t.put(v.Claim, w)
+}
+
+// InDoubt records that nobody knows whether the write for a verdict is stored.
+func (t *Table) InDoubt(v *keys.Verdict) {
+	if !v.Sure {
+		return
+	}
+	w := t.get(v.Claim)
+	w.sureSize = max(w.sureSize, len(v.Write)) // the first write may also have had records without an id
+	t.put(v.Claim, w)
+}
+
+// IsRepeatedBy reports whether a verdict writes the same ids as the slot's first write. The broker's success then proves as
+// much as it would have for that write.
+func (t *Table) IsRepeatedBy(v *keys.Verdict) bool {
+	w := t.get(v.Claim)
+	hasSameSize := len(v.Write) == len(w.claimed) && len(v.Write) == len(v.Claim.Records())
+	return w.hasOnlyIDs && hasSameSize && len(t.Others(v.Claim)) == 0
+}
+
+// Others returns the records whose ids were claimed for the same slot as c's, but are not among them.
+func (t *Table) Others(c *keys.Claim) []keys.Record {
+	own := make(map[keys.Key]bool)
+	for _, r := range c.Records() {
+		own[r.Key] = true
+	}
+	return slices.DeleteFunc(slices.Clone(t.get(c).claimed), func(r keys.Record) bool { return own[r.Key] })
+}
+
+// ProvesAllStored reports whether a batch of size records in c's slot shows that all of c's records were stored.
+//
+// A compacted batch keeps its range of sequence numbers. That range is all that a broker compares before it
+// acknowledges a copy. So where a success would have proved what the slot holds, the range in the log proves it, too.
+func (t *Table) ProvesAllStored(c *keys.Claim, size int) bool {
+	return size > 0 && size == t.get(c).sureSize
+}

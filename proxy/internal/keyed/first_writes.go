@@ -1,0 +1,65 @@
+package keyed
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// This file is the table around the core internal/firstwrite.
+
+// NoteSending is called before the records of a batch's verdict are written.
+func (k *Keys) NoteSending(kb *Batch) {
+	if !k.store.IsShared() || !k.store.OwnsSlot(kb) { // a claim in memory has all its ids
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.firstWrites.Sending(&kb.Verdict)
+}
+
+// NoteInDoubt records that nobody knows whether the write for a batch's verdict is stored.
+func (k *Keys) NoteInDoubt(kb *Batch) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.firstWrites.InDoubt(&kb.Verdict)
+}
+
+// WritesAllClaimed reports whether the records of a batch's verdict are all those that were claimed for their slot.
+// It is needed only with a shared store. With ids in memory, the verdict itself says so.
+func (k *Keys) WritesAllClaimed(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.firstWrites.IsRepeatedBy(&kb.Verdict)
+}
+
+// NoteWholeSlot is NoteSlotRecords for a slot from which compaction has removed nothing. It also settles the slot's
+// ids that the batch lacks. So if a joined batch is retried in parts, only the first has to read the slot.
+func (k *Keys) NoteWholeSlot(kb *Batch, logged []keys.Record, offset int64) {
+	k.NoteSlotRecords(kb, logged, offset)
+	c := kb.Verdict.Claim
+	k.mu.Lock()
+	others := k.firstWrites.Others(c)
+	k.mu.Unlock()
+	if len(others) == 0 {
+		return
+	}
+	held := make([]keys.Held, len(others))
+	for i, r := range others {
+		held[i] = keys.Held{Slot: c.Slot, At: c.At, Place: keys.Place{Sum: r.Sum, Fine: r.Fine}}
+	}
+	rest := &Batch{Origin: kb.Origin}
+	rest.Table, _ = keys.Shared(others, held, keys.Slot{})
+	rest.Verdict.Claim = rest.Table.Claims()[0]
+	k.NoteSlotRecords(rest, logged, offset)
+}
+
+// NoteCompactedSlot is NoteSlotRecords for a slot that had size records, of which only some remain. The others must
+// not count as missing: an old value would be stored again, and the newer one that has replaced it would be skipped.
+func (k *Keys) NoteCompactedSlot(kb *Batch, remaining []keys.Record, size int) {
+	c := kb.Verdict.Claim
+	k.mu.Lock()
+	if k.firstWrites.ProvesAllStored(c, size) {
+		remaining = c.Records()
+	}
+	k.mu.Unlock()
+	k.NoteSlotRecords(kb, remaining, unknownOffset)
+}
