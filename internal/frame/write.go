@@ -25,8 +25,8 @@ func Append(segments [][]byte, b []byte) [][]byte {
 	return append(segments, b)
 }
 
-// quickBytes is the size up to which a read or a write counts as short.
-const quickBytes = 32 << 10
+// quickBytes is the size up to which a read or a write counts as short. Copying that much takes under a millisecond.
+const quickBytes = 2 << 20
 
 // Writer writes frames without allocating. The zero value is ready for use.
 type Writer struct {
