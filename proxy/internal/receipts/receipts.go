@@ -122,6 +122,13 @@ func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct
 	return v, r.changed
 }
 
+// IsInDoubt reports whether a copy may not be stored, and is not in flight.
+func (r *Table) IsInDoubt(c *stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return c.State == stamp.Unknown
+}
+
 // BeginDisconnect records that a client's connection has ended. Its open copies are not known yet, so the
 // client's batches wait until EndDisconnect is called.
 func (r *Table) BeginDisconnect(client string) {

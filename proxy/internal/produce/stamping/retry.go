@@ -23,6 +23,7 @@ type retry struct {
 	digests   []stamp.Record
 	tail      stamp.Tail
 	confirmed bool        // the broker has confirmed that its topic is still the same
+	fillsGap  bool        // its first attempt may not be stored; see mayDrop
 	fills     []slotWrite // its writes into old slots that have no response yet
 	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
 	// created again looks like the old one. So each other copy must first be searched for in the log.
@@ -93,7 +94,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	i := r.index
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	for err == nil && b.Disposition == step.Untracked {
-		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.client.Disconnected.Load(), Sure: r.confirmed, Tail: &r.tail}
+		question := stamp.Question{Place: st.Place, Records: r.digests, Gone: s.mayDrop(p, r), Sure: r.confirmed, Tail: &r.tail}
 		v, changed := receipts.Submit(question)
 		switch v.Kind {
 		case stamp.New:
@@ -103,6 +104,10 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 			if s.isOpenedByDisconnect(v.Copy) {
 				st.Records = r.digests
 				return nil
+			}
+			if !r.fillsGap && receipts.IsInDoubt(v.Copy) {
+				r.fillsGap = true
+				continue
 			}
 			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
 				p.Postpone(i, joinplan.Split)
@@ -148,6 +153,17 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 		}
 	}
 	return err
+}
+
+// mayDrop reports whether a retry need not be sent, since its client has closed the connection. But the later batches
+// of that connection are forwarded, and must not overtake a first attempt that has stored nothing. So the retry of
+// such an attempt goes on, unless the client has come back on another connection.
+func (s *Step) mayDrop(p *step.Request, r *retry) bool {
+	if !r.fillsGap {
+		return s.client.Disconnected.Load()
+	}
+	isNewest, _ := s.registerWrite(p)
+	return !isNewest
 }
 
 // confirm carries out a Confirm verdict. If the topic is missing or forbidden, the batch gets an error.
