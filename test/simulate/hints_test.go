@@ -2,6 +2,8 @@ package simulate
 
 import (
 	"math/rand/v2"
+	"strings"
+	"testing"
 	"time"
 )
 
@@ -21,4 +23,39 @@ func drawHints(seed uint64) plan {
 	from := p.warmUp() + time.Duration(r.IntN(200))*time.Millisecond
 	p.faults = []fault{{moment: pick(r, taken, appended), from: from, action: elect, only: pick(r, 1, 1, 2, 3, 0)}}
 	return p
+}
+
+// drawHintFaults adds a fault to a plan of drawHints. It strikes while errors are held back, or during their retries.
+// The client may then have the successes for only some parts of a joined batch.
+func drawHintFaults(seed uint64) plan {
+	r := rand.New(rand.NewPCG(seed, 22))
+	p := drawHints(seed)
+	p.journal = true
+	p.faults = append(p.faults, fault{
+		moment: pick(r, appended, answering),
+		from:   p.faults[0].from + p.setting.kafka + time.Duration(r.Int64N(int64(p.setting.kafka))),
+		action: pick(r, killProxy, killProxy, drainProxy, closeClient, resetClient, resetUpstream),
+		time:   200 * time.Millisecond,
+	})
+	return p
+}
+
+// If the leader of one busy partition moves, the order is no worse than with Kafka alone. It is sometimes worse if
+// several move, or if there are too few errors to bridge a round trip. And the longest wait is often over its bound.
+// Only -goals checks these.
+func TestStreamOrderAfterALeaderHint(t *testing.T) {
+	eachStreamPlan(streamKind{draw: drawHints}, func(p plan) {
+		if !*goalsFlag {
+			p.faults[0].only, p.streams[0].rate = 1, 800
+		}
+		check(t, p, options{mayBeSlow: !*goalsFlag})
+	})
+}
+
+// With a shared store, the parts of a joined batch are retried one after the other.
+func TestJoinedSlotIsReadOnce(t *testing.T) {
+	w := simulate(t, drawHints(6), options{loud: true})
+	if reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,"); reads != 1 {
+		t.Errorf("the log was read %d times", reads)
+	}
 }

@@ -67,7 +67,7 @@ type streamKind struct {
 
 var streamKinds = []streamKind{
 	{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}, {"emulate", drawEmulated},
-	{"rules", drawRuleChange}, {"replays", drawReplay},
+	{"rules", drawRuleChange}, {"replays", drawReplay}, {"hints", drawHintFaults},
 }
 
 // streamsOver returns a plan with one Oncegate and three brokers, to which streams can be added.

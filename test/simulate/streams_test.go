@@ -172,6 +172,7 @@ func namedStreams() []regression {
 	bulk.rate, bulk.padding = 200, 10_000
 	fullPlainJava := fullJava
 	fullPlainJava.idempotent = false
+	writeOnly := setting{kafka: 200 * ms, logins: true, listsRights: true, writeOnly: true}
 	farStore := setting{kafka: 2 * ms, store: 20 * ms}
 	return []regression{
 		{"rows outlive an election", with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms}), rows, 3)},
@@ -185,11 +186,13 @@ func namedStreams() []regression {
 		{"a far store and tombstones", with(streamsOver(inStore, 1, farStore), someTombstones, 0)},
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
+		{"a login without READ far away", with(streamsOver(inMemory, 1, writeOnly), updates, 0)},
 		{"a thousand cold partitions", with(streamsOver(inMemory, 1000, setting{kafka: 5 * ms}), cold, 0)},
 		{"an error for repeats that are stored again under their producer's id", drawReplay(92)},
 		{"a newer value is lost together with a retry", drawFaults(102)},
 		{"the cleaner removes records from a slot in doubt", drawFaults(180)},
 		{"a failed value is retried over another connection", drawElections(105)},
+		{"a client disconnects after a retry and newer batches", drawHintFaults(189)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 		{"an election with ids, and five requests in flight", drawElections(87)},
 		{"an election of many partitions with ids in memory", with(streamsOver(inMemory, 60, far), busySarama, 1)},
