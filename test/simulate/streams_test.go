@@ -193,6 +193,7 @@ func namedStreams() []regression {
 		{"the cleaner removes records from a slot in doubt", drawFaults(180)},
 		{"a failed value is retried over another connection", drawElections(105)},
 		{"a client disconnects after a retry and newer batches", drawHintFaults(189)},
+		{"a kill when only some parts of a joined batch are answered", drawHintFaults(34)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 		{"an election with ids, and five requests in flight", drawElections(87)},
 		{"an election of many partitions with ids in memory", with(streamsOver(inMemory, 60, far), busySarama, 1)},
