@@ -43,7 +43,7 @@ func allLibraries() []library {
 		{Library: clients.Java, backlog: 5000},
 		// A request may take 60 s, and the backlog lasts longer; see rdkafkaQuota.
 		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2), habits: habits{reorders: true}},
-		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{reorders: true, impatient: true}},
+		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{reorders: true, impatient: true, leaderOnly: true}},
 		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{reorders: true, impatient: true, noAcks: true}},
 		{Library: clients.FranzGo, backlog: 8000},
 		{Library: clients.KafkaJS, backlog: 3500, habits: habits{reorders: true, impatient: true}},

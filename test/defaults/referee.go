@@ -13,6 +13,8 @@ type habits struct {
 	noAcks bool
 	// reorders: it is not idempotent. So a retry may land behind later messages.
 	reorders bool
+	// leaderOnly: it uses acks=1. So it waits for the replicas only behind Oncegate (RAISE_ACKS).
+	leaderOnly bool
 }
 
 // round is what one fault has done to a producer behind Oncegate, and to its twin.
@@ -22,6 +24,9 @@ type round struct {
 	// shutdown of Oncegate until the producer has recovered. Their waits don't count.
 	down                    harm
 	throughWaits, twinWaits waits
+	// replicaWait is how long even the luckiest twin with acks=all has waited; 0 unless leaders have moved.
+	// After an election, the followers take about a second until they fetch from the new leader.
+	replicaWait time.Duration
 }
 
 // counted returns the harm behind Oncegate that the referee counts. While Oncegate is down, errors
@@ -107,13 +112,17 @@ func (ref referee) judge(rounds []round) (v verdict) {
 }
 
 // judgeWaits allows twice the twin's longest wait. Without a fault, the p99 may be the twin's plus
-// two round trips, plus a fifth.
+// two round trips, plus a fifth. A twin with acks=1 counts as if it had waited for the replicas, too.
 func (ref referee) judgeWaits(v *verdict, rounds []round) {
 	twice := func(wait time.Duration) time.Duration { return 2 * max(wait, noticeable) }
 	bound := func(wait time.Duration) time.Duration { return (wait + 2*ref.away) * 6 / 5 }
 	var longest, p99 []int
 	for _, r := range rounds {
-		longest = append(longest, beyond(twice, r.throughWaits.longest, r.twinWaits.longest))
+		alone := r.twinWaits.longest
+		if ref.leaderOnly {
+			alone = max(alone, r.replicaWait)
+		}
+		longest = append(longest, beyond(twice, r.throughWaits.longest, alone))
 		p99 = append(p99, beyond(bound, r.throughWaits.p99, r.twinWaits.p99))
 	}
 	ref.weigh(v, "the longest wait through Oncegate is over twice that with Kafka alone", longest)

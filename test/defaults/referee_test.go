@@ -93,6 +93,13 @@ func TestThoroughJudge(t *testing.T) {
 	p99 := func(through, twin time.Duration) round {
 		return round{throughWaits: waits{p99: through}, twinWaits: waits{p99: twin}}
 	}
+	leaderOnly := thorough
+	leaderOnly.leaderOnly = true
+	slowReplicas := func(through time.Duration) round {
+		r := longest(through, 300*ms)
+		r.replicaWait = time.Second
+		return r
+	}
 	always := func(r round) []round { return slices.Repeat([]round{r}, convicting) }
 	for _, c := range []struct {
 		name    string
@@ -116,6 +123,9 @@ func TestThoroughJudge(t *testing.T) {
 		{"that of an idempotent producer", idempotent, []round{{down: harm{disorder: 1}}}, fails},
 		{"twice the longest wait", thorough, always(longest(600*ms, 300*ms)), passes},
 		{"more than twice", thorough, always(longest(601*ms, 300*ms)), fails},
+		{"acks=1 waits for the replicas", leaderOnly, always(slowReplicas(2000 * ms)), passes},
+		{"but at most twice as long as others", leaderOnly, always(slowReplicas(2001 * ms)), fails},
+		{"acks=all has only its own twin", thorough, always(slowReplicas(601 * ms)), fails},
 		{"waits too short to compare", thorough, always(longest(90*ms, 5*ms)), passes},
 		{"p99 at its bound", faultless, always(p99(264*ms, 80*ms)), passes},
 		{"p99 over its bound", faultless, always(p99(265*ms, 80*ms)), fails},

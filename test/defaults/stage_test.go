@@ -261,6 +261,9 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 			t.Fatalf("no verdict: the fault has missed %s: no new leader has stored its messages", p.Name)
 		}
 		var r round
+		if s.movesLeaders {
+			r.replicaWait = st.replicaWait(struck, calm)
+		}
 		var sent int
 		r.twin, sent = p.twin.count(struck, calm)
 		r.through, _ = p.through.count(struck, calm)
@@ -277,6 +280,20 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 		all[p] = r
 	}
 	return all
+}
+
+// replicaWait returns round.replicaWait for some phases.
+func (st *stage) replicaWait(first, last int) time.Duration {
+	var all []time.Duration
+	for _, p := range st.playing() {
+		if !p.noAcks && !p.leaderOnly {
+			all = append(all, p.twin.waited(first, last).longest)
+		}
+	}
+	if all == nil {
+		return 0
+	}
+	return slices.Min(all)
 }
 
 func (p *pair) report(t *testing.T, n, sent int, r round) {
