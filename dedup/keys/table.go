@@ -120,8 +120,10 @@ func (t *Table) Restore(slot Slot, at int64, records []Record) *Claim {
 
 // Claims returns the claims that have pending ids.
 func (t *Table) Claims() (all []*Claim) {
-	for key, c := range t.pending.all {
-		if c.records[0].Key == key {
+	seen := make(map[*Claim]bool)
+	for _, c := range t.pending.all {
+		if !seen[c] {
+			seen[c] = true
 			all = append(all, c)
 		}
 	}

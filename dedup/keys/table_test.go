@@ -46,3 +46,14 @@ func processorTime(t *testing.T) time.Duration {
 	}
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
+
+// A claim's ids may move to other claims one by one. The journal must still get those that remain.
+func TestClaimIsListedWithoutItsFirstID(t *testing.T) {
+	table := NewTable(NewWindow(10, 0))
+	batch := []Record{{Key: Key{1}}, {Key: Key{2}}}
+	claim := table.Submit(batch, Slot{ProducerID: 1}).Claim
+	table.Found(table.Restore(claim.Slot, claim.At, batch[:1]), nil, -1)
+	if all := table.Claims(); len(all) != 1 || all[0] != claim {
+		t.Errorf("the claims are %v, want the one in which the second id is pending", all)
+	}
+}

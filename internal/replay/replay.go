@@ -2,13 +2,14 @@
 // sent last. It is a pure core.
 //
 // A program that replays its history sends old records in their order. Those that Oncegate recognises are skipped.
-// But if it stores one of them again, it must also store the later ones of that record key. Two kinds of record
+// But if it stores one of them again, it must also store the later ones of that record key. Three kinds of record
 // may be such an unrecognised repeat:
 //
 //   - A record without an id, such as a tombstone. The repeats after it are stored again, whoever sends them,
 //     until a value with a new id is stored. See tombstones.go.
 //   - On a compacted topic, a value with a new id, while Oncegate may have forgotten ids. The repeats that the
 //     same sender sends after it are stored again. See values.go.
+//   - A retry whose first attempt the log can't show. It counts as a record without an id. See unresolved.go.
 //
 // For each of them, the Memory gets an entry under the record key. If there is no room for more entries, all repeats
 // of records that lie before the oldest entry are stored again. See entries.go.
@@ -77,6 +78,7 @@ const (
 	AfterTombstone Cause = iota
 	AfterNewValue
 	NoRoom
+	AfterUnresolved
 )
 
 // Again is a repeat that must be stored again.
@@ -106,6 +108,7 @@ type Memory struct {
 	values     entries[value]
 	failed     recent.Map[attempt, uint64] // the number that the record had
 	unsettled  recent.Map[ID, scope]       // failed records whose offset an entry still waits for
+	unresolved recent.Map[ID, int64]       // see NoteUnresolved
 }
 
 // NewMemory returns a memory for at least the newest size entries of each kind, and at most twice as many. It numbers
@@ -117,6 +120,7 @@ func NewMemory(size int, start uint64) *Memory {
 		values:     newEntries[value](size),
 		failed:     recent.Map[attempt, uint64]{Min: size},
 		unsettled:  recent.Map[ID, scope]{Min: size},
+		unresolved: recent.Map[ID, int64]{Min: size},
 	}
 }
 

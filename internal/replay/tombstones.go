@@ -11,6 +11,10 @@ type tombstone struct {
 	by        Stamp
 	cause     Cause
 	newValues []ID // ids of new values in flight; their retries don't count as repeats
+
+	// These are only for an unresolved record.
+	from int64 // its first attempt does not lie before this offset
+	last ID    // its id, until a repeat is stored after it
 }
 
 // maxNewValues is the number of new values for one record key whose retries are recognised.
@@ -30,7 +34,10 @@ func (m *Memory) checkTombstones(f *Findings, i int, inBatch *lookAhead) (_ Agai
 	switch {
 	case hasEntry && f.stampOf(i).isBefore(last.by):
 		return Again{}, false
-	case r.Deletes:
+	case r.State == New && m.unresolved.Has(r.ID) && !inBatch.isKnown(i):
+		m.enterUnresolved(f, i)
+		return Again{}, false
+	case r.Deletes && (last.cause != AfterUnresolved || !inBatch.isKnown(i)):
 		if !inBatch.isKnown(i) { // an idempotent producer's retry is known by its sequence
 			m.tombstones.put(key, partition, f.numberOf(i), tombstone{number: f.numberOf(i), by: f.stampOf(i)})
 		}
@@ -55,6 +62,9 @@ func (m *Memory) checkTombstones(f *Findings, i int, inBatch *lookAhead) (_ Agai
 		}
 		f.Ends[r.RecordKey] = last.number
 		return Again{}, false
+	}
+	if last.cause == AfterUnresolved {
+		return Again{Index: i, Cause: last.cause}, m.checkAfterUnresolved(f, i, last)
 	}
 	return Again{Index: i, Cause: last.cause, Tombstone: last.number}, !inBatch.isDeletedLater(i)
 }

@@ -54,7 +54,7 @@ func (r *Resolver) prepare(from state) {
 	switch {
 	case from <= locating && t.UsesClientLogin && t.InOtherPartition:
 		r.state = locating
-	case from <= tryingToRead && t.UsesClientLogin && !t.SuccessIsProof:
+	case from <= tryingToRead && t.MayLackRead && !t.SuccessIsProof:
 		r.state = tryingToRead
 	case from <= readingForgotten && t.MayBeForgotten:
 		r.state = readingForgotten

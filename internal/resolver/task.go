@@ -30,11 +30,12 @@ type Task struct {
 	// Joined means that all writers send this same batch. If Kafka refuses its records, nobody can fill the slot.
 	Joined bool
 
-	// UsesClientLogin means that the log is reached over a client's own login. Its user may lack the right to read,
-	// and its broker may not lead the partition.
+	// UsesClientLogin means that the log is reached over a client's own login. Its broker may not lead the partition.
 	UsesClientLogin  bool
 	InOtherPartition bool // the client has written to another partition than the slot's
-	HasAllRecords    bool // the batch has all records that were meant for the slot
+
+	MayLackRead   bool // the user may lack the right to read, so that is asked before a write that needs a read-back
+	HasAllRecords bool // the batch has all records that were meant for the slot
 }
 
 // Goal says whether the resolver writes, reads, or does both.

@@ -83,6 +83,7 @@ func (w *world) begin(t *taker) {
 	task.Slot = produceerr.Mixed
 	alike := !slices.ContainsFunc(w.takers, func(records string) bool { return records != w.owner })
 	task.SuccessIsProof = task.SuccessIsProof && alike || w.bug == noReadBack
+	task.MayLackRead = task.UsesClientLogin
 	task.HasAllRecords = t.records == w.owner || w.bug == partIsWhole
 	task.MayBeForgotten = task.MayBeForgotten && w.bug != ageIgnored
 	task.MustAddWriter = task.MustAddWriter && (w.bug != notCounted || t.records != w.takers[0])

@@ -187,9 +187,6 @@ func replaced(m *message, row []*message) bool {
 
 // mayOvertake reports whether the promise allows that y lies in front of the older message x.
 func mayOvertake(y, x *message) bool {
-	if x.isStoredAgain() {
-		return true
-	}
 	if x.of.plan.idempotent {
 		return false
 	}
@@ -207,10 +204,21 @@ func mayOvertake(y, x *message) bool {
 	return slices.ContainsFunc(x.refusals, func(batch []*message) bool { return !slices.Contains(batch, y) })
 }
 
-// isStoredAgain reports whether a message that is known by its id or its sequence was compacted while its outcome was
-// unknown. The log then doesn't show that it was stored. That is no excuse if leaders only move.
+// isStoredAgain reports whether the log may not show the first attempt of a message that is known by its id or its
+// sequence. Either the user may not read, or it was compacted while its outcome was unknown. Compaction is no excuse
+// if leaders only move.
 func (m *message) isStoredAgain() bool {
-	return m.compacted && !m.of.w.plan.onlyElections() && (m.hasID() || m.of.plan.idempotent && m.of.w.plan.keys.place != noKeys)
+	p := &m.of.w.plan
+	isHidden := m.compacted && !p.onlyElections() || p.setting.writeOnly && len(m.tries) > 1
+	return isHidden && (m.hasID() || m.of.plan.idempotent && p.keys.place != noKeys)
+}
+
+// followsSecondCopy reports whether m's first copy lies before the second one of another message in its row. m must
+// then be stored again, too.
+func followsSecondCopy(m *message, row []*message) bool {
+	return slices.ContainsFunc(row, func(x *message) bool {
+		return x.isStoredAgain() && len(x.offsets) > 1 && x.lastOffset() > m.offsets[0]
+	})
 }
 
 // allowedDuplicates returns how many further copies of a message the promise allows. row has all messages
@@ -219,7 +227,7 @@ func allowedDuplicates(m *message, row []*message) int {
 	retries := len(m.tries) - 1
 	hasRule := m.of.w.plan.keys.place != noKeys
 	switch {
-	case m.isStoredAgain(): // also if it came only once, in a slot that had to be read back
+	case m.isStoredAgain(), followsSecondCopy(m, row): // also if it came only once, in a slot that had to be read back
 		return retries + 1
 	case m.of.plan.idempotent:
 		return 0

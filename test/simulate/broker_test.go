@@ -278,7 +278,7 @@ func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceReques
 						w.book.refused(part.Partition, part.Records)
 					}
 				} else {
-					one.ErrorCode, one.BaseOffset = b.append(c, client, t.Topic, t.TopicID, &part)
+					b.append(c, t.Topic, t.TopicID, &part, &one)
 				}
 				refused = refused || one.ErrorCode != 0
 				topic.Partitions = append(topic.Partitions, one)
@@ -347,25 +347,30 @@ func (b *broker) skip(c *conn) {
 	b.serve(c, queue[0])
 }
 
-// append checks a batch and appends it. It returns the error code and the offset.
-func (b *broker) append(c *conn, client, topic string, id [16]byte, part *kmsg.ProduceRequestTopicPartition) (code int16, offset int64) {
+// append checks a batch and appends it. It writes the result into answer.
+func (b *broker) append(c *conn, topic string, id [16]byte, part *kmsg.ProduceRequestTopicPartition, answer *kmsg.ProduceResponseTopicPartition) {
 	p := b.w.log.partition(topic, id, part.Partition)
 	switch {
 	case p == nil:
-		return codeUnknownTopic, -1
+		answer.ErrorCode = codeUnknownTopic
+		return
 	case p.leader != b.id:
-		return codeNotLeader, -1
+		answer.ErrorCode = codeNotLeader
+		return
 	}
 	b.w.log.mu.Lock()
 	end := len(p.log)
-	code, offset = p.append(part.Records)
+	code, offset := p.append(part.Records)
 	p.tried = append(p.tried, part.Records)
 	b.w.log.mu.Unlock()
 	b.w.tracef("broker %d: %s: partition %d: %s: code %d offset %d", b.id, c.name, p.index, describeBatch(part.Records), code, offset)
 	if b.w.book != nil && len(p.log) > end {
 		b.w.book.stored(p.index, offset, part.Records)
 	}
-	return code, offset
+	answer.ErrorCode, answer.BaseOffset = code, offset
+	if code == 0 && len(p.log) == end { // for a duplicate, Kafka returns the newest timestamp of the original
+		answer.LogAppendTime = p.newestTimes[offset]
+	}
 }
 
 // stop ends the broker and resets all its connections.

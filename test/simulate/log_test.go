@@ -44,6 +44,7 @@ type partition struct {
 	leaderEpoch int32
 	log         []string // the contents of the records, by offset; also of those that compaction has removed
 	batches     [][]byte // with their base offsets
+	newestTimes []int64  // by offset: the newest timestamp in the record's batch
 	active      int64    // the offset at which the active segment begins
 	tried       [][]byte // all batches that its leader was asked to append
 	producers   map[int64]*producer
@@ -101,6 +102,7 @@ func (p *partition) append(b []byte) (code int16, offset int64) {
 	}
 	offset = int64(len(p.log))
 	p.log = append(p.log, values(b)...)
+	p.newestTimes = append(p.newestTimes, slices.Repeat([]int64{h.MaxTimestamp}, int(h.RecordCount))...)
 	b = slices.Clone(b)
 	binary.BigEndian.PutUint64(b, uint64(offset))
 	p.batches = append(p.batches, b)

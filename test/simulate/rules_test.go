@@ -134,7 +134,7 @@ func (b *book) verifyReplay() {
 		stored := slices.DeleteFunc(slices.Clone(row), func(m *message) bool { return len(m.offsets) == 0 })
 		last := slices.MaxFunc(stored, func(x, y *message) int { return int(x.lastOffset() - y.lastOffset()) })
 		newest := row[len(row)-1]
-		if last.of.plan.replaysAt > 0 && last.content != newest.content && !last.isStoredAgain() {
+		if last.of.plan.replaysAt > 0 && last.content != newest.content {
 			old.add(last, newest)
 		}
 		if b.w.dedup && last.of == b.w.streams[len(b.w.streams)-1] {

@@ -67,7 +67,7 @@ type streamKind struct {
 
 var streamKinds = []streamKind{
 	{"steady", drawSteady}, {"cold", drawCold}, {"elections", drawElections}, {"faults", drawFaults}, {"emulate", drawEmulated},
-	{"rules", drawRuleChange}, {"replays", drawReplay}, {"hints", drawHintFaults},
+	{"rules", drawRuleChange}, {"replays", drawReplay}, {"hints", drawHintFaults}, {"hidden", drawHidden},
 }
 
 // streamsOver returns a plan with one Oncegate and three brokers, to which streams can be added.
@@ -177,6 +177,30 @@ func drawFaults(seed uint64) plan {
 		f.from = p.warmUp() + time.Duration(r.Int64N(lasts.Milliseconds()))*time.Millisecond
 		p.faults = append(p.faults, f)
 	}
+	return p
+}
+
+// drawHidden returns a plan with a rule in which the log does not show some first attempts. Either the user may not
+// read, or the cleaner runs while Oncegate is down.
+func drawHidden(seed uint64) plan {
+	r := rand.New(rand.NewPCG(seed, 17))
+	p := drawFaults(seed)
+	if p.keys.place == noKeys {
+		p.keys = keysPlan{place: inMemory, by: records.ByHeader, sites: 1}
+	}
+	p.journal, p.setting.listsRights, p.streams = true, true, p.streams[:1]
+	c := &p.streams[0]
+	c.keys, c.rate, c.lasts = pick(r, 2, 5, 20), pick(r, 200, 400), p.warmUp()+time.Second
+	c.padding = 0
+
+	last := fault{moment: appended, from: c.lasts - 3*p.setting.kafka/2 - 10*time.Millisecond, action: killProxy, time: 3 * cleanerPause}
+	if r.IntN(2) == 0 {
+		p.setting.compacted = true
+	} else {
+		p.setting.writeOnly = true
+		last.action = pick(r, killProxy, closeClient, resetClient, restartBroker)
+	}
+	p.faults = []fault{last} // so late that few newer values hide a wrong one
 	return p
 }
 

@@ -78,7 +78,7 @@ type Decision struct {
 // CanSkipLookup reports whether the batch's next turn writes into a slot that its table knows. If slots can't be
 // read, all old slots come first. Otherwise each turn would leave another slot to be read.
 func (kb *Batch) CanSkipLookup() bool {
-	return kb.Table.Continues(kb.Records) || (kb.SlotUnreadable && kb.Table.Pending() > 0)
+	return kb.Table.Continues(kb.Records) || (kb.SlotUnreadable && slices.ContainsFunc(kb.Records, kb.isPending))
 }
 
 // Restart prepares a batch with acks=0 for another attempt, in which it has a new index. If the last attempt

@@ -44,7 +44,7 @@ type Keys struct {
 	rules        atomic.Pointer[Rules]
 	rulesChanged atomic.Bool
 	rebuilding   atomic.Bool   // ids are being read from the topics
-	tombstones   sync.Map      // has the id of each topic that has received a tombstone without an id
+	tombstones   sync.Map      // has the id of each topic that has had a tombstone without an id, or an unresolved record
 	schemaWaits  chan struct{} // has an entry for each batch that waits for the registry
 	startedAt    int64         // in milliseconds
 

@@ -21,7 +21,7 @@ import (
 const minRecordKeys = 50_000
 
 // ReadRecordKeys sets kb.RecordKeys if a repeat in the batch may have to be stored again. That is so on a compacted
-// topic, and on a topic that has received a tombstone without an id.
+// topic, and on a topic that has had a tombstone without an id or an unresolved record.
 func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Batch) {
 	_, hasTombstones := k.tombstones.Load(kb.TopicID)
 	if !hasTombstones && slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
@@ -31,22 +31,28 @@ func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Ba
 	if !hasTombstones && !kb.Compacted {
 		return
 	}
-	kb.RecordKeys = make([]keys.Row, len(got.Records))
+	kb.RecordKeys = kb.recordKeysOf(decoded, len(got.Records))
 	kb.withoutDigest.recordKeys = kb.RecordKeys
-	topic := xxhash.Sum64(kb.TopicID[:])
-	var r identity.Record
-	for i := range kb.RecordKeys {
-		decoded.Record(i, &r)
-		if r.Key != nil {
-			kb.RecordKeys[i].Key = max(1, xxhash.Sum64(r.Key)^topic) // a collision only causes a duplicate
-		}
-	}
 	for _, l := range got.Lacking {
 		kb.RecordKeys[l.Record].Deletes = l.Tombstone
 		if !l.Tombstone {
 			kb.RecordKeys[l.Record].Key = 0
 		}
 	}
+}
+
+// recordKeysOf returns a digest of the record key for each of the batch's count records.
+func (kb *Batch) recordKeysOf(decoded *records.Batch, count int) []keys.Row {
+	rows := make([]keys.Row, count)
+	topic := xxhash.Sum64(kb.TopicID[:])
+	var r identity.Record
+	for i := range rows {
+		decoded.Record(i, &r)
+		if r.Key != nil {
+			rows[i].Key = max(1, xxhash.Sum64(r.Key)^topic) // a collision only causes a duplicate
+		}
+	}
+	return rows
 }
 
 // HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
@@ -70,7 +76,7 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	kb.replay = k.replays.FindRepeats(k.replayOf(kb))
+	kb.replay = k.replays.FindRepeats(k.replayOf(kb, kb.RecordKeys))
 	kb.RecordKeys = nil // later turns would find the batch's own records stored
 	if len(kb.replay.Again) == 0 {
 		return nil
@@ -78,14 +84,47 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	return k.changeIDs(kb)
 }
 
+// NoteUnresolved is called after ids of the verdict's claim were freed, although their records may be stored. These
+// records get a second copy. So the repeats that follow them with the same record key are stored again, too, in this
+// batch and in later ones. raw is the client's batch. NoteUnresolved reports whether any id is free.
+func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
+	decoded, err := records.Decode(raw)
+	if err != nil { // then the batch has no ids
+		return false
+	}
+	defer decoded.Release()
+	rows := kb.recordKeysOf(decoded, len(kb.Records))
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	c := kb.Verdict.Claim
+	from := c.Slot.From
+	if c.Slot.Partition != kb.Producer.Partition {
+		from = replay.NoOffset
+	}
+	for _, r := range c.Records() {
+		if _, stored := kb.Table.Place(r.Key); !stored && !kb.isPending(r) {
+			k.replays.NoteUnresolved(r.Key, from)
+			isAnyFree = true
+		}
+	}
+	if !isAnyFree {
+		return false
+	}
+	k.tombstones.Store(kb.TopicID, nil)
+	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
+	k.changeIDs(kb)
+	return true
+}
+
 // replayOf describes a batch for the core.
-func (k *Keys) replayOf(kb *Batch) replay.Batch {
+func (k *Keys) replayOf(kb *Batch, rows []keys.Row) replay.Batch {
 	b := replay.Batch{
-		Records:   make([]replay.Record, len(kb.RecordKeys)),
+		Records:   make([]replay.Record, len(rows)),
 		Partition: digest(sender{topic: kb.TopicID, partition: kb.Identity.Partition}),
 		By:        replay.Stamp{ProducerID: -1},
 	}
-	for i, row := range kb.RecordKeys {
+	for i, row := range rows {
 		b.Records[i] = replay.Record{RecordKey: row.Key, ID: kb.Records[i].Key, Deletes: row.Deletes}
 	}
 	if !kb.LookedUp { // no record has an id, and the client has no producer id
@@ -116,7 +155,7 @@ func (k *Keys) changeIDs(kb *Batch) (causes []replay.Cause) {
 		default:
 			r := &kb.Records[again.Index]
 			r.Key[1] += salt
-			if _, stored := kb.Table.Place(r.Key); stored || kb.isPending(again.Index) {
+			if _, stored := kb.Table.Place(r.Key); stored || kb.isPending(*r) {
 				continue
 			}
 		}
@@ -179,12 +218,12 @@ func (kb *Batch) setStates(all []replay.Record) {
 		switch {
 		case stored:
 			r.State, r.From = replay.Stored, at.Offset
-		case kb.isPending(i):
+		case kb.isPending(kb.Records[i]):
 			if slots == nil {
 				slots = pendingSlots(kb.Table)
 			}
 			slot := slots[r.ID]
-			if slot == nil || *slot == kb.NewSlot {
+			if slot == nil || *slot == kb.NewSlot || slices.Contains(kb.UnusedSlots, *slot) {
 				continue
 			}
 			r.State, r.From = replay.Pending, slot.From
@@ -198,8 +237,10 @@ func (kb *Batch) setStates(all []replay.Record) {
 	}
 }
 
-// isPending reports whether the id of record i is pending, and not stored.
-func (kb *Batch) isPending(i int) bool { return kb.Table.Continues(kb.Records[i : i+1]) }
+// isPending reports whether a record has an id that is pending, and not stored.
+func (kb *Batch) isPending(r keys.Record) bool {
+	return r.Key != keys.Key{} && kb.Table.Continues([]keys.Record{r})
+}
 
 // pendingSlots returns the slot of each id that is pending in a table.
 func pendingSlots(t *keys.Table) map[keys.Key]*keys.Slot {

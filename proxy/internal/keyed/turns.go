@@ -52,6 +52,9 @@ func (kb *Batch) dropUnstoredIDs(held []keys.Held) (dropped int) {
 func (kb *Batch) dropID(i int) {
 	kb.Records[i].Key = keys.Key{}
 	kb.Records[i].Fine = keys.Fine{}
+	if u := &kb.withoutDigest; u.indexes != nil { // otherwise note finds the record
+		u.indexes = append(u.indexes, i)
+	}
 }
 
 // undigested lists the records of a batch that have no keys.Key. The core gives them a synthetic one for the
@@ -97,7 +100,6 @@ func (u *undigested) reset(k *Keys, kb *Batch) {
 			deletedLater[row.Key] = true
 		case stored[i] && deletedLater[row.Key]:
 			kb.dropID(i)
-			u.indexes = append(u.indexes, i)
 		}
 	}
 }

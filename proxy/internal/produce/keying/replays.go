@@ -65,6 +65,10 @@ var storedAgainNotices = map[replay.Cause]notices.Notice{
 		What:   "a repeat on a compacted topic is stored again, so that its record key keeps the newest value",
 		Remedy: "this ends when Oncegate has enforced the rule for a whole window; with ids in STATE_DIR, a restart does not interrupt that",
 	},
+	replay.AfterUnresolved: {
+		What:   "a retry is stored again, together with the later values of its record key, since the topic does not show whether its first attempt is stored",
+		Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
+	},
 	replay.NoRoom: {
 		What:   "a repeat is stored again to be safe, since there are too many tombstones or new values to remember",
 		Remedy: "put the id into a header that all messages have, tombstones too; keep the ids in STATE_DIR or IDEMPOTENCY_STORE",

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // A rival is a batch that writes into another batch's slot, because it has some of the same ids. The rival may reach
@@ -30,6 +31,25 @@ func wasFullBeforeClaim(kb *keyed.Batch, r *wire.ProduceResponse, v *step.View) 
 		}
 	}
 	return false
+}
+
+// mayHaveRivalsOrder reports whether an acknowledged slot may hold a rival's batch, with the same ids in another order.
+// The records' offsets are then unknown. With ids in memory, the core knows that itself.
+//
+// Asking the shared store takes a round trip, so that is done only if the broker had the slot before. Kafka shows that by
+// a log append time in its response, unless the topic has such times anyway.
+func (s *Step) mayHaveRivalsOrder(kb *keyed.Batch, logAppendTime int64) bool {
+	v := &kb.Verdict
+	if logAppendTime < 0 || !s.store.IsShared() || len(v.Write) < 2 || len(v.Write) > len(v.Claim.Records()) {
+		return false
+	}
+	var clock topics.Clock
+	s.client.Topics.WithLog(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Producer.Partition}, func(l *topics.Log) { clock = l.Clock })
+	if clock == topics.LogAppendTime {
+		return false
+	}
+	hasRival := s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
+	return hasRival(kb.Records[v.Write[0]].Key)
 }
 
 // WriteRivalLetters writes dead letters for the records in p that rivals may have replaced. It must be called after the

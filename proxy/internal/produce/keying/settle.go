@@ -18,6 +18,11 @@ func meaningOf(code int16, offset int64, resent bool) produceerr.Meaning {
 // batch is stored, its ids stay pending, and the client's retry goes into the same slot.
 func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) produceerr.Meaning {
 	m := meaningOf(resp.ErrorCode, resp.BaseOffset, p.Resent)
+	hasUnknownOrder := m.Outcome == produceerr.Stored && s.mayHaveRivalsOrder(p.Stamps[i].Keyed, resp.LogAppendTime)
+	if hasUnknownOrder {
+		m.Offset = step.UnknownOffset
+		p.Batches[i].ReplaceResponse(wire.None)
+	}
 	s.recordResponse(p, i, m)
 	s.pids.NoteResponse()
 	return m

@@ -4,11 +4,10 @@ import (
 	"context"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -103,24 +102,18 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		// The log was read, or a request has failed.
 		return nil, s.noteSlot(ctx, kb, &res)
 	case res.Untouched:
-		// The client's login can't reach the slot, and nothing was written.
+		// The slot can't be reached or read, and nothing was written.
 		return nil, fallback.Run(ctx, &s.login, kb, res.Why)
-	case res.Why == resolver.Unreadable && s.login.IsPassthrough():
-		// Another batch has filled the slot, and the client's user may not read it.
+	case res.Why == resolver.NotShown:
+		// The log shows nothing yet.
+		giveUp := s.store.CountFailedSearch(v.Claim)
+		if !giveUp {
+			return nil, receipts.ErrNotFound
+		}
 		fallback.Abandon(&s.login, kb, res.Why)
 	default:
-		// The log shows nothing yet, or Oncegate's user may not read it.
-		if res.Why == resolver.NotShown {
-			giveUp := s.store.CountFailedSearch(v.Claim)
-			if !giveUp {
-				return nil, receipts.ErrNotFound
-			}
-		}
-		s.client.Log().Warn("can't find out whether messages are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
-			zap.String("topic", kb.Topic), zap.Int32("partition", v.Claim.Slot.Partition), zap.Error(res.Err))
-		s.cfg.Stats.KeysUnchecked.Add(uint64(len(v.Write)))
-		k.NoteSlotMarks(kb, nil, step.UnknownOffset)
-		kb.SlotUnreadable = true
+		// The slot is full, and the user may not read it.
+		fallback.Abandon(&s.login, kb, res.Why)
 	}
 	return nil, nil
 }
@@ -146,7 +139,8 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	job.ReusesProducerID = v.Claim.Borrowed()
 	job.InOtherPartition = slot.Partition != kb.NewSlot.Partition
 	k.NoteSending(kb)
-	job.HasAllRecords = job.UsesClientLogin && !v.Sure && k.WritesAllClaimed(kb)
+	job.MayLackRead = job.UsesClientLogin || s.ask.LacksRead(&s.view.Partitions[kb.Index])
+	job.HasAllRecords = job.MayLackRead && !v.Sure && k.WritesAllClaimed(kb)
 	job.AddWriter = func(ctx context.Context) (bool, error) {
 		return s.newWriters.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]bool, error) { return s.store.AddWriters(ctx, all) })
 	}
@@ -210,9 +204,13 @@ func (s *Step) noteSlot(ctx context.Context, kb *keyed.Batch, res *resolve.Resul
 	}
 	if got.Whole {
 		k.NoteWholeSlot(kb, got.Records, res.Offset)
-	} else {
-		h, _ := wire.PeekBatch(res.Held)
-		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)
+		return nil
+	}
+	h, _ := wire.PeekBatch(res.Held)
+	k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)
+	isAnyMissing := k.NoteUnresolved(kb, s.view.RecordsOf(kb.Index))
+	if isAnyMissing {
+		s.report.noticeBatch(kb, storedAgainNotices[replay.AfterUnresolved])
 	}
 	return nil
 }

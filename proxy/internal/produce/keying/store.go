@@ -124,6 +124,7 @@ func (s *Step) storeBatch(p *step.Request, kb *keyed.Batch) (rest []byte, err er
 		if wouldOvertakeRecordWithoutID(kb) { // a duplicate is better than a wrong last value
 			abandoned := s.store.Abandon(kb)
 			s.cfg.Stats.KeysUnchecked.Add(uint64(abandoned))
+			k.NoteUnresolved(kb, s.view.RecordsOf(kb.Index))
 			kb.LookedUp = kb.CanSkipLookup()
 			continue
 		}

@@ -30,9 +30,13 @@ var (
 		What:   "a retry may be stored twice: the client's user may not read the topic",
 		Remedy: "give the client's user READ on the topic",
 	}
+	slotUnknown = notices.Notice{
+		What:   "can't find out whether messages are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
+		Remedy: "give it that right; if it has it, Kafka has deleted the first attempt, so keep messages for longer than producers go on retrying",
+	}
 )
 
-// Fallback handles the slots of one batch that its client's login can't reach.
+// Fallback handles the slots of one batch that can't be reached or read.
 type Fallback struct {
 	// NeedsLookup is set after a turn if the batch's ids have to be looked up again.
 	NeedsLookup bool
@@ -64,7 +68,7 @@ func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resol
 // CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
 // since. The slot's records come after those with the freed ids, so they must not be stored first.
 func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
-	if !l.IsPassthrough() || !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
+	if !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
 		return false, nil
 	}
 	return l.close(ctx, kb)
@@ -108,12 +112,16 @@ func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 	// A shared store returns the slot again if the next claim overtakes the update that frees its ids.
 	isCounted := l.store.IsShared() && slices.Contains(f.abandoned, slot)
 	n := l.store.Abandon(kb)
+	l.keys.NoteUnresolved(kb, l.view.RecordsOf(kb.Index))
 	if n > 0 && !isCounted {
 		f.abandoned = append(f.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
-		notice := slotUnreadable
-		if why == resolver.Elsewhere {
+		notice := slotUnknown
+		switch {
+		case why == resolver.Elsewhere:
 			notice = slotElsewhere
+		case why == resolver.Unreadable && l.IsPassthrough():
+			notice = slotUnreadable
 		}
 		notice.Topic = kb.Topic
 		l.client.NoticeOnce(notice)

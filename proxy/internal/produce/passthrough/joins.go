@@ -31,8 +31,7 @@ func (l *Login) joinClassOf(part *wire.ProducePartition) joinClass {
 // and a lost response then causes duplicates, as with Kafka alone.
 func (l *Login) CheckJoin(i int, hasBacklog, reusesProducerID bool) (may bool, err error) {
 	part := &l.view.Partitions[i]
-	// With a shared store, Oncegate's own user needs READ for the retry of a whole batch, too.
-	needsRead := l.IsPassthrough() || reusesProducerID || l.ask.LacksRead(part) && !l.store.IsShared()
+	needsRead := l.IsPassthrough() || reusesProducerID || l.ask.LacksRead(part)
 	isBacklog := part.Batch.ProducerID < 0 && hasBacklog
 	if !needsRead || l.view.Acks == 0 || isBacklog {
 		return true, nil

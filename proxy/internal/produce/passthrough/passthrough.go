@@ -3,7 +3,7 @@
 //
 // That has two consequences. First, no broker sees a batch that has only repeats. So Oncegate checks the client's
 // right to write before it looks up any id (this file). Second, some slots can't be reached, because another broker
-// leads their partition or the user may not read (fallback.go).
+// leads their partition or the user may not read (fallback.go). The latter can happen to Oncegate's own user, too.
 package passthrough
 
 import (
