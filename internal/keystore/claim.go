@@ -21,6 +21,8 @@ type Batch struct {
 	Window  time.Duration // of its rule; 0 for Config.Window
 	Held    []keys.Held   // what the store holds, one for each record
 	Unsure  bool          // Claim has failed, and ids may be pending in the slot
+	// NeedsAnswer says that the caller writes nothing into the slot if Claim fails. The claim is then withdrawn.
+	NeedsAnswer bool
 }
 
 // extraPendingTTL is how much longer a pending id is kept than a stored one. It must be kept for as long as the
@@ -102,6 +104,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
 	}
 	if err != nil {
+		s.noteUnanswered(batches)
 		return err
 	}
 	for n := range requests {

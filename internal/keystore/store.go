@@ -57,6 +57,8 @@ type backend struct {
 
 	mu             sync.Mutex
 	pendingUpdates []*update     // not sent yet
+	unanswered     []*Batch      // see noteUnanswered
+	unansweredIDs  int           // the number of their records
 	wake           chan struct{} // see flushSoon
 
 	process    string        // a random name for this process, used in the names of its heartbeats

@@ -319,6 +319,9 @@ func (s *backend) ping(ctx context.Context) {
 	if err != nil {
 		return
 	}
+	if err := s.withdrawUnanswered(ctx); err != nil {
+		return
+	}
 	if err := s.flushUpdates(ctx); err != nil {
 		return
 	}

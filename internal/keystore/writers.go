@@ -36,13 +36,18 @@ type WriterCount struct {
 // CountWriters makes each change in one step. They share their round trips. If it fails, each is made once or not at
 // all.
 func (s *backend) CountWriters(ctx context.Context, counts []*WriterCount) error {
+	if err := s.down.Load(); err != nil && len(counts) > 0 {
+		return *err
+	}
+	return s.swapWriters(ctx, counts)
+}
+
+// swapWriters is CountWriters, also while the store counts as down.
+func (s *backend) swapWriters(ctx context.Context, counts []*WriterCount) error {
 	for _, c := range counts {
 		c.expected = keys.OnlyOwner
 	}
 	for len(counts) > 0 {
-		if err := s.down.Load(); err != nil {
-			return *err
-		}
 		responses := make([]noRetry, len(counts))
 		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 			for n, c := range counts {

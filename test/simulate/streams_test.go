@@ -198,6 +198,7 @@ func namedStreams() []regression {
 		{"a retry after a kill, from a compacted slot in a store", drawHidden(3)},
 		{"a retry after a kill, from a compacted slot in the journal", drawHidden(53)},
 		{"a user without READ writes nothing that it would have to read back", drawHidden(184)},
+		{"a value after a tombstone is claimed, and the store's answer is lost", drawFaults(78)},
 		{"three elections far away", with(streamsOver(noKeys, 1, setting{kafka: 200 * ms}), updates, 3)},
 		{"an election with ids, and five requests in flight", drawElections(87)},
 		{"an election of many partitions with ids in memory", with(streamsOver(inMemory, 60, far), busySarama, 1)},

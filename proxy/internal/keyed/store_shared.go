@@ -39,6 +39,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 	claims := make([]*keystore.Batch, len(all))
 	for i, kb := range all {
 		claims[i] = &keystore.Batch{Records: kb.recordsToClaim(), Slot: kb.NewSlot, At: now, Window: s.k.WindowOf(kb.Rule)}
+		claims[i].NeedsAnswer = !s.k.Forward
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil
@@ -71,6 +72,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 func (s *sharedStore) BeginTurn(kb *Batch) { kb.withoutDigest.note(kb) }
 
 func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
+	kb.repeatEarlyTombstones(s.k)
 	kb.withoutDigest.reset(s.k, kb)
 	kb.LookedUp = !isStale && kb.CanSkipLookup()
 }
