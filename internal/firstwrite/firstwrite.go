@@ -28,6 +28,7 @@ type write struct {
 	claimed    []keys.Record // all records whose ids are pending in the slot; nil if they were not noted
 	hasOnlyIDs bool          // no record without an id was written with them
 	sureSize   int           // the number of records in a write whose success would have been proof; 0 for none
+	isQuiet    bool          // no write that is on its way can fill the slot
 }
 
 // maxWeight limits a Table's memory to about 10 MiB.
@@ -80,6 +81,19 @@ func (t *Table) InDoubt(v *keys.Verdict) {
 	w.sureSize = max(w.sureSize, len(v.Write)) // the first write may also have had records without an id
 	t.put(v.Claim, w)
 }
+
+// SetQuiet records whether c's slot is safe from writes that are on their way. It is once the only write has got its
+// response, or once the slot is full.
+func (t *Table) SetQuiet(c *keys.Claim, isQuiet bool) {
+	w := t.get(c)
+	if w.isQuiet != isQuiet {
+		w.isQuiet = isQuiet
+		t.put(c, w)
+	}
+}
+
+// IsQuiet returns what SetQuiet has recorded, or false.
+func (t *Table) IsQuiet(c *keys.Claim) bool { return t.get(c).isQuiet }
 
 // IsRepeatedBy reports whether a verdict writes the same ids as the slot's first write. The broker's success then proves as
 // much as it would have for that write.

@@ -56,7 +56,8 @@ func (m *Memory) enterUnresolved(f *Findings, i int) {
 // checkAfterUnresolved reports whether the repeat i must be stored again because of an unresolved record's entry.
 func (m *Memory) checkAfterUnresolved(f *Findings, i int, entry tombstone) (isAgain bool) {
 	r := &f.batch.Records[i]
-	isOlder := r.State == Stored && r.From != NoOffset && r.From < entry.from
+	// Within a batch, the sender's order counts: the unresolved copy may itself have been a second one.
+	isOlder := entry.number < f.number && r.State == Stored && r.From != NoOffset && r.From < entry.from
 	if isOlder || r.ID == entry.last || f.stampOf(i).isUpTo(entry.by) {
 		return false
 	}

@@ -79,7 +79,7 @@ func TestFindAfterUnresolved(t *testing.T) {
 	w := newWorld(100)
 	w.send(noSender, len(batch), batch...)
 	first := w.memory.FindRepeats(w.batchOf(noSender, batch))
-	w.leaveUnresolved(0, batch[1])
+	w.leaveUnresolved(int64(len(batch)), batch[1]) // the slot of a second copy
 	again := w.memory.FindAfterUnresolved(first, w.batchOf(noSender, batch)).Again
 	if len(again) != 1 || again[0].Index != 3 {
 		t.Errorf("stored again: %v, want only the last record", again)

@@ -228,3 +228,22 @@ func TestCompactionDuringARecovery(t *testing.T) {
 	skipIfLong(t, p)
 	check(t, p, options{mayBeSlow: true})
 }
+
+// Oncegate is killed while a batch is on its way for seconds. The user lacks READ, so the retry is stored again. The
+// first attempt must not land after the newer values.
+func TestDelayedAttemptIsFenced(t *testing.T) {
+	for seed := range uint64(4) { // a kill drops half of the requests on their way
+		s := setting{kafka: 20 * time.Millisecond, store: time.Millisecond, logins: seed%2 == 0, listsRights: true, writeOnly: true}
+		p := streamsOver(inStore, 2, s)
+		c := java
+		c.rate, c.keys, c.lasts = 50, 2, p.warmUp()+4*time.Second
+		p.seed, p.streams = seed, []streamPlan{c}
+		p.faults = []fault{
+			{moment: forwarded, from: p.warmUp(), action: slow, time: 3 * time.Second},
+			{moment: appended, from: p.warmUp() + 50*time.Millisecond, action: killProxy, time: 200 * time.Millisecond},
+		}
+		if w := check(t, p, options{}); len(w.struck) != len(p.faults) {
+			t.Errorf("seed %d: only %d faults struck", seed, len(w.struck))
+		}
+	}
+}

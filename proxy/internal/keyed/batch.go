@@ -127,6 +127,13 @@ func (kb *Batch) BatchForSlot(k *Keys, raw []byte) (batch []byte, isJoined bool,
 	return batch, true, err
 }
 
+// FirstToWrite is ToWrite for only the first record, and those that look the same; see keys.Shared.
+func (kb *Batch) FirstToWrite(raw []byte) ([]byte, error) {
+	write := kb.Verdict.Write
+	differs := func(i int) bool { return kb.Records[i].Mark != kb.Records[write[0]].Mark }
+	return subset(raw, slices.DeleteFunc(slices.Clone(write), differs))
+}
+
 // subset returns a batch with some records of another. The indexes are in ascending order.
 func subset(raw []byte, indexes []int) ([]byte, error) {
 	decoded, err := records.Decode(raw)

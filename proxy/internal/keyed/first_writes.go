@@ -1,6 +1,8 @@
 package keyed
 
 import (
+	"slices"
+
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
@@ -16,11 +18,34 @@ func (k *Keys) NoteSending(kb *Batch) {
 	k.firstWrites.Sending(&kb.Verdict)
 }
 
-// NoteInDoubt records that nobody knows whether the write for a batch's verdict is stored.
-func (k *Keys) NoteInDoubt(kb *Batch) {
+// NoteInDoubt records that nobody knows whether the write for a batch's verdict is stored. mayStillArrive is false if
+// the broker has answered each copy of that write.
+func (k *Keys) NoteInDoubt(kb *Batch, mayStillArrive bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.firstWrites.InDoubt(&kb.Verdict)
+	if mayStillArrive || k.store.OwnsSlot(kb) {
+		k.firstWrites.SetQuiet(kb.Verdict.Claim, !mayStillArrive)
+	}
+}
+
+// NoteSlotFull records that a broker has shown the slot of a batch's verdict to be full.
+func (k *Keys) NoteSlotFull(kb *Batch) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.firstWrites.SetQuiet(kb.Verdict.Claim, true)
+}
+
+// MayGetOldValue reports whether a write on its way may still fill the slot of a batch's verdict, and so replace a
+// newer value of a record key. raw is the client's batch.
+func (k *Keys) MayGetOldValue(kb *Batch, raw []byte) bool {
+	rows := kb.decodeRecordKeys(raw)
+	if rows == nil || !slices.ContainsFunc(kb.Verdict.Write, func(i int) bool { return rows[i].Key != 0 }) {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !k.firstWrites.IsQuiet(kb.Verdict.Claim)
 }
 
 // WritesAllClaimed reports whether the records of a batch's verdict are all those that were claimed for their slot.

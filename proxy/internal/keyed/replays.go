@@ -55,6 +55,16 @@ func (kb *Batch) recordKeysOf(decoded *records.Batch, count int) []keys.Row {
 	return rows
 }
 
+// decodeRecordKeys is recordKeysOf for the client's encoded batch. It returns nil if that can't be read.
+func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
+	decoded, err := records.Decode(raw)
+	if err != nil {
+		return nil
+	}
+	defer decoded.Release()
+	return kb.recordKeysOf(decoded, len(kb.Records))
+}
+
 // HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
 func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
 	if kb.RecordKeys == nil {
@@ -88,13 +98,10 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 // records get a second copy. So the repeats that follow them with the same record key are stored again, too, in this
 // batch and in later ones. raw is the client's batch. NoteUnresolved reports whether any id is free.
 func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
-	decoded, err := records.Decode(raw)
-	if err != nil { // then the batch has no ids
+	rows := kb.decodeRecordKeys(raw)
+	if rows == nil { // then the batch has no ids
 		return false
 	}
-	defer decoded.Release()
-	rows := kb.recordKeysOf(decoded, len(kb.Records))
-
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := kb.Verdict.Claim

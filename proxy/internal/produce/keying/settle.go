@@ -42,7 +42,7 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 		k.NoteFailed(kb)
 	}
 	if m.Outcome == produceerr.Unknown {
-		k.NoteInDoubt(kb)
+		k.NoteInDoubt(kb, p.Resent)
 	}
 	if m.Outcome == produceerr.Refused {
 		s.store.Refused(kb)
@@ -82,5 +82,5 @@ func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
 func (s *Step) Lost(st *step.Stamp) {
 	st.Reservation.RetireProducerID()
 	s.cfg.Keys.NoteFailed(st.Keyed)
-	s.cfg.Keys.NoteInDoubt(st.Keyed)
+	s.cfg.Keys.NoteInDoubt(st.Keyed, true)
 }

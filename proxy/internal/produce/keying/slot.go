@@ -79,7 +79,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		notLeader := step.Failure(wire.NotLeaderOrFollower)
 		return &notLeader, nil
 	}
-	job, err := s.fillJob(kb)
+	job, err := s.fillJob(kb, fallback.MustFence(kb))
 	if err != nil {
 		return nil, err
 	}
@@ -113,17 +113,25 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		fallback.Abandon(&s.login, kb, res.Why)
 	default:
 		// The slot is full, and the user may not read it.
+		k.NoteSlotFull(kb)
 		fallback.Abandon(&s.login, kb, res.Why)
 	}
 	return nil, nil
 }
 
-// fillJob returns the job that writes the records of a batch's verdict.
-func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
+// fillJob returns the job that writes the records of a batch's verdict. If onlyFences is set, the job only makes sure
+// that the slot is full.
+func (s *Step) fillJob(kb *keyed.Batch, onlyFences bool) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
 	slot := v.Claim.Slot
-	job = s.jobFor(kb, slot, resolver.Fill)
-	job.Batch, job.Joined, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
+	if onlyFences {
+		job = s.jobFor(kb, slot, resolver.Write)
+		job.Batch, err = kb.FirstToWrite(s.view.RecordsOf(kb.Index))
+	} else {
+		job = s.jobFor(kb, slot, resolver.Fill)
+		job.Batch, job.Joined, err = kb.BatchForSlot(k, s.view.RecordsOf(kb.Index))
+		job.MayLackRead = job.UsesClientLogin || s.ask.LacksRead(&s.view.Partitions[kb.Index])
+	}
 	if err != nil {
 		return job, err
 	}
@@ -139,7 +147,6 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 	job.ReusesProducerID = v.Claim.Borrowed()
 	job.InOtherPartition = slot.Partition != kb.NewSlot.Partition
 	k.NoteSending(kb)
-	job.MayLackRead = job.UsesClientLogin || s.ask.LacksRead(&s.view.Partitions[kb.Index])
 	job.HasAllRecords = job.MayLackRead && !v.Sure && k.WritesAllClaimed(kb)
 	job.AddWriter = func(ctx context.Context) (bool, error) {
 		return s.newWriters.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]bool, error) { return s.store.AddWriters(ctx, all) })
@@ -156,7 +163,7 @@ func (s *Step) fillJob(kb *keyed.Batch) (job resolve.Job, err error) {
 		case m.Outcome == produceerr.Refused && !isCounted:
 			s.store.Refused(kb)
 		case m.Outcome == produceerr.Unknown:
-			k.NoteInDoubt(kb)
+			k.NoteInDoubt(kb, err != nil || a.Lost)
 		}
 	}
 	return job, nil

@@ -20,6 +20,9 @@ import (
 //  2. It waits a little, since the batch that has claimed the slot may be about to get its response.
 //
 // If both fail, the records are stored again, and counted. A duplicate is better than a loss.
+//
+// But a delayed first attempt could then fill the slot after newer values. So Oncegate first fences the slot: it writes
+// one record there. If the slot was empty, that record is stored twice.
 
 var (
 	slotElsewhere = notices.Notice{
@@ -44,14 +47,15 @@ type Fallback struct {
 	pauses    backoff.Pauses
 	began     time.Time // when the batch first waited
 	abandoned []keys.Slot
+	toFence   keys.Slot
 }
 
 // claimTimeout is how long Oncegate waits for the response to the batch that has made a claim. It counts from the
 // claim.
 const claimTimeout = time.Second
 
-// Run closes the slot of a batch's verdict, or waits for it, or abandons it. The batch must not have written into
-// the slot. Afterwards the batch needs a new verdict.
+// Run closes the slot of a batch's verdict, waits for it, abandons it, or lets the next turn fence it. The batch must not
+// have written into the slot. Afterwards the batch needs a new verdict.
 func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
 	l.store.Withdraw(kb)
 	closed, err := l.close(ctx, kb)
@@ -59,10 +63,22 @@ func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resol
 		return err
 	}
 	f.NeedsLookup = f.wait(ctx, time.UnixMilli(kb.Verdict.Claim.At))
-	if !f.NeedsLookup && ctx.Err() == nil {
+	slot := kb.Verdict.Claim.Slot
+	// With acks=0, a write into a slot counts for all of its records.
+	canFence := why == resolver.Unreadable && slot.Partition == kb.Producer.Partition && l.view.Acks != 0
+	switch {
+	case f.NeedsLookup, ctx.Err() != nil:
+	case canFence && l.keys.MayGetOldValue(kb, l.view.RecordsOf(kb.Index)):
+		f.toFence = slot
+	default:
 		f.Abandon(l, kb, why)
 	}
 	return ctx.Err()
+}
+
+// MustFence reports whether the slot of a batch's verdict has to be fenced, and then abandoned.
+func (f *Fallback) MustFence(kb *keyed.Batch) bool {
+	return !kb.Verdict.Sure && kb.Verdict.Claim.Slot == f.toFence
 }
 
 // CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
@@ -120,7 +136,7 @@ func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 		switch {
 		case why == resolver.Elsewhere:
 			notice = slotElsewhere
-		case why == resolver.Unreadable && l.IsPassthrough():
+		case why != resolver.NotShown && l.IsPassthrough():
 			notice = slotUnreadable
 		}
 		notice.Topic = kb.Topic
