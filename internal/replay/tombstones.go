@@ -57,16 +57,21 @@ func (m *Memory) checkTombstones(f *Findings, i int, inBatch *lookAhead) (_ Agai
 		m.tombstones.replace(key, last)
 	}
 	if slices.Contains(last.newValues, r.ID) {
-		if f.Ends == nil {
-			f.Ends = make(map[uint64]uint64)
-		}
-		f.Ends[r.RecordKey] = last.number
+		f.addEnd(r.RecordKey, last.number)
 		return Again{}, false
 	}
 	if last.cause == AfterUnresolved {
 		return Again{Index: i, Cause: last.cause}, m.checkAfterUnresolved(f, i, last)
 	}
 	return Again{Index: i, Cause: last.cause, Tombstone: last.number}, !inBatch.isDeletedLater(i)
+}
+
+// addEnd adds an entry to f.Ends.
+func (f *Findings) addEnd(recordKey, number uint64) {
+	if f.Ends == nil {
+		f.Ends = make(map[uint64]uint64)
+	}
+	f.Ends[recordKey] = number
 }
 
 // EndTombstones records that the new values of Findings.Ends are stored.

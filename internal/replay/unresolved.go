@@ -1,7 +1,5 @@
 package replay
 
-import "maps"
-
 // A record is unresolved if the log can't show whether its first attempt is stored: the user may not read, or compaction
 // may have removed it. It is stored again, like a record without an id. So it gets the same kind of entry as a tombstone.
 // But it is known where its first attempt would lie, and the repeats of records before that place are still skipped.
@@ -33,10 +31,8 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 		return found
 	}
 	earlier.Again = found.Again
-	if earlier.Ends == nil {
-		earlier.Ends = found.Ends
-	} else {
-		maps.Copy(earlier.Ends, found.Ends)
+	for recordKey, number := range found.Ends {
+		earlier.addEnd(recordKey, number)
 	}
 	return earlier
 }
