@@ -67,12 +67,18 @@ func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
 
 // HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
 func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
-	if kb.RecordKeys == nil {
-		return false
-	}
+	return kb.RecordKeys != nil && k.isAnyDeleted(kb.RecordKeys)
+}
+
+// WouldHaveDeletedRecordKey is HasDeletedRecordKey for a batch whose RecordKeys are not read yet.
+func (kb *Batch) WouldHaveDeletedRecordKey(k *Keys, got *Reading) bool {
+	return k.isAnyDeleted(kb.recordKeysOf(got.Batch, len(got.Records)))
+}
+
+func (k *Keys) isAnyDeleted(rows []keys.Row) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.ContainsFunc(kb.RecordKeys, func(row keys.Row) bool { return k.replays.IsDeleted(row.Key) })
+	return slices.ContainsFunc(rows, func(row keys.Row) bool { return k.replays.IsDeleted(row.Key) })
 }
 
 // HasValuesAfterTombstone reports whether the batch has new values for record keys that a tombstone has deleted.

@@ -95,9 +95,11 @@ func (c *Writer) Write(first Request) error {
 		c.lag = lag{}
 		return c.Route(first)
 	}
+	if blocked { // a pause saves only processor time, and must not cost round trips
+		c.paused = 0
+	}
 	if c.paused > 0 {
 		c.paused--
-		c.watchLag(blocked, first.WantsResponse)
 		return c.routeAlone(first)
 	}
 	// After a fault, each slot with ids that was in flight takes round trips of its own. So if joining can keep

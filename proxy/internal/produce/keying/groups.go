@@ -75,7 +75,9 @@ func (s *Step) prepareJoined(p *step.Request, kb *keyed.Batch, got *keyed.Readin
 			return false
 		}
 	case hasValueWithoutID && !p.Group.Backlog:
-		return false
+		if !kb.WouldHaveDeletedRecordKey(s.cfg.Keys, got) { // otherwise the parts would wait for each other; see awaitOrder
+			return false
+		}
 	}
 	return s.recordOrder(kb.Index, kb) == keys.InOrder
 }

@@ -10,8 +10,8 @@ import (
 // Group describes a request that was joined from several requests of the client.
 type Group struct {
 	Joined []*Joined // one for each batch
-	// Backlog is set if more requests wait than could be in flight one by one. Only then are records without an
-	// id joined, since resolving the retry of a part needs the right to read the topic.
+	// Backlog is set if more requests wait than could be in flight one by one. Otherwise values without an id are
+	// joined only if they would wait for each other, since resolving the retry of a part needs the right to read the topic.
 	Backlog bool
 	// Last is the number of the group's last request. Delivered is set when the connection has ended: the client has
 	// the responses to all requests with a number below Delivered.
