@@ -187,6 +187,7 @@ func namedStreams() []regression {
 		{"five in flight with tombstones and values without an id", drawSteady(211)},
 		{"a backlog comes after batches that could not be joined", drawSteady(261)},
 		{"the same with acks=0", drawSteady(267)},
+		{"five in flight and a far store", drawSteady(218)},
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
 		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
 		{"a login without READ far away", with(streamsOver(inMemory, 1, writeOnly), updates, 0)},

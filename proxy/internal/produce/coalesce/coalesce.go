@@ -158,13 +158,14 @@ func (c *Writer) suitsOneSlot(view *wire.Produce) bool {
 // Such a client may be at its limit of requests in flight, and send the next as soon as it has a response. If these
 // miss the group, two groups take turns, and each has only half of the requests.
 func (c *Writer) nextExpectedBy(last *Request, count int) time.Time {
+	round := c.trip + c.decisionTime // a distant store makes the next group wait, too
 	switch {
-	case c.trip <= 4*time.Millisecond, count >= produce.MaxInFlight:
+	case round <= 4*time.Millisecond, count >= produce.MaxInFlight:
 		return time.Time{}
 	case len(last.Frame) > 3*maxTiny: // the client probably has a backlog
 		return c.answered.Add(min(c.trip/4, 50*time.Millisecond))
 	}
-	return c.answered.Add(min(c.trip/16, 2*time.Millisecond))
+	return c.answered.Add(min(round/16, 2*time.Millisecond))
 }
 
 // widen allows more batches in flight, for a client whose large batches wait for round trips.
