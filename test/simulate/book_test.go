@@ -160,13 +160,17 @@ func (b *book) verify() {
 func (m *message) lastOffset() int64 { return m.offsets[len(m.offsets)-1] }
 
 // shareCopies gives each message without a copy a spare one of an equal message. Equal messages differ
-// only in their timestamps, so the open copy of one may pay for the other.
+// only in their timestamps, so the open copy of one may pay for the other. A message that directly
+// follows an equal one changes no value, so for the order it lies where that one does.
 func shareCopies(row []*message) {
-	for _, m := range row {
+	for n, m := range row {
 		i := slices.IndexFunc(row, func(x *message) bool { return len(m.offsets) == 0 && x.content == m.content && len(x.offsets) > 1 })
 		if i >= 0 {
 			m.offsets = []int64{row[i].lastOffset()}
 			row[i].offsets = row[i].offsets[:len(row[i].offsets)-1]
+			if n > 0 && row[n-1].content == m.content && len(row[n-1].offsets) > 0 {
+				m.offsets[0] = max(m.offsets[0], row[n-1].lastOffset())
+			}
 		}
 	}
 }
