@@ -198,6 +198,7 @@ func namedStreams() []regression {
 		{"a failed value is retried over another connection", drawElections(105)},
 		{"a client disconnects after a retry and newer batches", drawHintFaults(189)},
 		{"a kill when only some parts of a joined batch are answered", drawHintFaults(34)},
+		{"a kill when earlier batches have got their errors", drawHintFaults(296)},
 		{"a retry after a kill, with a store and without READ", drawHidden(66)},
 		{"a retry after a kill, from a compacted slot in a store", drawHidden(3)},
 		{"a retry after a kill, from a compacted slot in the journal", drawHidden(53)},

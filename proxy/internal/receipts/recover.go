@@ -32,6 +32,7 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 		return nil
 	}
 	recovered := make(Recovered)
+	awaitsRetry := make(map[stamp.Place]bool) // the place has a batch that only its client can still store
 	for _, n := range r.cfg.Journal.Left {
 		topic := Topic{strings.TrimRight(string(n.Topic[:]), "\x00"), n.TopicID, n.Cluster}
 		at := stamp.Place{Client: string(n.Client[:]), Topic: handle(topic), Partition: n.Partition}
@@ -45,6 +46,7 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 				t.Learn(c, stamp.Stored, offset)
 				n.LeaveToClient()
 			}
+			awaitsRetry[at] = awaitsRetry[at] || !isStored && !n.Sends()
 			if n.InFlight() {
 				recovered[at] = append(recovered[at], Unread{copy: c, topic: topic, note: n})
 			} else {
@@ -52,9 +54,21 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 			}
 		})
 	}
+	for at, all := range recovered {
+		if awaitsRetry[at] {
+			leaveToClient(all)
+		}
+	}
 	r.Sweep(time.Now())
 	r.cfg.Log.Info("restored batches from STATE_DIR that clients may still send again", zap.Int("batches", len(r.cfg.Journal.Left)))
 	return recovered
+}
+
+// leaveToClient keeps some recovered batches from being sent again, since they would overtake their client's retry.
+func leaveToClient(all []Unread) {
+	for _, u := range all {
+		u.note.LeaveToClient()
+	}
 }
 
 // firstTimestamp returns the timestamp of the first record of a note's batch.
@@ -90,7 +104,7 @@ func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, recove
 	var places sync.WaitGroup
 	for at, all := range recovered {
 		places.Go(func() {
-			for _, u := range all {
+			for n, u := range all {
 				if u.note.Sends() {
 					log := recoveryLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, batch: u, sending: sending}
 					offset, err := log.send(ctx, r.cfg.GiveUp)
@@ -101,6 +115,7 @@ func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, recove
 					case ctx.Err() != nil:
 						return
 					default:
+						leaveToClient(all[n:])
 						r.cfg.Log.Warn("could not send a batch again that was in flight when Oncegate was killed; it is stored if its client sends it again",
 							zap.String("topic", u.topic.Name), zap.Int32("partition", at.Partition), zap.Error(err))
 					}

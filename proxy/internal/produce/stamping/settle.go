@@ -49,6 +49,9 @@ func (s *Step) settleFailed(p *step.Request, i int, resp *wire.ProduceResponsePa
 	if m.AboutSequences() && !m.Taken {
 		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", resp.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
 	}
+	if s.cfg.Journal != nil && !m.Final() { // after a kill, the later batches must not overtake this one's retry
+		leaveToClient(s.conn, st.Place)
+	}
 	s.conn.Lock()
 	s.recordResponse(p, i, m)
 	missed := s.missOne(p, i)
