@@ -47,7 +47,7 @@ type Config struct {
 	loggedOtherValues   notices.Once // by client id
 	loggedRejected      notices.Once // by topic
 	registry            registryFailures
-	policies            sync.Map      // the policy of each topic id; see isCompacted
+	unknownPolicies     sync.Map      // the ids of the topics whose cleanup.policy a broker has refused to tell
 	valuesWithoutID     markSet       // recent records that have a record key and a value, but no id
 	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
 	history             ruleHistory
@@ -76,8 +76,9 @@ type Step struct {
 	flush         func()      // sends the requests that are buffered for the broker
 	replaceValues func(i int) // see Init
 
-	endRefused  set[topics.Partition] // the partitions whose end offsets the broker has refused to return
-	claimFailed bool                  // the last lookup has failed; see waitsForStore
+	endRefused    set[topics.Partition] // the partitions whose end offsets the broker has refused to return
+	policyRefused set[[16]byte]         // the topics whose cleanup.policy the client's own user may not see
+	claimFailed   bool                  // the last lookup has failed; see waitsForStore
 
 	// The batches of a request share their round trips to the store.
 	lookups    lockstep.Shared[*keyed.Batch, struct{}]
@@ -311,7 +312,7 @@ func (s *Step) learnName(i int) (code int16) {
 // openBatch reads the ids of batch i, and waits for the earlier batches on which it depends. It returns nil if the
 // batch needs no slot from this step.
 func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule) (*keyed.Batch, error) {
-	mayLookUp, err := s.checkLogin(p, i, rule)
+	mayLookUp, err := s.checkLogin(p, i)
 	if !mayLookUp {
 		return nil, err
 	}
@@ -333,8 +334,8 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 
 // checkLogin finds out whether the client's login allows a lookup of the ids of batch i. It may send requests to the
 // broker. If the rule can't be applied, it counts the records and gives a notice.
-func (s *Step) checkLogin(p *step.Request, i int, rule *keyed.Rule) (mayLookUp bool, err error) {
-	err = s.login.CheckRights(i, rule)
+func (s *Step) checkLogin(p *step.Request, i int) (mayLookUp bool, err error) {
+	err = s.login.CheckRights(i)
 	switch err {
 	case nil:
 		if p.Group == nil {
@@ -345,9 +346,6 @@ func (s *Step) checkLogin(p *step.Request, i int, rule *keyed.Rule) (mayLookUp b
 		return false, nil
 	case passthrough.ErrNoTopicIDs:
 		s.report.skipBatch(p, i, ruleNeedsTopicIDs)
-		return false, nil
-	case passthrough.ErrPolicyUnknown:
-		s.report.skipBatch(p, i, ruleNeedsPolicy)
 		return false, nil
 	default:
 		return false, err

@@ -10,10 +10,8 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // readIDs returns batch i with its ids. It returns nil if the batch needs no slot from this step: it has no ids, or
@@ -35,15 +33,9 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 	}
 	kb.Identity = s.cfg.Keys.Identity(rule, kb.TopicID)
 	kb.Identity.Topic = topic
-	if kb.Identity.SkipsCompacted() {
-		compacted, err := s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return s.askIsCompacted(i, topic, rule) })
-		if err != nil {
-			return nil, err
-		}
-		if compacted {
-			s.report.skipBatch(p, i, topicIsCompacted)
-			return nil, nil
-		}
+	suitsTopic, err := s.checkPolicy(p, kb)
+	if !suitsTopic {
+		return nil, err
 	}
 	kb.Identity.Sequences = true
 	kb.Identity.Partition = part.Index
@@ -115,28 +107,3 @@ var errEarlierBatchRefused = errors.New("earlier records with ids were refused, 
 // waitsForStore reports whether the connection's last claim has failed, and the store is still down. A batch without
 // ids must not overtake the batches that were refused: the retry of an older value would undo a tombstone.
 func (s *Step) waitsForStore() bool { return s.claimFailed && s.cfg.Keys.Stats().StoreDown }
-
-// askIsCompacted asks whether batch i's topic is compacted. The brokers may refuse to say so. Then a rule by record key
-// can't be used, but a rule by content is enforced as the user has asked.
-func (s *Step) askIsCompacted(i int, topic string, rule *keyed.Rule) (compacted bool, err error) {
-	s.conn.Flush()
-	if rule.By != records.ByContent {
-		compacted, err = s.cfg.Cluster.Compacts(topic)
-		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) {
-			s.client.Notice(notices.Notice{
-				What:   "producers get a retriable error for a topic with a rule; Oncegate's user needs DESCRIBE_CONFIGS on the topic",
-				Remedy: "give it that right, or use header:NAME in the rule", Topic: topic, Severe: true,
-			})
-		}
-		return compacted, err
-	}
-	compacted, isKnown, err := s.ask.ViewLog(i).Compacts(s.client.Ctx)
-	if isKnown || err != nil && !upstream.IsFinal(err) {
-		return compacted, err
-	}
-	s.client.Notice(notices.Notice{
-		What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be skipped",
-		Remedy: "give Oncegate's user DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule", Topic: topic,
-	})
-	return false, nil
-}

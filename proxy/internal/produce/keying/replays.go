@@ -10,7 +10,6 @@ import (
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // A record without an id is stored each time that it is sent. Suppose that a later record with the same record key
@@ -21,7 +20,7 @@ import (
 // again: the repeats after it are then part of the same retry. A value that is older than this process may have been
 // sent before, so it counts, too.
 func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
-	compacted, err := s.isCompacted(kb)
+	compacted, _, err := s.policyOf(kb)
 	if err != nil {
 		return err
 	}
@@ -92,37 +91,6 @@ func (m *markSet) checkAndAdd(mark uint64) bool {
 	seenBefore := m.marks.Has(mark)
 	m.marks.Put(mark, struct{}{})
 	return seenBefore
-}
-
-// policy is what a broker has said about a topic's cleanup.policy. isKnown is false if it has refused to say.
-type policy struct{ compacted, isKnown bool }
-
-// isCompacted reports whether the broker says that a batch's topic is compacted. It asks once for each topic.
-func (s *Step) isCompacted(kb *keyed.Batch) (bool, error) {
-	if kb.Identity.SkipsCompacted() { // readIDs has asked
-		return false, nil
-	}
-	if known, ok := s.cfg.policies.Load(kb.TopicID); ok {
-		return known.(policy).compacted, nil
-	}
-	compacted, isKnown, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
-	if err != nil && !upstream.IsFinal(err) {
-		return false, err
-	}
-	s.cfg.policies.Store(kb.TopicID, policy{compacted, isKnown})
-	return compacted, nil
-}
-
-// noticeUnknownPolicy gives a notice if Oncegate does not know whether a batch's topic is compacted. It is called
-// when repeats are skipped.
-func (rep *reporter) noticeUnknownPolicy(kb *keyed.Batch) {
-	if known, ok := rep.cfg.policies.Load(kb.TopicID); ok && !known.(policy).isKnown {
-		rep.client.Notice(notices.Notice{
-			What:   "can't find out whether a topic with a rule is compacted; if it is, a program that sends old messages again can leave an old value last",
-			Remedy: "if the topic is compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate",
-			Topic:  kb.Topic,
-		})
-	}
 }
 
 // wouldOvertakeRecordWithoutID reports whether a batch's verdict would write records ahead of an earlier record that

@@ -11,13 +11,11 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // Login knows what the login of one connection can do. Unless a method says otherwise, only the goroutine that reads
@@ -29,9 +27,8 @@ type Login struct {
 	view   *step.View
 	ask    *ask.Broker
 
-	noTopicIDs    bool               // the broker returns no topic ids
-	policyUnknown map[[16]byte]bool  // the topics whose cleanup.policy this user may not see
-	joins         map[joinClass]bool // see CheckJoin
+	noTopicIDs bool               // the broker returns no topic ids
+	joins      map[joinClass]bool // see CheckJoin
 }
 
 // Init prepares l for a client, whose requests are read into view.
@@ -50,9 +47,8 @@ func (l *Login) IsPassthrough() bool { return l.client.SASLPassthrough.Load() }
 
 // CheckRights returns these errors if a rule can't be applied.
 var (
-	ErrNoLogin       = errors.New("the client has not logged in, so the broker will end its connection")
-	ErrNoTopicIDs    = errors.New("the brokers give topics no ids")
-	ErrPolicyUnknown = errors.New("the broker does not tell whether the topic is compacted")
+	ErrNoLogin    = errors.New("the client has not logged in, so the broker will end its connection")
+	ErrNoTopicIDs = errors.New("the brokers give topics no ids")
 )
 
 var noRebuild = notices.Notice{
@@ -62,7 +58,7 @@ var noRebuild = notices.Notice{
 
 // CheckRights must succeed before the ids of batch i are looked up. So a client that may not write learns nothing about
 // them, and claims none. The error for such a client is an ask.Refusal.
-func (l *Login) CheckRights(i int, rule *keyed.Rule) error {
+func (l *Login) CheckRights(i int) error {
 	if !l.IsPassthrough() {
 		if l.view.Acks == 0 && l.client.Common.Cluster.Guarded() { // with acks, the broker has ended the connection by now
 			return ErrNoLogin
@@ -79,47 +75,6 @@ func (l *Login) CheckRights(i int, rule *keyed.Rule) error {
 	if errors.Is(err, ask.ErrUnstampable) {
 		l.noTopicIDs = true
 		return ErrNoTopicIDs
-	}
-	if err != nil {
-		return err
-	}
-	return l.learnPolicy(i, rule)
-}
-
-// learnPolicy finds out whether batch i's topic is compacted, if that matters to the rule. The broker may refuse to
-// say so. Then a rule by content is enforced as the user has asked, and other rules are not applied.
-func (l *Login) learnPolicy(i int, rule *keyed.Rule) error {
-	if rule.By == records.ByHeader {
-		return nil
-	}
-	part := &l.view.Partitions[i]
-	id := l.client.Topics.ID(part.Topic, part.TopicID)
-	if identity := rule.Identity(id); !identity.SkipsCompacted() {
-		return nil
-	}
-	if l.policyUnknown[id] {
-		return ErrPolicyUnknown
-	}
-	_, err := l.keys.IsCompacted(id, func() (bool, error) {
-		compacted, isKnown, err := l.ask.ViewLog(i).Compacts(l.client.Ctx)
-		switch {
-		case isKnown || err != nil && !upstream.IsFinal(err):
-			return compacted, err
-		case rule.By != records.ByContent:
-			return false, ErrPolicyUnknown
-		}
-		l.client.Notice(notices.Notice{
-			What:   "can't find out whether a topic with a rule by content is compacted; if it is, a value that is meant to replace a newer one may be skipped",
-			Remedy: "give the clients' users DESCRIBE_CONFIGS on the topic and restart Oncegate, or use header:NAME in the rule",
-			Topic:  l.client.Topics.Name(part.Topic, part.TopicID),
-		})
-		return false, nil
-	})
-	if err == ErrPolicyUnknown {
-		if l.policyUnknown == nil || len(l.policyUnknown) >= ask.MaxConfirmed {
-			l.policyUnknown = make(map[[16]byte]bool)
-		}
-		l.policyUnknown[id] = true
 	}
 	return err
 }
