@@ -23,6 +23,8 @@ type Batch struct {
 	Unsure  bool          // Claim has failed, and ids may be pending in the slot
 	// NeedsAnswer says that the caller writes nothing into the slot if Claim fails. The claim is then withdrawn.
 	NeedsAnswer bool
+	// LeavesSummary says that the batch's retry may be unable to read the slot; see summary.go.
+	LeavesSummary bool
 }
 
 // extraPendingTTL is how much longer a pending id is kept than a stored one. It must be kept for as long as the
@@ -91,6 +93,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 			if q.batch != current {
 				current, claim = q.batch, pending(q.batch.Slot, q.batch.At)
 				plain, ttl = claim, milliseconds(s.window(current.Window)+extraPendingTTL)
+				addSummary(ctx, pipe, current)
 			}
 			r, value := &current.Records[q.i], plain
 			if r.IsExact() {

@@ -33,6 +33,13 @@ func (s *Store) Claim(ctx context.Context, batches []*Batch) error {
 	return s.hidden.(*backend).Claim(ctx, batches)
 }
 
+// IsWholeClaim compares some ids with the summary of a claim; see backend.IsWholeClaim.
+//
+//go:noinline
+func (s *Store) IsWholeClaim(ctx context.Context, c *keys.Claim, ids []keys.Key) (bool, error) {
+	return s.hidden.(*backend).IsWholeClaim(ctx, c, ids)
+}
+
 // Settle tells the store the outcome of a claim; see backend.Settle.
 //
 //go:noinline

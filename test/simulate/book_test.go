@@ -210,10 +210,10 @@ func mayOvertake(y, x *message) bool {
 
 // isStoredAgain reports whether the log may not show the first attempt of a message that is known by its id or its
 // sequence. Either the user may not read, or it was compacted while its outcome was unknown. Compaction is no excuse
-// if leaders only move.
+// if leaders only move. A missing right is none for an idempotent producer, whose retries are whole batches.
 func (m *message) isStoredAgain() bool {
 	p := &m.of.w.plan
-	isHidden := m.compacted && !p.onlyElections() || p.setting.writeOnly && len(m.tries) > 1
+	isHidden := m.compacted && !p.onlyElections() || p.setting.writeOnly && len(m.tries) > 1 && !m.of.plan.idempotent
 	return isHidden && (m.hasID() || m.of.plan.idempotent && p.keys.place != noKeys)
 }
 

@@ -50,6 +50,8 @@ type Lookup struct {
 	NewSlot keys.Slot
 	// ReusesProducerID says that NewSlot has the client's own producer id and sequence; see keys.Table.Borrow.
 	ReusesProducerID bool
+	// LacksRead says that the user is known to lack READ on the topic.
+	LacksRead bool
 
 	LookedUp   bool        // the next three fields are current
 	LookedUpAt int64       // in milliseconds

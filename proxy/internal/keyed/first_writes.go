@@ -1,6 +1,7 @@
 package keyed
 
 import (
+	"context"
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -48,12 +49,22 @@ func (k *Keys) MayGetOldValue(kb *Batch, raw []byte) bool {
 	return !k.firstWrites.IsQuiet(kb.Verdict.Claim)
 }
 
-// WritesAllClaimed reports whether the records of a batch's verdict are all those that were claimed for their slot.
-// It is needed only with a shared store. With ids in memory, the verdict itself says so.
-func (k *Keys) WritesAllClaimed(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.firstWrites.IsRepeatedBy(&kb.Verdict)
+// WritesAllClaimed has nothing to add, since a verdict that writes all of a claim in memory is Sure.
+func (m *memoryStore) WritesAllClaimed(context.Context, *Batch) (bool, error) { return false, nil }
+
+// WritesAllClaimed asks the server if another process has claimed the slot.
+func (s *sharedStore) WritesAllClaimed(ctx context.Context, kb *Batch) (bool, error) {
+	s.k.mu.Lock()
+	isRepeated := s.k.firstWrites.IsRepeatedBy(&kb.Verdict)
+	s.k.mu.Unlock()
+	if isRepeated || !kb.LacksRead {
+		return isRepeated, nil
+	}
+	ids := make([]keys.Key, len(kb.Verdict.Write))
+	for rank, i := range kb.Verdict.Write {
+		ids[rank] = kb.Records[i].Key
+	}
+	return s.server.IsWholeClaim(ctx, kb.Verdict.Claim, ids)
 }
 
 // NoteWholeSlot is NoteSlotRecords for a slot from which compaction has removed nothing. It also settles the slot's

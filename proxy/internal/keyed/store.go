@@ -33,6 +33,8 @@ type KeyStore interface {
 	// AddWriters counts each batch as a writer of its slot, before it writes there. It reports whether the slots are
 	// still open; see keys.Writers.
 	AddWriters(ctx context.Context, all []*Batch) (open []bool, err error)
+	// WritesAllClaimed reports whether a verdict that is not Sure writes all records that were claimed for its slot.
+	WritesAllClaimed(ctx context.Context, kb *Batch) (bool, error)
 	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
 	// must be called before the client gets the error, and it may wait.
 	Refused(kb *Batch)

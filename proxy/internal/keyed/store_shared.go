@@ -40,6 +40,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 	for i, kb := range all {
 		claims[i] = &keystore.Batch{Records: kb.recordsToClaim(), Slot: kb.NewSlot, At: now, Window: s.k.WindowOf(kb.Rule)}
 		claims[i].NeedsAnswer = !s.k.Forward
+		claims[i].LeavesSummary = kb.LacksRead
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil

@@ -74,6 +74,13 @@ func (a *attempts) noteWrite(slot keys.Slot, result kafkalog.Appended, m produce
 	}
 }
 
+// noteFence records that a fence may fill a slot. An earlier write then no longer counts as appended.
+func (a *attempts) noteFence(slot keys.Slot) {
+	if a != nil && a.slots[slot] != 0 {
+		a.slots[slot] = inDoubt
+	}
+}
+
 // mayHaveFilled reports whether a write of the batch may have filled a slot.
 func (a *attempts) mayHaveFilled(slot keys.Slot) bool { return a != nil && a.slots[slot] >= inDoubt }
 

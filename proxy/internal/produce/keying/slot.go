@@ -31,6 +31,7 @@ func (s *Step) lookUp(p *step.Request, batches ...*keyed.Batch) (err error) {
 		if err != nil {
 			return err
 		}
+		kb.LacksRead = s.ask.LacksRead(&s.view.Partitions[kb.Index])
 		s.acks0.attemptsOn(kb.Index).note(kb.NewSlot, reserved) // does nothing unless the client uses acks=0
 	}
 	unchecked, err := s.store.Prepare(s.client.Ctx, batches, s.flush)
@@ -79,7 +80,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 		notLeader := step.Failure(wire.NotLeaderOrFollower)
 		return &notLeader, nil
 	}
-	job, err := s.fillJob(kb, fallback.MustFence(kb))
+	job, err := s.fillJob(ctx, kb, fallback.MustFence(kb))
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +122,7 @@ func (s *Step) fillSlot(kb *keyed.Batch, fallback *passthrough.Fallback, deadlin
 
 // fillJob returns the job that writes the records of a batch's verdict. If onlyFences is set, the job only makes sure
 // that the slot is full.
-func (s *Step) fillJob(kb *keyed.Batch, onlyFences bool) (job resolve.Job, err error) {
+func (s *Step) fillJob(ctx context.Context, kb *keyed.Batch, onlyFences bool) (job resolve.Job, err error) {
 	k, v := s.cfg.Keys, &kb.Verdict
 	slot := v.Claim.Slot
 	if onlyFences {
@@ -147,12 +148,21 @@ func (s *Step) fillJob(kb *keyed.Batch, onlyFences bool) (job resolve.Job, err e
 	job.ReusesProducerID = v.Claim.Borrowed()
 	job.InOtherPartition = slot.Partition != kb.NewSlot.Partition
 	k.NoteSending(kb)
-	job.HasAllRecords = job.MayLackRead && !v.Sure && k.WritesAllClaimed(kb)
+	if job.MayLackRead && !v.Sure {
+		job.HasAllRecords, err = s.store.WritesAllClaimed(ctx, kb)
+		if err != nil {
+			return job, err
+		}
+	}
 	job.AddWriter = func(ctx context.Context) (bool, error) {
 		return s.newWriters.Call(&s.ask.Tasks, kb, func(all []*keyed.Batch) ([]bool, error) { return s.store.AddWriters(ctx, all) })
 	}
 	job.Wrote = func(a kafkalog.Appended, m produceerr.Meaning, err error) {
-		earlierAttempts.noteWrite(slot, a, m, err)
+		if onlyFences {
+			earlierAttempts.noteFence(slot)
+		} else {
+			earlierAttempts.noteWrite(slot, a, m, err)
+		}
 		s.login.NoteResponse(m)
 		if err == nil {
 			s.client.NoteLogStart(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, a.Partition().LogStartOffset)

@@ -64,8 +64,7 @@ func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resol
 	}
 	f.NeedsLookup = f.wait(ctx, time.UnixMilli(kb.Verdict.Claim.At))
 	slot := kb.Verdict.Claim.Slot
-	// With acks=0, a write into a slot counts for all of its records.
-	canFence := why == resolver.Unreadable && slot.Partition == kb.Producer.Partition && l.view.Acks != 0
+	canFence := why == resolver.Unreadable && slot.Partition == kb.Producer.Partition
 	switch {
 	case f.NeedsLookup, ctx.Err() != nil:
 	case canFence && l.keys.MayGetOldValue(kb, l.view.RecordsOf(kb.Index)):
