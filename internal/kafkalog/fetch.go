@@ -68,6 +68,19 @@ func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]b
 	return r.batchesIn(resp)
 }
 
+// ReadOnce returns the batches of one Fetch from an offset on. It waits for nothing, so it may return none.
+func (r *Reader) ReadOnce(ctx context.Context, from int64) ([]byte, error) {
+	req, err := r.request(ctx, from, fetchBytes)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := r.Ask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return r.batchesIn(resp.(*kmsg.FetchResponse))
+}
+
 // batchesIn returns the batches in a response, and records the high watermark.
 func (r *Reader) batchesIn(resp *kmsg.FetchResponse) ([]byte, error) {
 	for _, t := range resp.Topics {

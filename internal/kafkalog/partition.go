@@ -76,22 +76,12 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		if err != nil {
 			return err
 		}
-		var fetch *kmsg.FetchRequest
-		if l.readFrom != nil && r.merger != nil {
-			fetch, err = r.request(ctx, *l.readFrom, fetchBytes)
-			if err != nil {
-				return err
-			}
-		}
 		a.Resent = a.Sent
 		a.Sent = true
 		uplinks := r.uplinks()
 		awaitWrite := r.post(ctx, r.produceRequest(version, batch))
-		if fetch != nil {
-			resp, err := r.Ask(ctx, fetch)
-			if err == nil {
-				a.ReadAhead, _ = r.batchesIn(resp.(*kmsg.FetchResponse)) // a search will report the error
-			}
+		if l.readFrom != nil && r.merger != nil {
+			a.ReadAhead, _ = r.ReadOnce(ctx, *l.readFrom) // a search will report the error
 		}
 		a.Response, err = Produced(awaitWrite())
 		if r.uplinks() != uplinks {

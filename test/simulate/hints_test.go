@@ -52,6 +52,31 @@ func TestStreamOrderAfterALeaderHint(t *testing.T) {
 	})
 }
 
+// A former leader has stored a joined batch, and its parts are retried one by one. The search for it must not read what
+// was written long before, since each MiB takes a round trip. After a kill, only the batch's timestamps say where it is.
+func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
+	for name, action := range map[string]action{"an election": elect, "a kill": killProxy} {
+		t.Run(name, func(t *testing.T) {
+			if testing.Short() {
+				t.Skip("it is slow with the race detector")
+			}
+			p := streamsOver(noKeys, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, namesLeaders: true})
+			stream := librdkafka
+			stream.rate, stream.padding, stream.batchSize, stream.lasts = 200, 5000, 64<<10, 21*time.Second
+			p.journal, p.streams = true, []streamPlan{stream}
+			p.faults = []fault{{moment: appended, from: 20 * time.Second, action: action}}
+			w := simulate(t, p, options{loud: true})
+			if len(w.found) > 0 {
+				t.Fatalf("%v%s", p, w.report())
+			}
+			reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,")
+			if reads < 1 || reads > 2 { // a new process also reads whether the topic has log append times
+				t.Errorf("the log was read %d times", reads)
+			}
+		})
+	}
+}
+
 // With a shared store, the parts of a joined batch are retried one after the other.
 func TestJoinedSlotIsReadOnce(t *testing.T) {
 	w := simulate(t, drawHints(6), options{loud: true})

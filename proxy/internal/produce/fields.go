@@ -102,10 +102,14 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.
 	stored, hasStart := resp.ErrorCode == wire.None, p.Version >= step.WithLogStart
 	// If Kafka has no idempotence, a success without a log start offset comes from Oncegate's emulator.
 	appended := sent.once && stored && (!hasStart || resp.LogStartOffset >= 0)
+	now := s.cfg.Clock.Seconds()
 	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {
 		topics.SetMoving(l, false)
+		if appended {
+			topics.NoteAcknowledged(l, resp.BaseOffset, now)
+		}
 		if resp.LogStartOffset >= 0 && stored {
-			l.Start, l.StartAt = resp.LogStartOffset, s.cfg.Clock.Seconds()
+			l.Start, l.StartAt = resp.LogStartOffset, now
 		} else if hasStart && resp.LogStartOffset < 0 {
 			a.LogStartOffset = l.Start
 		}

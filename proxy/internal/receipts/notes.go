@@ -104,6 +104,7 @@ func (r *Table) syncChanged() {
 		if n := r.notes[c]; c.Gone() {
 			n.Remove()
 			delete(r.notes, c)
+			delete(r.near, c)
 		} else if n != nil {
 			updateNote(n, c)
 		}

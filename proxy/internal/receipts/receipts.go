@@ -47,6 +47,7 @@ type Table struct {
 	disconnecting map[string]int // for each Place.Client, the closed connections whose copies are not all open yet
 	changed       chan struct{}  // closed at the next change
 	notes         map[*stamp.Copy]*journal.Note
+	near          map[*stamp.Copy]int64 // see SetNear
 
 	//lint:ignore U1000 retries.Of reads it
 	ofRetries
@@ -68,7 +69,8 @@ type Batch struct {
 func New(cfg Config) *Table {
 	r := &Table{
 		cfg: cfg, seed: rand.Uint64(),
-		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int), notes: make(map[*stamp.Copy]*journal.Note),
+		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int),
+		notes: make(map[*stamp.Copy]*journal.Note), near: make(map[*stamp.Copy]int64),
 	}
 	if cfg.Journal != nil {
 		r.seed = cfg.Journal.Seed()

@@ -58,6 +58,25 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 	return stored, code, err
 }
 
+// SetNear records an offset shortly after which a copy probably lies, or −1. It only makes the search quicker.
+func (r *Table) SetNear(c *stamp.Copy, offset int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !c.Gone() {
+		r.near[c] = offset
+	}
+}
+
+// Near returns the offset that SetNear has recorded, or −1.
+func (r *Table) Near(c *stamp.Copy) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if offset, ok := r.near[c]; ok {
+		return offset
+	}
+	return unknownOffset
+}
+
 // Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
 type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
 

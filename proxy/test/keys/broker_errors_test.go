@@ -1,7 +1,6 @@
 package keys_test
 
 import (
-	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -33,7 +32,11 @@ func TestKeysAreOnAllReplicas(t *testing.T) {
 func TestKeyedBatchesFailBehindTheFirst(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].By = records.ByKey })
-	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, errors.New("closed by the test"), true })
+	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		a.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: 7}}
+		return a, nil, true
+	})
 	c := r.Dial(t)
 	b := Plain(0, "a", Recent)
 	b.PID, b.Epoch = c.ProducerID(), 0

@@ -68,8 +68,8 @@ func inEachStore(t *testing.T, test func(t *testing.T, start func(*testing.T) lo
 }
 
 // anew starts another proxy, which knows no keys. It has no cutter, which would wait for answers with acks=0.
-func (r loginsRig) anew() loginsRig {
-	r.Rig, r.cut = NewRigBefore(r.t, r.Broker, r.Broker.ListenAddrs()[:1], ByHeader), nil
+func (r loginsRig) anew(change ...func(*proxy.Config)) loginsRig {
+	r.Rig, r.cut = NewRigBefore(r.t, r.Broker, r.Broker.ListenAddrs()[:1], append([]func(*proxy.Config){ByHeader}, change...)...), nil
 	r.BrokerAddr = r.Addr().String()
 	return r
 }

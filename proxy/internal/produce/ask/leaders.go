@@ -1,13 +1,10 @@
 package ask
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
@@ -165,42 +162,4 @@ func (b *Broker) LedBy(broker int32, topic string) (indexes []int32) {
 			indexes = append(indexes, index)
 		}
 	}
-}
-
-// LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that. The
-// result lacks the partitions for which there is no response.
-func (b *Broker) LogStarts(all []topics.Partition) map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition {
-	const earliest = -2
-	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
-	})
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version = 1 // Kafka 0.10.1
-	handles := make(map[string]uint32)
-	for _, at := range slices.Compact(all) {
-		name := b.client.Topics.NameOf(at.Topic)
-		if name == "" {
-			continue
-		}
-		if handles[name] == 0 {
-			handles[name] = at.Topic
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
-		}
-		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: earliest})
-	}
-	if len(req.Topics) == 0 {
-		return nil
-	}
-	resp, err := b.SendIfOffered(req)
-	if err != nil {
-		return nil
-	}
-	offsets := make(map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition, len(all))
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			offsets[topics.Partition{Topic: handles[t.Topic], Index: p.Partition}] = p
-		}
-	}
-	return offsets
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -23,20 +24,26 @@ import (
 // the round trip that confirms the topic. Unless all is set, AskAhead skips the topics that are confirmed
 // already.
 func (s *Step) AskAhead(p *step.Request, all bool) {
+	s.logStarts = nil
 	if s.cfg.Receipts.Empty() || !s.cfg.Stamp || s.ask.Unstampable() {
 		return
 	}
+	var partitions []topics.Partition
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		isConfirmed := s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID))
-		if isConfirmed && !all || !s.stampable(p, i) || !s.MayBeRetry(part) {
+		at := topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
+		if s.ask.IsConfirmed(at.Topic) && !all || !s.stampable(p, i) || !s.MayBeRetry(part) {
 			continue
 		}
+		partitions = append(partitions, at)
 		digests, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
 		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasRecordKey(digests) {
 			s.ask.Once(kafkalog.AboutPolicy(topic))
 			s.ask.Once(kafkalog.ListOffsetsRequest(topic, kafkalog.AsReplica, kafkalog.Newest, part.Index))
 		}
+	}
+	if partitions != nil && p.Version >= step.WithLogStart {
+		s.logStarts = s.ask.LogStartsOnce(partitions)
 	}
 }
 

@@ -42,6 +42,8 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 		// No broker has said that the slot is filled, so the first search that finds nothing is final.
 		// Count all allowed searches as used.
 		st.Copy.Searches = receipts.MaxSearches
+	} else {
+		s.cfg.Receipts.SetNear(st.Copy, st.Near)
 	}
 	batch := p.Records(i)
 	if batch == nil {

@@ -27,11 +27,12 @@ type retry struct {
 	fills     []slotWrite // its writes into old slots that have no response yet
 	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
 	// created again looks like the old one. So each other copy must first be searched for in the log.
-	found    []*stamp.Copy
-	unsure   []*stamp.Copy // see noteLeftOut
-	throttle int32
-	logStart int64  // from the response to a write into an old slot; −1 if there was none
-	rest     []byte // the batch without its retries; nil if no record or every record is a retry
+	found     []*stamp.Copy
+	unsure    []*stamp.Copy // see noteLeftOut
+	throttle  int32
+	logStart  int64  // from the response to a write into an old slot; −1 if there was none
+	readAhead []byte // batches from the log; see Step.readAhead
+	rest      []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
 // decideRetries decides on the batches of p whose client has open copies, side by side. It returns those that were
@@ -132,19 +133,19 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 		case stamp.Fill:
 			s.fill(p, r, v)
 		case stamp.Search:
-			err = s.search(i, v.Copy)
+			err = s.search(r, v.Copy)
 		case stamp.LeaveOut:
 			unseen := slices.DeleteFunc(copiesOf(v.Claims), func(c *stamp.Copy) bool { return slices.Contains(r.found, c) })
 			if len(unseen) > 0 && !s.hasTopicID(i) {
 				receipts.Undo(v.Claims, nil)
 				r.found = append(r.found, unseen[0])
-				err = s.search(i, unseen[0])
+				err = s.search(r, unseen[0])
 				continue
 			}
 			noteLeftOut(b, v.Claims, r.unsure)
 			r.rest, err = s.skipClaimed(p, i, v.Claims, r.digests)
 			if b.Disposition == step.Local {
-				b.Response.LogStartOffset = r.logStart
+				b.Response.LogStartOffset = s.logStartOf(r, st.Place)
 			}
 			if r.throttle > 0 { // if the remaining records go upstream, the broker's response has its own throttle time
 				b.Response.Details = &wire.Details{ThrottleMillis: r.throttle}
@@ -153,6 +154,18 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 		}
 	}
 	return err
+}
+
+// logStartOf returns the log start offset that the broker has told during the decision on a retry, or −1.
+func (s *Step) logStartOf(r *retry, at stamp.Place) int64 {
+	if r.logStart >= 0 || s.logStarts == nil {
+		return r.logStart
+	}
+	start, ok := s.logStarts()[topics.Partition{Topic: at.Topic, Index: at.Partition}]
+	if !ok || start.ErrorCode != wire.None {
+		return step.UnknownOffset
+	}
+	return start.Offset
 }
 
 // mayDrop reports whether a retry need not be sent, since its client has closed the connection. But the later batches

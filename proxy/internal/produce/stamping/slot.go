@@ -1,16 +1,11 @@
 package stamping
 
 import (
-	"context"
-	"time"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -47,6 +42,7 @@ func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 // refuses a write, the batch gets that error.
 func (s *Step) awaitFills(p *step.Request, r *retry) (failure error) {
 	b, at := &p.Batches[r.index], p.Stamps[r.index].Place
+	s.readAhead(r)
 	for _, f := range r.fills {
 		var resp *kmsg.ProduceResponse
 		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
@@ -77,21 +73,6 @@ func (s *Step) awaitFills(p *step.Request, r *retry) (failure error) {
 	}
 	r.fills = nil
 	return failure
-}
-
-// search reads from the log what the slot of copy c holds. The copy is in the topic of batch i.
-func (s *Step) search(i int, c *stamp.Copy) error {
-	part := &s.view.Partitions[i]
-	find := func(ctx context.Context, _ string, _ int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (int64, []byte, error) {
-		search := kafkalog.Search{ProducerID: producerID, Epoch: epoch, BaseSequence: first, From: from, Since: since}
-		// from is known only after a broker's response. Then no write is in flight, so don't wait for one.
-		if from >= 0 {
-			search.Reach = resolver.Written
-		}
-		found, err := s.ask.LogOf(i).Find(ctx, search)
-		return found.Offset, found.Batch, err
-	}
-	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 }
 
 // refusedInSlot returns the response for a client's batch after the broker has refused to write some of its

@@ -52,6 +52,8 @@ type Step struct {
 	soleWriter soleWriter      // the last partition for which registerWrite has found no other connection
 	askedAhead bool            // AskAhead was called for all batches of this request
 
+	logStarts func() ask.Offsets // waits for the log start offsets that AskAhead has asked for last
+
 	handlesVersion uint64 // topics.Table.Version at the time of the last findPlaces
 
 	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
@@ -283,6 +285,9 @@ func (s *Step) stamp(p *step.Request, i int) error {
 		return err
 	}
 	s.noticeRetries(st, i)
+	s.client.Topics.WithLog(topics.Partition{Topic: st.Place.Topic, Index: part.Index}, func(l *topics.Log) {
+		st.Near = topics.RecentOffset(l, s.cfg.Clock.Seconds())
+	})
 	b := s.view.RecordsOf(i)
 	st.WriteStamp(b, part.Batch.RecordCount)
 	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First

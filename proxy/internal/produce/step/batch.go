@@ -77,6 +77,7 @@ type Stamp struct {
 	receipts.Batch
 	Reservation pidpool.Reservation
 	Keyed       *keyed.Batch // set if the disposition is Keyed
+	Near        int64        // topics.RecentOffset when the batch got its slot; only for the disposition Stamped
 }
 
 // IsStampable reports whether the stamping step has found that the batch can get a stamp, and has set its Place.

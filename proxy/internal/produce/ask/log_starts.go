@@ -1,0 +1,64 @@
+package ask
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+)
+
+// Offsets holds a broker's responses to ListOffsets. It lacks the partitions for which there is no response.
+type Offsets map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition
+
+// LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that.
+func (b *Broker) LogStarts(all []topics.Partition) Offsets {
+	return b.postLogStarts(all, b.postIfOffered)()
+}
+
+// LogStartsOnce is LogStarts by way of Once.
+func (b *Broker) LogStartsOnce(all []topics.Partition) (await func() Offsets) {
+	return sync.OnceValue(b.postLogStarts(all, b.Once))
+}
+
+func (b *Broker) postLogStarts(all []topics.Partition, post func(kmsg.Request) kafkalog.Await) (await func() Offsets) {
+	const earliest = -2
+	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version = 1 // Kafka 0.10.1
+	handles := make(map[string]uint32)
+	for _, at := range slices.Compact(all) {
+		name := b.client.Topics.NameOf(at.Topic)
+		if name == "" {
+			continue
+		}
+		if handles[name] == 0 {
+			handles[name] = at.Topic
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
+		}
+		last := &req.Topics[len(req.Topics)-1]
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: earliest})
+	}
+	if len(req.Topics) == 0 {
+		return func() Offsets { return nil }
+	}
+	posted := post(req)
+	return func() Offsets {
+		resp, err := posted()
+		if err != nil {
+			return nil
+		}
+		offsets := make(Offsets, len(all))
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				offsets[topics.Partition{Topic: handles[t.Topic], Index: p.Partition}] = p
+			}
+		}
+		return offsets
+	}
+}
