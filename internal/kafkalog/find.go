@@ -16,6 +16,7 @@ import (
 // Limits for searching a log.
 const (
 	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
+	likelyReads    = 32   // the same from Search.Likely on, before the rest is read
 	searchAttempts = 5    // at the log's end, since the batch may still be above the high watermark
 	searchPause    = 100 * time.Millisecond
 )
@@ -30,6 +31,7 @@ type Search struct {
 	BaseSequence int32     // the sequence of its first record
 	From         int64     // a lower bound for its offset; negative if none is known
 	Since        time.Time // if From is negative, a lower bound for its timestamp
+	Likely       time.Time // its probable timestamp, or zero; this only makes a long search quicker
 	Reach        resolver.Reach
 }
 
@@ -90,14 +92,10 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 	if s.Reach == resolver.Written {
 		awaitEnd = r.post(ctx, ListOffsetsRequest(r.Topic, AsReplica, Newest, r.Index))
 	}
-	span := Span{From: s.From, End: ToCommitted, Reads: searchReads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
+	from := s.From
 	for attempt := 0; attempt < searchAttempts; {
 		before := r.highWatermark
-		span.From, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
-			if s.matches(h) {
-				found = Found{h.BaseOffset, raw}
-			}
-		})
+		found, from, err = r.scanLikelyFirst(ctx, s, from)
 		if awaitEnd != nil {
 			var endErr error
 			end, endErr = r.offsetIn(awaitEnd())
@@ -132,6 +130,39 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 		return Found{}, ErrNotCommitted
 	}
 	return Found{}, nil
+}
+
+// scanLikelyFirst is scan for a log that may be long. Each MiB takes a round trip. So if one read is not enough, it first
+// tries the part from s.Likely on.
+func (r *Reader) scanLikelyFirst(ctx context.Context, s *Search, from int64) (found Found, next int64, err error) {
+	if s.Likely.UnixMilli() <= 0 {
+		return r.scan(ctx, s, from, searchReads)
+	}
+	found, next, err = r.scan(ctx, s, from, 1)
+	if !errors.Is(err, ErrTooMuch) {
+		return found, next, err
+	}
+	likely, err := r.Offset(ctx, AsConsumer, s.Likely.UnixMilli())
+	if err == nil && likely > next {
+		found, _, err = r.scan(ctx, s, likely, likelyReads)
+	}
+	_, isRefusal := errors.AsType[sarama.KError](err)
+	isBroken := err != nil && !isRefusal && !errors.Is(err, ErrTooMuch)
+	if found.Batch != nil || isBroken {
+		return found, next, err
+	}
+	return r.scan(ctx, s, next, searchReads)
+}
+
+// scan reads from an offset on until it finds the batch, or reaches the high watermark. Its other results are those of Read.
+func (r *Reader) scan(ctx context.Context, s *Search, from int64, reads int) (found Found, next int64, err error) {
+	span := Span{From: from, End: ToCommitted, Reads: reads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
+	next, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
+		if s.matches(h) {
+			found = Found{h.BaseOffset, raw}
+		}
+	})
+	return found, next, err
 }
 
 // IsMarked reports whether a stored batch has the mark that the emulator gives b. See

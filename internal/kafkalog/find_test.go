@@ -2,9 +2,11 @@ package kafkalog
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -88,5 +90,52 @@ func TestSearchAtAFollower(t *testing.T) {
 	_, err = log.Find(t.Context(), Search{ProducerID: 7, BaseSequence: 4, Reach: resolver.Committed})
 	if !errors.Is(err, sarama.ErrNotLeaderForPartition) {
 		t.Errorf("the error for another batch is %v", err)
+	}
+}
+
+// longLog has 100 batches, of which each Fetch returns one. A batch's offset is also its sequence number and its timestamp.
+type longLog struct {
+	reads int
+	code  int16 // for ListOffsets
+}
+
+func (l *longLog) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	switch req := req.(type) {
+	case *kmsg.ListOffsetsRequest:
+		parts := []kmsg.ListOffsetsResponseTopicPartition{{Offset: req.Topics[0].Partitions[0].Timestamp, ErrorCode: l.code}}
+		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "orders", Partitions: parts}}}, nil
+	case *kmsg.FetchRequest:
+		l.reads++
+		offset := req.Topics[0].Partitions[0].FetchOffset
+		batch := stamped(7, 0, int32(offset))
+		binary.BigEndian.PutUint64(batch, uint64(offset))
+		parts := []kmsg.FetchResponseTopicPartition{{HighWatermark: 100, RecordBatches: batch}}
+		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: parts}}}, nil
+	}
+	return req.ResponseKind(), nil
+}
+
+// A likely timestamp shortens a search. A wrong one hides nothing.
+func TestSearchBeginsAtTheLikelyTime(t *testing.T) {
+	t.Parallel()
+	const offset = 90
+	for name, c := range map[string]struct {
+		likely int64
+		code   int16
+		reads  int
+	}{
+		"none":            {reads: 91},
+		"right":           {likely: 90, reads: 2},
+		"a little early":  {likely: 88, reads: 4},
+		"much too early":  {likely: 10, reads: 91 + likelyReads},
+		"too late":        {likely: 95, reads: 91 + 5},
+		"Kafka won't say": {likely: 90, code: int16(sarama.ErrLeaderNotAvailable), reads: 91},
+	} {
+		log := &longLog{code: c.code}
+		r := Reader{Ask: log.ask, Topic: "orders"}
+		found, err := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: offset, Likely: time.UnixMilli(c.likely), Reach: resolver.Committed})
+		if found.Offset != offset || err != nil || log.reads != c.reads {
+			t.Errorf("%s: offset %d after %d reads; %v", name, found.Offset, log.reads, err)
+		}
 	}
 }

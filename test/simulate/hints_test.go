@@ -70,7 +70,7 @@ func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 				t.Fatalf("%v%s", p, w.report())
 			}
 			reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,")
-			if reads < 1 || reads > 2 { // a new process also reads whether the topic has log append times
+			if reads < 1 || reads > 3 { // a new process reads the oldest place, the likely one, and the log append time
 				t.Errorf("the log was read %d times", reads)
 			}
 		})

@@ -141,6 +141,7 @@ func (s *Step) fillJob(ctx context.Context, kb *keyed.Batch, onlyFences bool) (j
 
 	earlierAttempts := s.acks0.attemptsOn(kb.Index)
 	isCounted := s.store.IsShared() && earlierAttempts.mayHaveFilled(slot) // the store still counts the batch as a writer
+	job.Search.Likely = likelyTimestamp(kb)
 	job.SuccessIsProof = v.Sure
 	job.MustAddWriter = !isCounted
 	job.MayBeForgotten = s.store.IsExpired(kb) || s.mayBeForgotten(kb, v.Claim)
@@ -177,6 +178,14 @@ func (s *Step) fillJob(ctx context.Context, kb *keyed.Batch, onlyFences bool) (j
 		}
 	}
 	return job, nil
+}
+
+// likelyTimestamp returns the probable timestamp of the first attempt for a batch's verdict.
+func likelyTimestamp(kb *keyed.Batch) time.Time {
+	if claimed := kb.Verdict.Claim.At; kb.OldestTimestamp > claimed { // the retry has new timestamps
+		return time.UnixMilli(claimed).Add(-time.Second)
+	}
+	return time.UnixMilli(kb.OldestTimestamp)
 }
 
 // jobFor returns a resolver job for a slot in the batch's topic.

@@ -36,6 +36,7 @@ func (s *Step) search(r *retry, c *stamp.Copy) error {
 // find looks for the batch in the slot of copy c.
 func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalog.Search) (found kafkalog.Found, err error) {
 	log := s.ask.LogOf(r.index)
+	search.Likely = time.UnixMilli(c.Oldest())
 	if search.From >= 0 { // it is known only after a broker's response, so no write is in flight
 		search.Reach = resolver.Written
 		return log.Find(ctx, search)
@@ -45,17 +46,13 @@ func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalo
 	if found.Batch != nil {
 		return found, nil
 	}
-
-	likely := search
-	likely.From, likely.Reach = s.cfg.Receipts.Near(c), resolver.Written
-	if likely.From < 0 {
-		likely.From, err = s.ask.ViewLog(r.index).OffsetSince(ctx, time.UnixMilli(c.Oldest()))
+	near := search
+	near.From, near.Reach = s.cfg.Receipts.Near(c), resolver.Written
+	if near.From >= 0 {
+		found, err = log.Find(ctx, near)
+		if found.Batch != nil || err != nil {
+			return found, err
+		}
 	}
-	if err == nil {
-		found, err = log.Find(ctx, likely)
-	}
-	if found.Batch != nil || err != nil {
-		return found, err
-	}
-	return log.Find(ctx, search) // clocks may differ, or the log may have been truncated
+	return log.Find(ctx, search) // by time, since the log may have been truncated
 }
