@@ -16,7 +16,6 @@ import (
 // Limits for searching a log.
 const (
 	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
-	likelyReads    = 32   // the same from Search.Likely on, before the rest is read
 	searchAttempts = 5    // at the log's end, since the batch may still be above the high watermark
 	searchPause    = 100 * time.Millisecond
 )
@@ -130,39 +129,6 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 		return Found{}, ErrNotCommitted
 	}
 	return Found{}, nil
-}
-
-// scanLikelyFirst is scan for a log that may be long. Each MiB takes a round trip. So if one read is not enough, it first
-// tries the part from s.Likely on.
-func (r *Reader) scanLikelyFirst(ctx context.Context, s *Search, from int64) (found Found, next int64, err error) {
-	if s.Likely.UnixMilli() <= 0 {
-		return r.scan(ctx, s, from, searchReads)
-	}
-	found, next, err = r.scan(ctx, s, from, 1)
-	if !errors.Is(err, ErrTooMuch) {
-		return found, next, err
-	}
-	likely, err := r.Offset(ctx, AsConsumer, s.Likely.UnixMilli())
-	if err == nil && likely > next {
-		found, _, err = r.scan(ctx, s, likely, likelyReads)
-	}
-	_, isRefusal := errors.AsType[sarama.KError](err)
-	isBroken := err != nil && !isRefusal && !errors.Is(err, ErrTooMuch)
-	if found.Batch != nil || isBroken {
-		return found, next, err
-	}
-	return r.scan(ctx, s, next, searchReads)
-}
-
-// scan reads from an offset on until it finds the batch, or reaches the high watermark. Its other results are those of Read.
-func (r *Reader) scan(ctx context.Context, s *Search, from int64, reads int) (found Found, next int64, err error) {
-	span := Span{From: from, End: ToCommitted, Reads: reads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
-	next, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
-		if s.matches(h) {
-			found = Found{h.BaseOffset, raw}
-		}
-	})
-	return found, next, err
 }
 
 // IsMarked reports whether a stored batch has the mark that the emulator gives b. See

@@ -115,26 +115,26 @@ func (l *longLog) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error
 	return req.ResponseKind(), nil
 }
 
-// A likely timestamp shortens a search. A wrong one hides nothing.
-func TestSearchBeginsAtTheLikelyTime(t *testing.T) {
+// A search is short if the batch is where its timestamp says, or near the end. A wrong timestamp hides nothing.
+func TestSearchTriesLikelyPlacesFirst(t *testing.T) {
 	t.Parallel()
-	const offset = 90
 	for name, c := range map[string]struct {
-		likely int64
-		code   int16
-		reads  int
+		offset, likely int64
+		code           int16
+		reads          int
 	}{
-		"none":            {reads: 91},
-		"right":           {likely: 90, reads: 2},
-		"a little early":  {likely: 88, reads: 4},
-		"much too early":  {likely: 10, reads: 91 + likelyReads},
-		"too late":        {likely: 95, reads: 91 + 5},
-		"Kafka won't say": {likely: 90, code: int16(sarama.ErrLeaderNotAvailable), reads: 91},
+		"the right time":                      {offset: 50, likely: 50, reads: 2},
+		"a little early":                      {offset: 50, likely: 48, reads: 4},
+		"near the end":                        {offset: 98, reads: 3},
+		"near the end, with an old timestamp": {offset: 98, likely: 10, reads: 3 + likelyReads},
+		"much too early":                      {offset: 50, likely: 10, reads: 51 + 2*likelyReads},
+		"too late":                            {offset: 50, likely: 51, reads: 51 + 2*likelyReads},
+		"Kafka won't say":                     {offset: 50, likely: 50, code: int16(sarama.ErrLeaderNotAvailable), reads: 51 + likelyReads},
 	} {
 		log := &longLog{code: c.code}
 		r := Reader{Ask: log.ask, Topic: "orders"}
-		found, err := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: offset, Likely: time.UnixMilli(c.likely), Reach: resolver.Committed})
-		if found.Offset != offset || err != nil || log.reads != c.reads {
+		found, err := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: int32(c.offset), Likely: time.UnixMilli(c.likely), Reach: resolver.Committed})
+		if found.Offset != c.offset || err != nil || log.reads != c.reads {
 			t.Errorf("%s: offset %d after %d reads; %v", name, found.Offset, log.reads, err)
 		}
 	}
