@@ -3,6 +3,7 @@ package keys_test
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,4 +57,22 @@ func TestKeysSurviveKills(t *testing.T) {
 		Expect(t, "log ends", next.Dial(t).Ends(3), []int64{2, 4, 1})
 	}
 	Expect(t, "known keys", next.KeyStats().Stored, 7)
+}
+
+// A batch with ids and a later one without are in flight at a kill. Only the second is in the journal. The next process
+// must not store it ahead of the first.
+func TestBatchWithoutIDsKeepsItsPlaceAfterAKill(t *testing.T) {
+	t.Parallel()
+	first, c, handled := NewUnanswered(t, []bool{false, false}, ByHeader)
+	withID, without := Mixed("a"), Mixed("B")
+	withID.Large, without.Large = true, true
+	c.Send(ProduceRequest(9, 1, withID))
+	Eventually(t, "the first is on its way", func() bool { return first.Stats().Stamped.Load() == 1 })
+	c.Send(ProduceRequest(9, 1, without))
+	Eventually(t, "both are on their way", handled)
+
+	c = NewJournaled(t, first.Broker, first.Snapshot(t), ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute }).Dial(t)
+	for offset, retry := range []Batch{withID, without} {
+		Expect(t, "the retry's offset", c.Produce(ProduceRequest(9, 1, retry))[0].Offset, int64(offset))
+	}
 }

@@ -58,6 +58,8 @@ type Step struct {
 
 	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
 
+	topicsWithIDs map[uint32]bool // by their handles; see noteIDs
+
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
 	// Used by the goroutine that reads the responses.
@@ -337,6 +339,6 @@ func (s *Step) noteSending(p *step.Request) {
 			topic = s.client.Topics.Describe(part.Topic, part.TopicID)
 			topicIndex = part.TopicIndex
 		}
-		s.cfg.Receipts.Sending(&st.Batch, topic, now, mayResend, s.view.RecordsOf(i), p.Chunk)
+		s.cfg.Receipts.Sending(&st.Batch, topic, now, mayResend && !s.topicsWithIDs[st.Place.Topic], s.view.RecordsOf(i), p.Chunk)
 	}
 }
