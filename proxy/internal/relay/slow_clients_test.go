@@ -119,17 +119,25 @@ func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 // gated is a listener whose connections write only while the gate is open.
 type gated struct {
 	net.Listener
-	gate *sync.RWMutex
+	gate    *sync.RWMutex
+	reading *atomic.Int32 // how many connections are in Read
 }
 
 type gatedConn struct {
 	net.Conn
-	gate *sync.RWMutex
+	gate    *sync.RWMutex
+	reading *atomic.Int32
 }
 
 func (l gated) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return gatedConn{c, l.gate}, err
+	return gatedConn{c, l.gate, l.reading}, err
+}
+
+func (c gatedConn) Read(b []byte) (int, error) {
+	c.reading.Add(1)
+	defer c.reading.Add(-1)
+	return c.Conn.Read(b)
 }
 
 func (c gatedConn) Write(b []byte) (int, error) {
@@ -154,10 +162,11 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	response := sync.OnceFunc(func() { close(release) })
 	defer response()
 	var gate sync.RWMutex
+	var reading atomic.Int32
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) {
 		c.Network = func(addr string) (net.Listener, error) {
 			l, err := net.Listen("tcp", addr)
-			return gated{l, &gate}, err
+			return gated{l, &gate, &reading}, err
 		}
 	})
 	r.BrokerAddr = r.Addr().String() // only the bootstrap address leads through the tap
@@ -173,6 +182,8 @@ func TestAnswerKeepsItsMemoryWhileItIsWritten(t *testing.T) {
 	ids := []int32{c.Send(batch(1)), c.Send(batch(0))}
 	Eventually(t, "the retry has its answer", func() bool { return r.Stats().Duplicates.Load() == 1 })
 	Eventually(t, "both are in the queue", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 2 })
+	// Otherwise the goroutine that reads the requests could be the one that writes, and it would read no more.
+	Eventually(t, "Oncegate waits for the next request", func() bool { return reading.Load() > 0 })
 	gate.Lock()
 	open := sync.OnceFunc(gate.Unlock)
 	defer open()
