@@ -85,7 +85,6 @@ var keyRegressions = []regression{
 		},
 	},
 	{"a joined batch's slot holds its records in another order", inMemory.plan(4721)},
-	{"a second attempt with acks=0 knows the records without an id that the first has stored", inMemory.plan(6595)},
 	{"a separate write for acks=0 is stored, and gets NOT_LEADER_OR_FOLLOWER", inMemory.plan(7893)},
 	{"another client fills a slot first, in another order", inStore.plan(6492)},
 }

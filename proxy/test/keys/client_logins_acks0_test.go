@@ -72,3 +72,22 @@ func TestNoClaimsAfterTheRightIsGone(t *testing.T) {
 	}
 	Expect(t, "batches in slots", withRecords.Load(), 1)
 }
+
+// A batch with acks=0 needs two writes, and the second fails once. The next attempt must know that the first has stored
+// the record without an id.
+func TestSecondAttemptKnowsStoredRecordsWithoutAnID(t *testing.T) {
+	t.Parallel()
+	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
+		r := start(t)
+		r.failOnce("both", Mixed("a"))
+		c := r.login("both")
+		var writes atomic.Int32
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return Refusal(req, wire.RequestTimedOut), nil, writes.Add(1) == 2
+		})
+		c.Send(ProduceRequest(9, 0, Mixed("Xa")))
+		c.CaughtUp()
+		Expect(t, "the second write has failed", writes.Load() >= 2, true)
+		r.holds("Xa", "", 0)
+	})
+}
