@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -207,7 +208,13 @@ func TestRealKafkaAnswers(t *testing.T) {
 		addr, err := c.leaderAddr(topic, 0)
 		return err == nil && addr != before
 	})
-	if offset, batch, err := c.FindBatch(t.Context(), topic, 0, id, epoch, 2, -1, time.Now()); err != nil || offset != 2 || recordsOf(batch) != 1 {
+	var offset int64
+	var batch []byte
+	eventually(t, "it has taken over", func() bool { // a broker names itself in the metadata a moment earlier
+		offset, batch, err = c.FindBatch(t.Context(), topic, 0, id, epoch, 2, -1, time.Now())
+		return !errors.Is(err, sarama.ErrNotLeaderForPartition)
+	})
+	if err != nil || offset != 2 || recordsOf(batch) != 1 {
 		t.Errorf("from the new leader: %d records at %d, %v", recordsOf(batch), offset, err)
 	}
 	var e *DialError
