@@ -113,6 +113,7 @@ var allowed = map[string]string{
 	"proxy/internal/topics":               "receipts",
 	"proxy/internal/windows":              "dedup",
 	"proxy/internal/writers":              "dedup topics",
+	"proxy/internal/writer/core":          "",
 	"upstream":                            "backoff certs dial kafkalog pool resolver sasl emulator",
 	"upstream/internal/dial":              "certs sasl",
 	"upstream/internal/sasl":              "oauth secrets",
@@ -125,7 +126,7 @@ var forTests = []string{"proxy/internal/produce/steptest", "proxy/internal/proxy
 
 const everywhere = "input kafkaerr produceerr recent sequence wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/acks0", "internal/sequence", "internal/joinplan", "internal/produceerr", "internal/sequencer", "internal/recent", "internal/replay", "internal/resolver"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/acks0", "internal/sequence", "internal/joinplan", "internal/produceerr", "internal/sequencer", "internal/recent", "internal/replay", "internal/resolver", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

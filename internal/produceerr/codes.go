@@ -102,3 +102,26 @@ func retryOf(code int16) Retry {
 	}
 	return Never
 }
+
+// PassesByItself reports whether an error ends once the partition has a working leader again. The writer waits such
+// errors out. All others are for the client to handle.
+func PassesByItself(code int16) bool {
+	switch code {
+	case 3, // UNKNOWN_TOPIC_OR_PARTITION, unless metadata confirms it
+		5,   // LEADER_NOT_AVAILABLE
+		6,   // NOT_LEADER_OR_FOLLOWER
+		7,   // REQUEST_TIMED_OUT
+		8,   // BROKER_NOT_AVAILABLE
+		9,   // REPLICA_NOT_AVAILABLE
+		13,  // NETWORK_EXCEPTION
+		56,  // KAFKA_STORAGE_ERROR
+		74,  // FENCED_LEADER_EPOCH
+		75,  // UNKNOWN_LEADER_EPOCH
+		100: // UNKNOWN_TOPIC_ID, unless metadata confirms it
+		return true
+	}
+	return false
+}
+
+// IsTooLarge reports whether an error is MESSAGE_TOO_LARGE or RECORD_LIST_TOO_LARGE.
+func IsTooLarge(code int16) bool { return code == 10 || code == 18 }

@@ -1,0 +1,231 @@
+// Package core makes the decisions of one client's writer for one partition. The writer is an idempotent producer:
+// it has one producer id, consecutive sequence numbers, and at most five batches in flight.
+//
+//	part ─► waiting ─► stamped, in a batch ─► stored, not stored, or in doubt
+//	           ▲              │  ▲
+//	           └─ new epoch ──┘  └─ rewind: the same stamps again
+//
+// A part is a batch of the client. Parts that wait are joined into one batch. These rules keep each part once
+// and in order:
+//
+//   - A stamp never gets other records. Kafka acknowledges an equal range without comparing them.
+//   - A first batch goes alone, since a broker without state accepts any sequence number.
+//   - Only its own success, or the log, proves that a batch is stored.
+//   - After an error, nothing is sent until all batches in flight have their responses. Then the oldest one decides.
+//   - If a batch is written under a new epoch, so are all after it.
+//   - If the client gets a retriable error, all its parts get it.
+//
+// send.go decides what is sent, and settle.go what a response means.
+//
+// The package is a pure core: no sockets, goroutines, locks or clock. Times are nanoseconds on the caller's clock.
+// The rules are the dialogues in testdata.
+package core
+
+// MaxInFlight is how many of a producer's last batches a broker remembers.
+const MaxInFlight = 5
+
+// Stamp is the producer id, the epoch and the first sequence number of a batch or a part.
+type Stamp struct {
+	ProducerID int64
+	Epoch      int16
+	First      int32
+}
+
+func (s Stamp) sameEpoch(other Stamp) bool {
+	return s.ProducerID == other.ProducerID && s.Epoch == other.Epoch
+}
+
+// Origin says where a part's stamp comes from.
+type Origin uint8
+
+const (
+	// Fresh is a part that the writer stamps.
+	Fresh Origin = iota
+	// Inherited is a part that an earlier writer has sent. It keeps its stamp, and may be stored already.
+	Inherited
+	// Refill is a part for a slot that other records may fill. It keeps its stamp. The log is not searched for it,
+	// since only its owner can tell what the slot holds.
+	Refill
+)
+
+// Part is a batch of the client. T is the caller's handle for it.
+type Part[T any] struct {
+	Of         T
+	Origin     Origin
+	Records    int32
+	Bytes      int
+	Compressed bool
+	// Remembered is the time until which a broker surely keeps the producer's state, if this is its last batch.
+	Remembered int64
+	// MaxParts limits the parts of a batch that contains this one. Zero means no limit.
+	MaxParts int
+
+	// The caller sets these two unless the part is Fresh. Otherwise Send does.
+	Stamp  Stamp
+	Before int32 // how many records of its batch come before it
+}
+
+// Sequence is what a writer without parts hands on to the next one.
+type Sequence struct {
+	next   Stamp
+	usable bool // next follows the last batch that was sent; otherwise a new epoch is needed
+
+	// Until trustedUntil, the leader is known to have state for the producer id and the epoch of trusted.
+	trusted      Stamp
+	trustedUntil int64
+
+	roundTrip int64 // 0 before the first success
+	maxBytes  int   // learnt from a batch that was too large; 0 if there was none
+}
+
+// progress is how far the current attempt for a batch has come.
+type progress uint8
+
+const (
+	unsent progress = iota
+	inFlight
+	stored
+	failed
+)
+
+// batch is one or more parts under one stamp.
+type batch[R any] struct {
+	Batch
+	remembered int64
+
+	progress progress
+	ticket   Ticket
+	sentAt   int64
+	response Response[R] // if it is stored or has failed
+
+	resent   bool
+	inDoubt  bool // an attempt may have stored it, or may still do so
+	searched Searched
+}
+
+// Batch describes a batch that has a stamp.
+type Batch struct {
+	Stamp   Stamp
+	Origin  Origin
+	Parts   int
+	Records int32
+}
+
+// Need is what a writer waits for, apart from responses.
+type Need uint8
+
+const (
+	Nothing Need = iota
+	// Epoch means that the caller must call Begin with an epoch that the partition has never seen, and that is
+	// higher than the earlier ones.
+	Epoch
+	// ProducerID means that the caller must call Begin with another producer id.
+	ProducerID
+	// Search means that the caller must look for the Unsettled batches in the log. It calls Found for each that is
+	// there. If the first is not among them, it calls NotFound.
+	Search
+)
+
+// Writer is the state of one partition. R holds the fields of a response that no decision depends on. The zero
+// value needs an epoch.
+type Writer[T, R any] struct {
+	// Retries says whether the writer sends a batch again after a leader change or a broken connection.
+	// Otherwise all parts fail.
+	Retries bool
+	// Serial limits the batches in flight to one.
+	Serial bool
+
+	Sequence
+	parts   queue[Part[T]] // oldest first; those of batches come before those that wait
+	stamped int            // how many parts belong to batches
+	batches []batch[R]     // oldest first; at most MaxInFlight, and the first is never stored
+
+	searching  bool
+	failing    bool // the client has got a retriable error, and no success since
+	refusedIDs int  // producer ids that the brokers have refused since the last success
+	needsID    bool
+	tickets    Ticket
+	lastSentAt int64
+
+	answers []Answer[T, R]
+}
+
+// Add appends a part.
+func (w *Writer[T, R]) Add(p Part[T]) { w.parts.push(p) }
+
+// Parts returns the parts that have no answer yet, oldest first. The slice is valid until the next change.
+func (w *Writer[T, R]) Parts() []Part[T] { return w.parts.all() }
+
+// Waiting returns the parts that are in no batch. The slice is valid until the next change.
+func (w *Writer[T, R]) Waiting() []Part[T] { return w.parts.all()[w.stamped:] }
+
+// InFlight returns how many batches wait for their responses.
+func (w *Writer[T, R]) InFlight() (n int) {
+	for i := range w.batches {
+		if w.batches[i].progress == inFlight {
+			n++
+		}
+	}
+	return n
+}
+
+// IsFailing reports whether the client has got a retriable error, and no success since. Errors then pass at once.
+func (w *Writer[T, R]) IsFailing() bool { return w.failing }
+
+// RoundTrip returns how long the leader usually takes for a batch, or 0.
+func (w *Writer[T, R]) RoundTrip() int64 { return w.roundTrip }
+
+// Need returns what the caller has to do before the writer can go on.
+func (w *Writer[T, R]) Need() Need {
+	waiting := w.Waiting()
+	switch {
+	case w.searching:
+		return Search
+	case w.usable || len(w.batches) > 0 || len(waiting) == 0 || waiting[0].Origin != Fresh:
+		return Nothing
+	case w.needsID:
+		return ProducerID
+	}
+	return Epoch
+}
+
+// Begin gives the writer a new epoch, or a new producer id.
+func (w *Writer[T, R]) Begin(producerID int64, epoch int16) {
+	w.next, w.usable, w.needsID = Stamp{ProducerID: producerID, Epoch: epoch}, true, false
+}
+
+// EndEpoch makes the next batch wait for those in flight, and take a new epoch.
+func (w *Writer[T, R]) EndEpoch() { w.usable = false }
+
+// queue is a first-in first-out queue whose elements lie next to each other. It reuses its memory.
+type queue[E any] struct {
+	items []E
+	head  int
+}
+
+// keptItems is the most elements for which an empty queue keeps its memory.
+const keptItems = 64
+
+func (q *queue[E]) all() []E { return q.items[q.head:] }
+
+func (q *queue[E]) push(e E) {
+	if len(q.items) == cap(q.items) && q.head > len(q.items)/2 {
+		n := copy(q.items, q.all())
+		clear(q.items[n:])
+		q.items, q.head = q.items[:n], 0
+	}
+	q.items = append(q.items, e)
+}
+
+// drop removes the n oldest elements.
+func (q *queue[E]) drop(n int) {
+	clear(q.all()[:n])
+	q.head += n
+	switch {
+	case q.head < len(q.items):
+	case cap(q.items) > keptItems:
+		*q = queue[E]{}
+	default:
+		q.items, q.head = q.items[:0], 0
+	}
+}

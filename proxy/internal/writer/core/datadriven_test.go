@@ -1,0 +1,115 @@
+package core
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+)
+
+// The dialogues in testdata are the rules. "new" begins with a writer that has no state. "part" adds parts with one
+// record each, and "respond" gives the response to an attempt. After each command, the writer sends what it may.
+func TestRules(t *testing.T) {
+	t.Parallel()
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		datadriven.RunTest(t, path, new(dialogue).run)
+	})
+}
+
+type dialogue struct {
+	w     Writer[string, struct{}]
+	now   int64
+	id    int64
+	epoch int16
+	out   []string
+}
+
+var (
+	codes = map[string]int16{
+		"NONE": 0, "NOT_LEADER_OR_FOLLOWER": 6, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
+		"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "UNKNOWN_PRODUCER_ID": 59, "INVALID_RECORD": 87,
+	}
+	outcomes = map[Outcome]string{Stored: "stored", NotStored: "not stored", InDoubt: "in doubt", Unstamped: "waits again"}
+)
+
+func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
+	number := func(key string, otherwise int) int {
+		td.MaybeScanArgs(t, key, &otherwise)
+		return otherwise
+	}
+	d.out = nil
+	switch td.Cmd {
+	case "new":
+		*d = dialogue{id: 7, epoch: -1}
+		d.w.Retries = !td.HasArg("no-retries")
+	case "part", "inherit":
+		for i, name := range strings.Fields(td.Input) {
+			p := Part[string]{Of: name, Records: 1, Bytes: number("bytes", 100), Remembered: alwaysRemembers}
+			if td.HasArg("old") {
+				p.Remembered = 0
+			}
+			if td.Cmd == "inherit" {
+				p.Origin, p.Stamp, p.Before = Inherited, Stamp{3, 0, int32(number("seq", 0) + i)}, int32(i)
+			}
+			d.w.Add(p)
+		}
+	case "wait":
+		d.now += int64(number("ms", 0)) * millisecond
+	case "respond":
+		code := "NONE"
+		td.MaybeScanArgs(t, "code", &code)
+		r := response{Code: codes[code], Offset: int64(number("offset", -1)), Lost: td.HasArg("lost")}
+		if i := number("blames", -1); i >= 0 {
+			r.Invalid = []int32{int32(i)}
+		}
+		if d.w.Respond(Ticket(number("to", 0)), r, d.now) {
+			d.out = append(d.out, "find the leader")
+		}
+	case "found":
+		d.w.Found(d.w.Unsettled()[0].Stamp, response{Offset: int64(number("offset", -1))})
+	case "absent":
+		d.w.NotFound(d.w.Unsettled()[0].Stamp, Absent)
+	default:
+		t.Fatalf("unknown command %s", td.Cmd)
+	}
+	d.goOn()
+	return strings.Join(d.out, "\n")
+}
+
+func (d *dialogue) goOn() {
+	for _, a := range d.w.Answers() {
+		line := a.Of + " " + outcomes[a.Outcome]
+		if a.Outcome == Stored {
+			line += fmt.Sprint(" at ", a.Response.Offset+int64(a.Before))
+		} else if a.Response.Code != 0 {
+			line += fmt.Sprint(", error ", a.Response.Code)
+		}
+		d.out = append(d.out, line)
+	}
+	switch d.w.Need() {
+	case Search:
+		d.out = append(d.out, "search the log")
+	case ProducerID:
+		d.id++
+		fallthrough
+	case Epoch:
+		d.epoch++
+		d.w.Begin(d.id, d.epoch)
+	}
+	for {
+		plan := d.w.Plan(d.now)
+		if plan.NotBefore > 0 {
+			d.out = append(d.out, fmt.Sprintf("wait %d ms", (plan.NotBefore-d.now)/millisecond))
+		}
+		if plan.Parts == nil {
+			return
+		}
+		line := fmt.Sprintf("#%d send", d.w.Send(plan, d.now))
+		for _, p := range plan.Parts {
+			line += " " + p.Of
+		}
+		s := plan.Parts[0].Stamp
+		d.out = append(d.out, fmt.Sprintf("%s as %d/%d/%d", line, s.ProducerID, s.Epoch, s.First))
+	}
+}

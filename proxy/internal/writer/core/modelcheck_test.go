@@ -1,0 +1,72 @@
+package core
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/tier"
+)
+
+var full = flag.Bool("full", false, "check larger worlds, which takes minutes")
+
+func (s small) check() model.Result {
+	return model.Check[*world]{
+		Start: s.start, Clone: (*world).clone, Actions: (*world).actions, Key: (*world).key, Fault: (*world).fault, Done: (*world).isDone,
+		Most: 5_000_000,
+	}.Run()
+}
+
+var (
+	faulty     = small{parts: 4, faults: 3}
+	restarting = small{parts: 4, faults: 2, restarts: 1}
+	forgetful  = small{parts: 4, faults: 1, losses: 2}
+	refusing   = small{parts: 4, faults: 2, invalid: 2}
+	blaming    = small{parts: 4, faults: 2, invalid: 3, blames: true}
+	killed     = small{parts: 4, faults: 1, kills: 1, restarts: 1}
+	writeOnly  = small{parts: 4, faults: 1, restarts: 1, unreadable: true}
+	forgets    = small{parts: 4, faults: 1, losses: 1, invalid: 2}
+	wide       = small{parts: 7, restarts: 1}
+)
+
+// Each success has its record at its offset. No part is stored twice, unless the broker forgets the producer or the
+// log can't be read. The last copies are in the client's order. And each part gets an answer.
+func TestModelCheck(t *testing.T) {
+	tier.Exhaustive(t)
+	t.Parallel()
+	worlds := map[string]small{
+		"faults": faulty, "restarts": restarting, "lost states": forgetful, "an invalid part": refusing, "a blamed part": blaming,
+		"a kill": killed, "a full window": wide, "no READ": writeOnly, "an invalid part and a lost state": forgets,
+	}
+	for name, s := range worlds {
+		if *full {
+			s.parts++
+		}
+		r := s.check()
+		if t.Logf("%s: %v", name, r); !r.All {
+			t.Fail()
+		}
+	}
+}
+
+func TestModelCheckFindsPlantedBugs(t *testing.T) {
+	tier.Exhaustive(t)
+	t.Parallel()
+	with := func(s small, b bug) small { s.bug = b; return s }
+	bugs := map[string]small{
+		"a first batch does not go alone":                  with(faulty, firstNotAlone),
+		"batches are renumbered after a refusal":           with(faulty, renumbered),
+		"a success is taken as proof for earlier batches":  with(forgetful, laterSuccessIsProof),
+		"a recovered producer id goes on counting":         with(killed, recoveredGoesOn),
+		"OUT_OF_ORDER_SEQUENCE_NUMBER is taken for stored": with(forgetful, gapIsProof),
+		"the error for a second copy counts for the first": with(restarting, doubtIgnored),
+		"a stored batch stays before an older one":         with(forgetful, storedStays),
+	}
+	for name, s := range bugs {
+		if r := s.check(); r.Fault == "" {
+			t.Errorf("%s: not found in %v", name, r)
+		} else {
+			t.Logf("%s: found %v", name, r)
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package core
+
+import "github.com/oncegate/oncegate/internal/sequence"
+
+const millisecond = 1_000_000
+
+// Limits of a joined batch, in bytes.
+const (
+	maxBytesNear = 256 << 10
+	maxBytesFar  = 960 << 10 // Kafka's default limit is 1 MiB
+	// Compressing again must take less time than it saves. So a batch with a compressed part may have
+	// minCompressed bytes, or as many as the slowest codec makes in a round trip.
+	minCompressed            = 4 << 10
+	compressedPerMillisecond = 4 << 10
+)
+
+const (
+	// FarRoundTrip is the round trip from which larger batches are worth their memory.
+	FarRoundTrip = 10 * millisecond
+	// A batch is overdue after overdueTrips round trips, but not before minOverdue.
+	overdueTrips = 4
+	minOverdue   = 250 * millisecond
+	// unpaced is how many batches may be in flight before the others are spread over the round trip.
+	unpaced = 2
+)
+
+// Ticket names one attempt to write a batch.
+type Ticket uint64
+
+// Plan says what may be sent now.
+type Plan[T any] struct {
+	// Parts are those of the next batch. The slice is nil if nothing may be sent, and valid until the next change.
+	Parts []Part[T]
+	// Again is set if the batch has been sent before. It must have the same bytes as then.
+	Again bool
+	// NotBefore is set if Parts is nil, and only time has to pass.
+	NotBefore int64
+
+	batch int // its index
+}
+
+// Plan returns what may be sent now. It changes nothing. The caller must have a connection to the leader.
+func (w *Writer[T, R]) Plan(now int64) Plan[T] {
+	next, at, flying := len(w.batches), w.stamped, 0
+	for i, first := 0, 0; i < len(w.batches); i++ {
+		switch b := &w.batches[i]; {
+		case b.progress == failed:
+			return Plan[T]{}
+		case b.progress == inFlight:
+			flying++
+		case b.progress == unsent && i < next:
+			next, at = i, first
+		}
+		first += w.batches[i].Parts
+	}
+	parts := w.parts.all()[at:]
+	if next < len(w.batches) {
+		if flying > 0 && !w.mayFollow(w.batches[next].Stamp, now) {
+			return Plan[T]{}
+		}
+		return Plan[T]{Parts: parts[:w.batches[next].Parts], Again: true, batch: next}
+	}
+	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Fresh && !w.usable {
+		return Plan[T]{}
+	}
+	if len(w.batches) > 0 && (parts[0].Origin != w.batches[0].Origin || !w.mayFollow(w.stampOf(&parts[0]), now)) {
+		return Plan[T]{}
+	}
+	if parts[0].Origin != Fresh {
+		return Plan[T]{Parts: parts[:joinedBefore(parts)], batch: next}
+	}
+	// A broker serves one request of a connection at a time. If the batches left together, all later parts
+	// would wait for a whole round trip.
+	gap := w.roundTrip / MaxInFlight
+	isPaced := flying >= unpaced && gap >= millisecond && now < w.lastSentAt+gap
+	n, isFull := w.joinable(parts)
+	if isPaced && !isFull {
+		return Plan[T]{NotBefore: w.lastSentAt + gap}
+	}
+	return Plan[T]{Parts: parts[:n], batch: next}
+}
+
+func (w *Writer[T, R]) stampOf(p *Part[T]) Stamp {
+	if p.Origin == Fresh {
+		return w.next
+	}
+	return p.Stamp
+}
+
+// mayFollow reports whether a batch may be sent while others are in flight. The leader must surely have the
+// producer's state. Otherwise it could store this batch after refusing an earlier one.
+func (w *Writer[T, R]) mayFollow(s Stamp, now int64) bool {
+	if w.Serial || !s.sameEpoch(w.trusted) || now >= w.trustedUntil || w.IsOverdue(now) {
+		return false
+	}
+	for i := range w.batches {
+		if b := &w.batches[i]; now >= b.remembered || !s.sameEpoch(b.Stamp) {
+			return false
+		}
+	}
+	return true
+}
+
+// Silence returns how long the oldest batch in flight has waited for its response, or 0.
+func (w *Writer[T, R]) Silence(now int64) int64 {
+	for i := range w.batches {
+		if b := &w.batches[i]; b.progress == inFlight {
+			return now - b.sentAt
+		}
+	}
+	return 0
+}
+
+// IsOverdue reports whether the leader takes much longer than usual. Nothing more is sent then, since it may end in doubt.
+func (w *Writer[T, R]) IsOverdue(now int64) bool {
+	return w.Silence(now) > max(minOverdue, overdueTrips*w.roundTrip)
+}
+
+// joinable returns how many fresh parts go into the next batch. isFull is set if waiting would hardly make it larger.
+func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
+	limit, maxParts, bytes := maxBytesNear, len(parts), 0
+	if w.roundTrip >= FarRoundTrip {
+		limit = maxBytesFar
+	}
+	if w.maxBytes > 0 {
+		limit = min(limit, w.maxBytes)
+	}
+	for ; n < maxParts; n++ {
+		p := &parts[n]
+		if p.Compressed {
+			limit = min(limit, max(minCompressed, int(w.roundTrip/millisecond)*compressedPerMillisecond))
+		}
+		if p.MaxParts > 0 {
+			maxParts = min(maxParts, p.MaxParts)
+		}
+		bytes += p.Bytes
+		if n > 0 && (p.Origin != Fresh || n >= maxParts || bytes > limit) {
+			break
+		}
+	}
+	return n, n < len(parts) || bytes > limit/2
+}
+
+// joinedBefore returns how many of some stamped parts were in one batch with the first.
+func joinedBefore[T any](parts []Part[T]) (n int) {
+	for n = 1; n < len(parts) && n != parts[0].MaxParts; n++ {
+		p, last := &parts[n], &parts[n-1]
+		isNext := p.Stamp.sameEpoch(last.Stamp) && p.Stamp.First == sequence.Add(last.Stamp.First, last.Records)
+		if p.Origin != Inherited || last.Origin != Inherited || p.Before == 0 || !isNext {
+			break
+		}
+	}
+	return n
+}
+
+// Halve makes the parts of a plan go in smaller batches. The caller uses it if it can't join them.
+func (w *Writer[T, R]) Halve(plan Plan[T]) { halve(plan.Parts) }
+
+func halve[T any](parts []Part[T]) {
+	for i := range parts {
+		parts[i].MaxParts = (len(parts) + 1) / 2
+	}
+}
+
+// Send records that the batch of a plan is sent. It gives fresh parts their stamps. The first part's stamp is the
+// batch's. The caller must pass the ticket to Respond.
+func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
+	if plan.Again {
+		w.batches[plan.batch].resent = true
+	} else {
+		w.batches = append(w.batches, w.newBatch(plan.Parts))
+		w.stamped += len(plan.Parts)
+	}
+	w.tickets++
+	b := &w.batches[plan.batch]
+	b.progress, b.ticket, b.sentAt = inFlight, w.tickets, now
+	w.lastSentAt = now
+	return b.ticket
+}
+
+func (w *Writer[T, R]) newBatch(parts []Part[T]) (b batch[R]) {
+	b.Stamp, b.Origin, b.Parts = w.stampOf(&parts[0]), parts[0].Origin, len(parts)
+	b.inDoubt = b.Origin == Inherited
+	b.resent = b.inDoubt
+	for i := range parts {
+		p := &parts[i]
+		if p.Origin == Fresh {
+			p.Stamp, p.Before = w.next, b.Records
+			w.next.First = sequence.Add(w.next.First, p.Records)
+		}
+		b.Records += p.Records
+		b.remembered = max(b.remembered, p.Remembered)
+	}
+	return b
+}

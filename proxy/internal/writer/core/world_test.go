@@ -1,0 +1,441 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/oncegate/oncegate/test/model"
+)
+
+// small describes a world in which few things can happen. Each part has one record, which is its number.
+type small struct {
+	parts      int
+	invalid    int  // the number of a part that the broker refuses, counted from 1; 0 for none
+	blames     bool // the broker names invalid records
+	faults     int  // errors and broken connections
+	restarts   int  // after which the broker remembers only a producer's last batch
+	losses     int  // of all producers' states
+	kills      int  // of Oncegate
+	unreadable bool // the user lacks READ
+	bug        bug
+}
+
+type bug int
+
+const (
+	noBug bug = iota
+	firstNotAlone
+	renumbered
+	laterSuccessIsProof
+	recoveredGoesOn
+	gapIsProof
+	doubtIgnored
+	storedStays
+)
+
+const (
+	codeNotLeader   = 6
+	codeTooFew      = 19
+	codeOutOfOrder  = 45
+	codeOldEpoch    = 47
+	codeInvalid     = 87
+	alwaysRemembers = 1 << 62
+)
+
+type writer = Writer[int, struct{}]
+type response = Response[struct{}]
+
+// write is a batch on its way to the broker, or in the log.
+type write struct {
+	stamp  Stamp
+	parts  string // their numbers, one byte each
+	ticket Ticket
+	offset int64
+}
+
+func (x write) end() int32 { return x.stamp.First + int32(len(x.parts)) }
+
+type reply struct {
+	ticket Ticket
+	response
+}
+
+// note is what the journal has of a part.
+type note struct {
+	stamp  Stamp
+	before int32
+	exists bool
+}
+
+type world struct {
+	small // what is left of each budget
+	w     writer
+
+	added    int
+	notes    []note
+	outcomes []Outcome
+	nextID   int64
+	epoch    int16
+
+	requests []write // on the connection
+	strays   []write // on connections that have ended
+	replies  []reply
+	log      []write
+	states   map[int64][]write // the broker's last batches of each producer
+
+	mayDouble bool // a fault has struck that no producer can hide
+	found     string
+}
+
+func (s small) start() *world {
+	w := &world{small: s, nextID: 1, epoch: -1, states: map[int64][]write{}, notes: make([]note, s.parts), outcomes: make([]Outcome, s.parts)}
+	w.w.Retries = true
+	return w
+}
+
+func (w *world) clone() *world {
+	c := *w
+	c.w.parts = queue[Part[int]]{items: slices.Clone(w.w.parts.all())}
+	c.w.batches, c.w.answers = slices.Clone(w.w.batches), nil
+	c.notes, c.outcomes = slices.Clone(w.notes), slices.Clone(w.outcomes)
+	c.requests, c.strays = slices.Clone(w.requests), slices.Clone(w.strays)
+	c.replies, c.log = slices.Clone(w.replies), slices.Clone(w.log)
+	c.states = map[int64][]write{}
+	for id, last := range w.states {
+		c.states[id] = slices.Clone(last)
+	}
+	return &c
+}
+
+// key leaves out the tickets, since they only pair responses with batches.
+func (w *world) key() string {
+	var k []byte
+	put := func(numbers ...int) {
+		for _, n := range numbers {
+			k = append(k, byte(n))
+		}
+		k = append(k, '|')
+	}
+	flags := func(all ...bool) {
+		for _, is := range all {
+			k = strconv.AppendBool(k, is)
+		}
+	}
+	stamp := func(s Stamp) { put(int(s.ProducerID), int(s.Epoch), int(s.First)) }
+	batchOf := func(t Ticket) int {
+		return slices.IndexFunc(w.w.batches, func(b batch[struct{}]) bool { return b.ticket == t })
+	}
+	writes := func(all []write) {
+		for _, x := range all {
+			stamp(x.stamp)
+			k = append(k, x.parts...)
+		}
+		put()
+	}
+	c := &w.w
+	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
+	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0)
+	stamp(c.next)
+	stamp(c.trusted)
+	for _, o := range w.outcomes {
+		put(int(o))
+	}
+	for _, p := range c.Parts() {
+		put(p.Of, int(p.Origin), p.MaxParts)
+	}
+	for _, b := range c.batches {
+		stamp(b.Stamp)
+		put(b.Parts, int(b.progress), int(b.response.Code), int(b.response.Offset), int(b.searched))
+		flags(b.inDoubt)
+	}
+	for _, x := range w.requests {
+		put(batchOf(x.ticket))
+	}
+	for _, r := range w.replies {
+		put(batchOf(r.ticket), int(r.Code), int(r.Offset))
+	}
+	writes(w.requests)
+	writes(w.strays)
+	writes(w.log)
+	for id := range w.nextID + 1 {
+		writes(w.states[id])
+	}
+	return string(k)
+}
+
+func (w *world) actions() (all []model.Action) {
+	add := func(possible, harmful bool, name string, do func()) {
+		if possible {
+			all = append(all, model.Action{Name: name, Harmful: harmful, Do: func() { do(); w.collect() }})
+		}
+	}
+	need := w.w.Need()
+	add(w.added < w.parts, false, "the client sends a part", w.add)
+	add(need == Epoch || need == ProducerID, false, "the writer gets an epoch", w.begin)
+	add(need == Search, false, "the log is searched", w.search)
+	add(w.plan().Parts != nil, false, "the writer sends", w.send)
+	add(len(w.requests) > 0, false, "the broker handles a request", func() { w.handle(0, true) })
+	add(len(w.replies) > 0, false, "a response arrives", w.respond)
+
+	mayFail := w.faults > 0 && len(w.requests) > 0
+	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER before the append", func() { w.faults--; w.handle(codeNotLeader, false) })
+	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER after the append", func() { w.faults--; w.handle(codeNotLeader, true) })
+	add(mayFail, true, "NOT_ENOUGH_REPLICAS", func() { w.faults--; w.handle(codeTooFew, false) })
+	add(w.faults > 0 && len(w.requests)+len(w.replies) > 0, true, "the connection breaks", func() { w.faults--; w.cut() })
+	add(len(w.strays) > 0, true, "a request of an old connection arrives", func() { w.append(w.strays[0]); w.strays = w.strays[1:] })
+	add(w.restarts > 0 && len(w.states) > 0, true, "the broker restarts", w.restart)
+	// A request that is delayed for longer than the broker remembers its producer defeats any producer.
+	add(w.losses > 0 && len(w.states) > 0, true, "the broker forgets all producers", func() {
+		w.losses--
+		w.states, w.strays, w.mayDouble = map[int64][]write{}, nil, true
+	})
+	add(w.kills > 0 && len(w.w.Parts()) > 0, true, "Oncegate is killed", w.kill)
+	add(w.kills > 0 && len(w.w.batches) > 1, true, "Oncegate is killed, and the journal lacks the last batch", func() {
+		for _, p := range w.w.Parts()[w.w.stamped-w.w.batches[len(w.w.batches)-1].Parts:] {
+			w.notes[p.Of] = note{}
+		}
+		w.kill()
+	})
+	return all
+}
+
+func (w *world) add() {
+	w.w.Add(Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers})
+	w.added++
+}
+
+func (w *world) begin() {
+	if w.w.Need() == ProducerID {
+		w.nextID++
+	}
+	w.epoch++
+	w.w.Begin(w.nextID, w.epoch)
+}
+
+func (w *world) plan() Plan[int] {
+	if w.bug == firstNotAlone {
+		w.w.trusted, w.w.trustedUntil = w.w.next, alwaysRemembers
+	}
+	return w.w.Plan(0)
+}
+
+func (w *world) send() {
+	plan := w.plan()
+	x := write{ticket: w.w.Send(plan, 0), stamp: plan.Parts[0].Stamp}
+	for _, p := range plan.Parts {
+		x.parts += string(rune(p.Of))
+		w.notes[p.Of] = note{p.Stamp, p.Before, true}
+	}
+	w.requests = append(w.requests, x)
+}
+
+// handle takes the next request. If code is set, the response has that error instead.
+func (w *world) handle(code int16, appends bool) {
+	x := w.requests[0]
+	r := response{Offset: -1}
+	if appends {
+		r = w.append(x)
+	}
+	if code != 0 && r.Code == 0 {
+		r = response{Code: code, Offset: -1}
+	}
+	w.requests, w.replies = w.requests[1:], append(w.replies, reply{x.ticket, r})
+}
+
+// append does what Kafka does with a batch.
+func (w *world) append(x write) response {
+	for i, part := range x.parts {
+		if int(part)+1 == w.invalid {
+			r := response{Code: codeInvalid, Offset: -1}
+			if w.blames {
+				r.Invalid = []int32{int32(i)}
+			}
+			return r
+		}
+	}
+	last := w.states[x.stamp.ProducerID]
+	for _, old := range last {
+		if old.stamp == x.stamp && old.end() == x.end() {
+			return response{Offset: old.offset}
+		}
+	}
+	if len(last) > 0 {
+		switch newest := last[len(last)-1]; {
+		case x.stamp.Epoch < newest.stamp.Epoch:
+			return response{Code: codeOldEpoch, Offset: -1}
+		case x.stamp.Epoch > newest.stamp.Epoch && x.stamp.First == 0:
+			last = nil
+		case x.stamp.Epoch > newest.stamp.Epoch || x.stamp.First != newest.end():
+			return response{Code: codeOutOfOrder, Offset: -1}
+		}
+	}
+	x.ticket, x.offset = 0, int64(len(w.records()))
+	w.log = append(w.log, x)
+	w.states[x.stamp.ProducerID] = append(last[max(0, len(last)-MaxInFlight+1):], x)
+	return response{Offset: x.offset}
+}
+
+func (w *world) records() (all []int) {
+	for _, x := range w.log {
+		for _, part := range x.parts {
+			all = append(all, int(part))
+		}
+	}
+	return all
+}
+
+func (w *world) respond() {
+	r := w.replies[0]
+	w.replies = w.replies[1:]
+	at := slices.IndexFunc(w.w.batches, func(b batch[struct{}]) bool { return b.ticket == r.ticket })
+	var oldest Stamp
+	if at >= 0 {
+		oldest = w.w.batches[0].Stamp
+	}
+	switch {
+	case at < 0:
+	case w.bug == laterSuccessIsProof && r.Code == 0:
+		for i := range at {
+			w.w.batches[i].progress, w.w.batches[i].response = stored, response{Offset: -1}
+		}
+	case w.bug == gapIsProof && r.Code == codeOutOfOrder && w.w.batches[at].inDoubt:
+		r.response = response{Offset: -1}
+	case w.bug == doubtIgnored:
+		w.w.batches[at].inDoubt = false
+	case w.bug == storedStays && r.Code == 0 && at > 0:
+		first := 0
+		for _, b := range w.w.batches[:at] {
+			first += b.Parts
+		}
+		if b := w.w.batches[at]; w.w.batches[0].progress == failed && at == len(w.w.batches)-1 && first+b.Parts == len(w.w.Parts()) {
+			for _, p := range w.w.Parts()[first:] {
+				w.outcomes[p.Of] = Stored
+			}
+			w.w.parts.items, w.w.stamped, w.w.batches = w.w.parts.items[:w.w.parts.head+first], first, w.w.batches[:at]
+			w.w.settle()
+		}
+	}
+	w.w.Respond(r.ticket, r.response, 0)
+	if w.bug == renumbered && at >= 0 && !w.w.usable && len(w.w.batches) == 0 {
+		w.w.next, w.w.usable = oldest, true
+	}
+}
+
+func (w *world) cut() {
+	var tickets []Ticket
+	for _, r := range w.replies {
+		tickets = append(tickets, r.ticket)
+	}
+	for _, x := range w.requests {
+		tickets = append(tickets, x.ticket)
+	}
+	w.strays, w.requests, w.replies = append(w.strays, w.requests...), nil, nil
+	for _, t := range tickets {
+		w.w.Respond(t, response{Lost: true, Code: 7}, 0)
+	}
+}
+
+func (w *world) restart() {
+	w.restarts--
+	w.cut()
+	w.strays = nil
+	for id, last := range w.states {
+		w.states[id] = last[len(last)-1:]
+	}
+}
+
+func (w *world) search() {
+	all := w.w.Unsettled()
+	if w.unreadable {
+		w.mayDouble = true
+		w.w.NotFound(all[0].Stamp, Unreadable)
+		return
+	}
+	for n, b := range slices.Backward(all) {
+		at := slices.IndexFunc(w.log, func(x write) bool { return x.stamp == b.Stamp && len(x.parts) == int(b.Records) })
+		if at >= 0 {
+			w.w.Found(b.Stamp, response{Offset: w.log[at].offset})
+		} else if n == 0 {
+			w.w.NotFound(b.Stamp, Absent)
+		}
+	}
+}
+
+// kill starts a new writer with what the journal has. The client's other parts were never sent, and are given up.
+func (w *world) kill() {
+	w.kills--
+	old := w.w.Parts()
+	w.strays, w.requests, w.replies = append(w.strays, w.requests...), nil, nil
+	last := w.w.trusted
+	w.w = writer{Retries: true}
+	w.nextID++
+	for _, p := range old {
+		if n := w.notes[p.Of]; n.exists {
+			w.w.Add(Part[int]{Of: p.Of, Origin: Inherited, Records: 1, Stamp: n.stamp, Before: n.before, Remembered: alwaysRemembers})
+			last = n.stamp
+		} else {
+			w.outcomes[p.Of] = InDoubt
+		}
+	}
+	if w.bug == recoveredGoesOn && last.ProducerID != 0 {
+		last.First++
+		w.w.next, w.w.usable = last, true
+	}
+}
+
+// collect checks each answer at the moment when it is given.
+func (w *world) collect() {
+	log := w.records()
+	for _, a := range w.w.Answers() {
+		w.notes[a.Of] = note{}
+		if a.Outcome == Unstamped {
+			continue
+		}
+		if w.outcomes[a.Of] != 0 {
+			w.found = fmt.Sprint("two answers for part ", a.Of)
+		}
+		w.outcomes[a.Of] = a.Outcome
+		at := int(a.Response.Offset) + int(a.Before)
+		switch {
+		case a.Outcome == Stored && !slices.Contains(log, a.Of):
+			w.found = fmt.Sprint("lost: a success, but no record, for part ", a.Of)
+		case a.Outcome == Stored && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Of):
+			w.found = fmt.Sprint("a wrong offset for part ", a.Of)
+		case a.Outcome == Stored:
+		case a.Response.Code == codeInvalid && a.Of+1 != w.invalid && w.nextID == 1:
+			w.found = fmt.Sprint("another part's error for part ", a.Of)
+		}
+	}
+}
+
+func (w *world) fault() string {
+	if w.found != "" {
+		return w.found
+	}
+	log := w.records()
+	newest := -1 // the position of the last copy of the newest stored part so far
+	for part, outcome := range w.outcomes {
+		first, last := slices.Index(log, part), -1
+		for i, other := range log {
+			if other == part {
+				last = i
+			}
+		}
+		switch {
+		case first != last && !w.mayDouble:
+			return fmt.Sprint("twice: part ", part)
+		case outcome == NotStored && first >= 0 && !w.mayDouble:
+			return fmt.Sprint("stored after all: part ", part)
+		case outcome != Stored:
+		case last < newest:
+			return fmt.Sprint("order: an older part lies behind part ", part)
+		default:
+			newest = last
+		}
+	}
+	return ""
+}
+
+// isDone reports whether each part has its answer.
+func (w *world) isDone() bool { return !slices.Contains(w.outcomes, 0) }
